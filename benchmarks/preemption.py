@@ -12,7 +12,7 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
-from ganger.domain.scheduling.victims import DisruptionUnit, units_below
+from ganger.domain.scheduling.victims import DisruptionUnit, units_below_priority
 from ganger.domain.state.state import State
 from ganger.testing import manifests
 from ganger.testing.memory_cluster import MemoryCluster
@@ -59,7 +59,7 @@ def plain_search(state: State) -> set[str]:
     ]
     usage = usage_with_nominated(state, group.priority, [pod for pod, _ in members])
     row_of = usage.columns.row
-    units = sorted(units_below(state, group.priority), key=DisruptionUnit.importance)
+    units = sorted(units_below_priority(state, group.priority), key=DisruptionUnit.importance_key)
     for pod in (pod for unit in units for pod in unit.pods):
         usage.forget(row_of[str(pod.node)], pod.spec.shape)
     placed = [(shape, place(usage, shape, 1)[0]) for _, shape in members]

@@ -19,8 +19,8 @@ from ganger.api.errors import ServiceUnavailable
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.domain.log.events import Event, GroupAttempted, PodEvicted
 from ganger.domain.log.scheduler_version import VERSION
-from ganger.domain.scheduling.gpu.reservation import Purpose
-from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
+from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from ganger.store.errors import StoreError
@@ -220,8 +220,8 @@ class PolicyMetrics(Collector):
                 if cluster.state.others_decide:
                     continue
                 policy.add_metric([name, cluster.state.config.policy], 1)
-                found = reservations(cluster.state, cluster.clock.now())
-            for purpose in Purpose:
+                found = active_reservations(cluster.state, cluster.clock.now())
+            for purpose in ReservationPurpose:
                 own = [each for each in found if each.purpose is purpose]
                 nodes.add_metric([name, purpose], len({node for each in own for node in each.nodes}))
                 gangs.add_metric([name, purpose], len(own))

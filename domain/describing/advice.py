@@ -12,7 +12,7 @@ from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.filter import evaluate, fits
 from ganger.domain.scheduling.cycle import decide_for
-from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
+from ganger.domain.scheduling.pod_rules import pod_rules_apply, pods_with_shapes
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity, Lane
 from ganger.domain.state.state import State
@@ -52,7 +52,7 @@ def advice_on_binding(state: State, pod: Pod, node: str, now: int) -> ev.Advised
         return None
     usage = state.nodes.for_cycle(state.profile_for([pod]))
     row = usage.columns.row[node]
-    ((_, shape),) = shaped(state, [pod])
+    ((_, shape),) = pods_with_shapes(state, [pod])
     if fits(usage, shape, row):
         return None
     found = evaluate(usage, shape)

@@ -6,7 +6,12 @@ from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import BINDING_REFUSED
 from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.gpu.avoided_nodes import closed_nodes, leave_out, leave_out_devices, skipped_by
+from ganger.domain.scheduling.gpu.avoided_nodes import (
+    closed_nodes,
+    exclude_node_devices,
+    exclude_nodes,
+    refusals_to_skip,
+)
 from ganger.domain.state.gpu.node_closures import DEVICE_ERROR
 from ganger.domain.state.gpu.part import DeviceErrors, NodeRefusal
 from ganger.domain.state.objects import Pod
@@ -30,7 +35,9 @@ def avoided_nodes(
     alike = list({pod.spec.shape: pod for pod in pods}.values())
     with_devices = [pod for pod in alike if pod.spec.extended]
     found: dict[str, NodeRefusal | DeviceErrors] = {
-        each.node: each for each in skipped_by(state, entity, now) if _could_have_any(state, each.node, alike)
+        each.node: each
+        for each in refusals_to_skip(state, entity, now)
+        if _could_have_any(state, each.node, alike)
     }
     for node in closed_nodes(state, entity.namespace, now):
         if _could_have_any(state, node, with_devices):
@@ -44,8 +51,10 @@ def _could_have_any(state: State, node: str, pods: Sequence[Pod]) -> bool:
 
 def leave_out_avoided(usage: NodeUsage, avoided: Mapping[str, NodeRefusal | DeviceErrors]) -> None:
     """Count the `avoided` nodes as full, as an attempt does."""
-    leave_out(usage, (node for node, record in avoided.items() if isinstance(record, NodeRefusal)))
-    leave_out_devices(usage, (node for node, record in avoided.items() if isinstance(record, DeviceErrors)))
+    exclude_nodes(usage, (node for node, record in avoided.items() if isinstance(record, NodeRefusal)))
+    exclude_node_devices(
+        usage, (node for node, record in avoided.items() if isinstance(record, DeviceErrors))
+    )
 
 
 def why_avoided(node: str, record: NodeRefusal | DeviceErrors, now: int) -> str:

@@ -14,7 +14,7 @@ from ganger.domain.kube.wording import number_of, pods_named, so_many
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DynamicResources
 from ganger.domain.scheduling.gpu.contested_nodes import gpus_on_contested_nodes
 from ganger.domain.scheduling.gpu.order import namespaces_compete
-from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.scheduling.policy import Order
 from ganger.domain.state.gpu.minimum import TASK_LABEL, is_below_task_minimum
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Members, Pod
@@ -88,7 +88,7 @@ def line_of(state: State, entity: Entity, now: int) -> QueuePlace | None:
 
     order, active = state.cached(line_of, (state.position, now), due_in_order)
     before = bisect_left(active, order(entity), key=order)
-    holders = {each.entity for each in reservations(state, now)}
+    holders = {each.entity for each in active_reservations(state, now)}
     ahead = tuple(
         EntityAhead(entity=each.name, because=_because(state, each, entity, holders))
         for each in active[: min(before, _SHOWN_AHEAD)]

@@ -85,7 +85,7 @@ def order_at(state: State, now: int) -> Callable[[Entity], tuple[Any, ...]]:
         return Entity.sort_key
     from ganger.domain.scheduling.policies import policy_of  # `queue` starts without the cycle
 
-    return policy_of(state).order(now)
+    return policy_of(state).queue_order(now)
 
 
 def _binding(state: State) -> Iterator[QueuedEntity]:
@@ -158,9 +158,11 @@ def what_helps(state: State, entity: Entity, now: int) -> str:
 
 
 def _own_room(state: State, entity: Entity, now: int) -> str:
-    from ganger.domain.scheduling.gpu.reservations import reservations
+    from ganger.domain.scheduling.gpu.reservations import active_reservations
 
-    own = (each.nodes for each in reservations(state, now) if each.entity == entity.name and each.shares)
+    own = (
+        each.nodes for each in active_reservations(state, now) if each.entity == entity.name and each.shares
+    )
     return next((f"; it has reserved {so_many(len(nodes), 'node')}" for nodes in own), "")
 
 

@@ -7,17 +7,17 @@ from ganger.domain.errors import PluginError
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
-from ganger.domain.scheduling.group_to_try import members_of
+from ganger.domain.scheduling.group_to_try import pods_to_try
 from ganger.domain.scheduling.group_tree import (
     GroupOutcome,
     GroupStatus,
-    Placed,
+    PlacedPod,
     forget_assumed,
-    inside,
     try_tree,
+    usage_in_domain,
 )
-from ganger.domain.scheduling.pod_rules import shaped
-from ganger.domain.scheduling.policies import branch_for, policy_of
+from ganger.domain.scheduling.pod_rules import pods_with_shapes
+from ganger.domain.scheduling.policies import group_to_try_for, policy_of
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -51,16 +51,16 @@ def refused_turn(state: State, entity: Entity, now: int, among: Collection[str] 
 
 
 def _turns_now(state: State, entity: Entity, now: int) -> Iterator[TriedPod]:
-    pods = members_of(state, entity)
-    usage = policy_of(state).room_for(entity, pods, now)
+    pods = pods_to_try(state, entity)
+    usage = policy_of(state).node_usage_for(entity, pods, now)
     if not entity.is_pod:
-        trial = policy_of(state).room_for(entity, pods, now)
-        outcome = try_tree(branch_for(state, entity), trial, lean=state.config.siblings == "lean")
+        trial = policy_of(state).node_usage_for(entity, pods, now)
+        outcome = try_tree(group_to_try_for(state, entity), trial, lean=state.config.siblings == "lean")
         # An outcome with an error does not say where the members before the error were placed.
         if outcome.status is not GroupStatus.ERROR:
             yield from turns_refused(outcome, usage, None)
             return
-    for pod, shape in shaped(state, pods):
+    for pod, shape in pods_with_shapes(state, pods):
         if not place(usage, shape, 1):
             yield TriedPod(pod, shape, usage, None, None)
 
@@ -91,13 +91,13 @@ def _domains(outcome: GroupOutcome, above: _Domains) -> Iterator[tuple[str, _Dom
 
 def turns_refused(outcome: GroupOutcome, usage: NodeUsage, where: str | None) -> Iterator[TriedPod]:
     """The Pods that were tried in a refused tree, or a part of it. `usage` is restored afterwards."""
-    inner = inside(outcome, usage)
+    inner = usage_in_domain(outcome, usage)
     if inner is not usage:
         where = outcome.domain
     if outcome.branch.is_leaf:
         yield from _turns_of_leaf(outcome, inner, where)
         return
-    kept: list[Placed] = []
+    kept: list[PlacedPod] = []
     for child in outcome.children:
         yield from turns_refused(child, inner, where)
         if child.succeeded:
@@ -122,6 +122,6 @@ def _misfits(outcome: GroupOutcome, after: int, usage: NodeUsage, where: str | N
             yield TriedPod(misfit.pods[0], misfit.shape, usage, where, None)
 
 
-def _put(placed: Sequence[Placed], usage: NodeUsage) -> None:
+def _put(placed: Sequence[PlacedPod], usage: NodeUsage) -> None:
     for each in placed:
         usage.assume(usage.columns.row[each.node], each.shape)

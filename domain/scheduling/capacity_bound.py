@@ -14,16 +14,16 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.greedy import Numbers
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.gpu.reservation import Purpose, reserve
+from ganger.domain.scheduling.gpu.reservation import ReservationPurpose, apply_reservations
 from ganger.domain.scheduling.gpu.reservations import reservations_blocking
 from ganger.domain.scheduling.gpu.whole_gangs import evictable_units
-from ganger.domain.scheduling.nominated_nodes import reserving
+from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods
 from ganger.domain.scheduling.reprieve import remove_units
-from ganger.domain.scheduling.victims import units_below
+from ganger.domain.scheduling.victims import units_below_priority
 from ganger.domain.state.refused import Demand
 from ganger.domain.state.state import State
 
-_MOST_ON_A_NODE: Final = 2**31
+_MAX_PODS_PER_NODE: Final = 2**31
 _NO_ENTITY: Final = ""
 """No entity has this name, so all reservations apply to it."""
 
@@ -45,11 +45,11 @@ class CapacityBound:
         self._counts: dict[tuple[PodShape, str, int], Numbers] = {}
 
     def may_fit(self, demand: Demand, avoided: Collection[str] = ()) -> bool:
-        """False if `demand` cannot be met outside the `avoided` nodes. If True, only an attempt can tell."""
+        """Return False if `demand` cannot be met outside the `avoided` nodes; True is not certain."""
         if not len(self._state.nodes):
             return False
-        columns = self._usage(demand).columns
-        places = [(self.by_node(shape, demand), count) for shape, count in demand.counts]
+        columns = self._usage_after_preemption(demand).columns
+        places = [(self.max_pods_by_node(shape, demand), count) for shape, count in demand.counts]
         if avoided:
             places = [(by_node * ~columns.mask(avoided), count) for by_node, count in places]
         if demand.topology_key is None:
@@ -60,24 +60,24 @@ class CapacityBound:
         by_domain = (np.minimum(domains.sums(by_node), count) for by_node, count in places)
         return bool(np.max(sum(by_domain)) >= demand.needed)
 
-    def total(self, shape: PodShape, demand: Demand) -> int:
-        return int(self.by_node(shape, demand).sum())
+    def max_pods(self, shape: PodShape, demand: Demand) -> int:
+        return int(self.max_pods_by_node(shape, demand).sum())
 
-    def by_node(self, shape: PodShape, demand: Demand) -> Numbers:
+    def max_pods_by_node(self, shape: PodShape, demand: Demand) -> Numbers:
         """The bound for each of the N nodes: shape (N,)."""
         key = shape, demand.scheduler, demand.priority
-        found = self._counts.get(key)
-        if found is None:
-            usage, devices = self._usage(demand), self._state.devices
+        counts = self._counts.get(key)
+        if counts is None:
+            usage, devices = self._usage_after_preemption(demand), self._state.devices
             if devices.classes:
                 shape = replace(
                     shape, from_devices=tuple(n for n, _ in shape.requests if devices.class_for(n))
                 )
-            capacity = usage.capacity(shape, slice(None), _MOST_ON_A_NODE)
-            found = self._counts[key] = capacity * eligibility(usage, shape).allowed
-        return found
+            capacity = usage.capacity(shape, slice(None), _MAX_PODS_PER_NODE)
+            counts = self._counts[key] = capacity * eligibility(usage, shape).allowed
+        return counts
 
-    def _usage(self, demand: Demand) -> NodeUsage:
+    def _usage_after_preemption(self, demand: Demand) -> NodeUsage:
         """The node usage without all Pods that an entity with `demand` may evict."""
         state, priority = self._state, demand.priority
         usage = self._usages.get((demand.scheduler, priority))
@@ -85,14 +85,14 @@ class CapacityBound:
             usage = state.nodes.for_cycle(state.profile_of(demand.scheduler))
             self._usages[demand.scheduler, priority] = usage
             if self._now is None:
-                remove_units(state, usage, units_below(state, priority), rules=False)
+                remove_units(state, usage, units_below_priority(state, priority), rules=False)
             else:
                 remove_units(
                     state, usage, evictable_units(state, self._holder, priority, self._now), rules=False
                 )
-                for pod in reserving(state, priority, ()):
+                for pod in blocking_nominated_pods(state, priority, ()):
                     usage.reserve_all({usage.columns.row[str(pod.nominated)]: 1}, pod.spec.shape)
                 for each in reservations_blocking(state, self._holder, priority, self._now):
-                    if not (self._backfills and each.purpose is Purpose.LONG_WAIT):
-                        reserve(usage, each.shares)
+                    if not (self._backfills and each.purpose is ReservationPurpose.LONG_WAIT):
+                        apply_reservations(usage, each.shares)
         return usage

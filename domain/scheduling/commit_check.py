@@ -16,31 +16,35 @@ if TYPE_CHECKING:
     from ganger.domain.scheduling.decision import Decision
 
 
-def still_holds(decision: "Decision", event: ev.Event, state: State) -> bool:
+def is_still_valid(decision: "Decision", event: ev.Event, state: State) -> bool:
     """Whether `decision` may be committed after `event`, which came after its snapshot.
 
     It may not if the event changed something that it relies on: see the fields of Decision. New members and
     new groups of the tree make no difference, unless members are running already. `state` is that of the
     snapshot, or a later one before the event.
     """
-    if _brings_rules(event.payload, state) or (decision.rules and _matters_to_rules(event.payload)):
+    if _adds_anti_affinity(event.payload, state) or (
+        decision.rules and _affects_inter_pod_rules(event.payload)
+    ):
         return False
-    if decision.claims and _matters_to_claims(event.payload, state):
+    if decision.claims and _affects_volume_claims(event.payload, state):
         return False
     match event.payload:
         case ev.PodAdded() as added:
-            joins = _of_group(decision, added.group, added.node) or _joins_tree(decision, added, state)
+            joins = _is_bound_member(decision, added.group, added.node) or _may_join_tree(
+                decision, added, state
+            )
             return added.node not in decision.nodes and not joins
         case ev.PodUpdated() as updated:
             takes_resources = updated.object is not UNSET and updated.node in decision.nodes
-            mine = _concerns(decision, updated.key, updated.group, updated.node)
+            mine = _relies_on_pod(decision, updated.key, updated.group, updated.node)
             return not takes_resources and not mine
         case ev.PodDeleted() as deleted:
-            return not _concerns(decision, deleted.key, deleted.group, deleted.node)
+            return not _relies_on_pod(decision, deleted.key, deleted.group, deleted.node)
         case ev.PodBound() | ev.PodAssumed() as bound:
             return bound.node not in decision.nodes and bound.pod not in decision.pods
         case ev.PodNominated() | ev.PodEvicted() | ev.BindingFailed() | ev.PodPlaced() as changed:
-            return not _concerns(decision, changed.pod, changed.group, changed.node)
+            return not _relies_on_pod(decision, changed.pod, changed.group, changed.node)
         case (
             ev.ClusterObserved()
             | ev.VerdictObserved()
@@ -77,7 +81,7 @@ def still_holds(decision: "Decision", event: ev.Event, state: State) -> bool:
         case ev.PreemptionPaused() | ev.HoldPaused():
             return True  # the attempt in its batch has been checked
         case ev.SchedulerConfigured() | ev.GroupAttempted():
-            return _other_attempt(decision, event.payload)
+            return _is_other_entity_attempt(decision, event.payload)
         case (
             ev.NodeAdded()
             | ev.WorkloadAdded()
@@ -95,16 +99,16 @@ def still_holds(decision: "Decision", event: ev.Event, state: State) -> bool:
             assert_never(unknown)
 
 
-def _concerns(decision: "Decision", pod: str, group: str | None, node: str | None) -> bool:
-    return pod in decision.pods or pod in decision.victims or _of_group(decision, group, node)
+def _relies_on_pod(decision: "Decision", pod: str, group: str | None, node: str | None) -> bool:
+    return pod in decision.pods or pod in decision.victims or _is_bound_member(decision, group, node)
 
 
-def _of_group(decision: "Decision", group: str | None, node: str | None) -> bool:
+def _is_bound_member(decision: "Decision", group: str | None, node: str | None) -> bool:
     """Whether a Pod on a node is a member of a group of the decision, so that its quorum may change."""
     return group is not None and node is not None and f"PodGroup/{group}" in decision.groups
 
 
-def _joins_tree(decision: "Decision", added: ev.PodAdded, state: State) -> bool:
+def _may_join_tree(decision: "Decision", added: ev.PodAdded, state: State) -> bool:
     """Whether a Pod on a node is, or may be, in a new group of the decision's tree: it can decide the domain
     of the groups above it."""
     if added.group is None or added.node is None or not decision.attempt.entity.startswith(f"{COMPOSITE}/"):
@@ -113,11 +117,13 @@ def _joins_tree(decision: "Decision", added: ev.PodAdded, state: State) -> bool:
     return root is None or root.subject == decision.attempt.entity
 
 
-def _other_attempt(decision: "Decision", payload: ev.SchedulerConfigured | ev.GroupAttempted) -> bool:
+def _is_other_entity_attempt(
+    decision: "Decision", payload: ev.SchedulerConfigured | ev.GroupAttempted
+) -> bool:
     return isinstance(payload, ev.GroupAttempted) and payload.entity != decision.attempt.entity
 
 
-def _brings_rules(payload: ev.Payload, state: State) -> bool:
+def _adds_anti_affinity(payload: ev.Payload, state: State) -> bool:
     """Whether a Pod with anti-affinity was put on a node.
 
     If another worker bound a Pod that is not in `state` yet, nothing is known of its rules, so the answer is
@@ -168,7 +174,7 @@ def _brings_rules(payload: ev.Payload, state: State) -> bool:
             assert_never(unknown)
 
 
-def _matters_to_rules(payload: ev.Payload) -> bool:
+def _affects_inter_pod_rules(payload: ev.Payload) -> bool:
     """Whether a Pod on a node, a node or a namespace changed."""
     match payload:
         case ev.PodAdded() | ev.PodUpdated() | ev.PodDeleted():
@@ -209,7 +215,7 @@ def _matters_to_rules(payload: ev.Payload) -> bool:
             assert_never(unknown)
 
 
-def _matters_to_claims(payload: ev.Payload, state: State) -> bool:
+def _affects_volume_claims(payload: ev.Payload, state: State) -> bool:
     """Whether a Pod that has volumes, or may have, is on a node now: it can use a claim for one Pod."""
     if isinstance(payload, ev.PodBound | ev.PodAssumed):
         pod = state.pods.get(payload.pod)

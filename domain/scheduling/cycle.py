@@ -39,13 +39,19 @@ from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose
-from ganger.domain.scheduling.gang import Misfit
-from ganger.domain.scheduling.group_to_try import GroupToTry, pending_in
-from ganger.domain.scheduling.group_tree import GroupOutcome, GroupStatus, fail_tree, forget_assumed, run_tree
-from ganger.domain.scheduling.homogeneity import Fault, Rule, disagreement
-from ganger.domain.scheduling.nominated_nodes import new_nominations, nominated_row
-from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
+from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose_unschedulable
+from ganger.domain.scheduling.gang import UnfitMembers
+from ganger.domain.scheduling.group_to_try import GroupToTry, sorted_pending_pods
+from ganger.domain.scheduling.group_tree import (
+    GroupOutcome,
+    GroupStatus,
+    forget_assumed,
+    schedule_tree,
+    tree_error_outcome,
+)
+from ganger.domain.scheduling.homogeneity import Fault, TreeRule, find_tree_fault
+from ganger.domain.scheduling.nominated_nodes import nominated_row, nomination_changes
+from ganger.domain.scheduling.pod_rules import pod_rules_apply, pods_with_shapes
 from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.scheduling.policy import Policy, PreemptionResult, Rerun
 from ganger.domain.scheduling.preemption import preempt_for_group, preempt_for_pod
@@ -60,16 +66,16 @@ def decide(state: State, now: int) -> Decision | None:
     return policy_of(state).next_decision(now, lambda entity: decide_for(state, entity, now))
 
 
-def next_due(state: State, now: int) -> int | None:
+def next_decision_time(state: State, now: int) -> int | None:
     """The earliest time at which there may be a decision without a new event; None if there is no such time.
 
     The time can be before `now`.
     """
-    return policy_of(state).next_due(now, lambda entity: decide_for(state, entity, now))
+    return policy_of(state).next_decision_time(now, lambda entity: decide_for(state, entity, now))
 
 
-def as_made_by(scheduler: str, payloads: Sequence[Payload]) -> tuple[Payload, ...]:
-    """The batch of a decision under the name of another version, to be compared with a batch in a log."""
+def with_scheduler_version(scheduler: str, payloads: Sequence[Payload]) -> tuple[Payload, ...]:
+    """Return a decision's batch as if the version `scheduler` had made it, to compare it with a log."""
     return tuple(
         replace(each, scheduler=scheduler) if isinstance(each, GroupAttempted) else each for each in payloads
     )
@@ -83,40 +89,40 @@ def decide_for(state: State, entity: Entity, now: int) -> Decision:
         waiting = list(state.pending_of(entity))
         try_by = partial(_try_pod, entity=entity, now=now)
     else:
-        waiting = [pod for leaf in tree.leaves() for pod in pending_in(state, leaf)]
+        waiting = [pod for leaf in tree.leaves() for pod in sorted_pending_pods(state, leaf)]
         try_by = partial(_try_tree, entity=entity, tree=tree, waiting=waiting, now=now)
-    found = _on_preferred_nodes(policy_of(state), entity, try_by)
+    result = _try_with_preferences(policy_of(state), entity, try_by)
     # 2. Turn the findings into events. In a real cluster, a placed Pod is only assumed: it is bound later.
-    attempt = _attempt(state, entity, now, found)
-    evictions = tuple(_evictions(state, entity, waiting[0], found, now))
+    attempt = _attempt_event(state, entity, now, result)
+    evictions = tuple(_eviction_events(state, entity, waiting[0], result, now))
     bindings = [
-        (PodAssumed if state.schedules or pod.key in found.assumed else PodBound)(
+        (PodAssumed if state.schedules or pod.key in result.assumed else PodBound)(
             pod=pod.key, uid=pod.uid, group=pod.group, node=node
         )
-        for pod, node in found.bindings
+        for pod, node in result.bindings
     ]
-    claims = [_dated(event, now) for event in found.claims]
-    nominations = _nominations(state, entity, waiting, found)
+    claims = [_with_creation_time(event, now) for event in result.claims]
+    nominations = _nomination_events(state, entity, waiting, result)
     # 3. Record which Pods, groups and nodes the decision relies on, for `commit_check`.
-    nodes = {node for _, node in found.bindings}
-    if evictions and found.nominations is not None:
-        nodes.update(found.nominations.values())
+    nodes = {node for _, node in result.bindings}
+    if evictions and result.nominations is not None:
+        nodes.update(result.nominations.values())
     return Decision(
         snapshot=state.position,
         at=now,
-        payloads=(attempt, *bindings, *claims, *nominations, *evictions, *found.pauses),
+        payloads=(attempt, *bindings, *claims, *nominations, *evictions, *result.pauses),
         pods=frozenset(pod.key for pod in waiting),
-        groups=frozenset(finding.group for finding in found.groups),
+        groups=frozenset(finding.group for finding in result.groups),
         nodes=frozenset(nodes),
         victims=frozenset(eviction.pod for eviction in evictions),
         cause=state.queue.wake_position(entity),
-        domain_nodes=frozenset() if tree is None else frozenset(_domain_nodes(state, tree)),
+        domain_nodes=frozenset() if tree is None else frozenset(_nodes_fixing_domain(state, tree)),
         rules=pod_rules_apply(state, waiting),
         claims=state.has_claims(waiting),
     )
 
 
-class _Found(msgspec.Struct, frozen=True):
+class _AttemptResult(msgspec.Struct, frozen=True):
     """The findings of an attempt.
 
     `bindings` are Pods with the names of their nodes, in order. `nominations` are the new nominated nodes by
@@ -138,36 +144,38 @@ class _Found(msgspec.Struct, frozen=True):
     assumed: frozenset[str] = frozenset()
     pauses: tuple[PreemptionPaused, ...] = ()
 
-    def taking(self, usage: NodeUsage) -> "_Found":
+    def with_reserved_claims(self, usage: NodeUsage) -> "_AttemptResult":
         """These findings, with the volumes and devices that are reserved in `usage`."""
         if usage.claims is None:
             return self
         return replace(self, claims=tuple(usage.claims.events()), assumed=usage.claims.waiting())
 
 
-def _on_preferred_nodes(policy: Policy, entity: Entity, try_by: Callable[[Policy], _Found]) -> _Found:
+def _try_with_preferences(
+    policy: Policy, entity: Entity, try_by: Callable[[Policy], _AttemptResult]
+) -> _AttemptResult:
     """The attempt by the first of the policy's preferences that has room, else by the policy itself.
 
     An entity that fits evicts no Pod for a preference.
     """
-    found = try_by(policy)
-    if not (found.bindings or found.victims) or not (preferences := policy.preferences(entity)):
-        return found
+    baseline = try_by(policy)
+    if not (baseline.bindings or baseline.victims) or not (preferences := policy.preferred_variants(entity)):
+        return baseline
 
-    def new_victims(attempt: _Found) -> int:
+    def count_new_victims(attempt: _AttemptResult) -> int:
         return 0 if attempt.bindings else sum(pod.deletion is None for pod in attempt.victims)
 
     def has_room(preference: Policy) -> bool:
         other = try_by(preference)
-        must_be_cheap = found.bindings or not preference.is_worth_victims
-        is_too_costly = must_be_cheap and new_victims(other) > new_victims(found)
+        must_be_cheap = baseline.bindings or not preference.is_worth_victims
+        is_too_costly = must_be_cheap and count_new_victims(other) > count_new_victims(baseline)
         return bool(other.bindings or (other.victims and not is_too_costly))
 
     first = bisect_left(preferences, True, key=has_room)
-    return try_by(preferences[first]) if first < len(preferences) else found
+    return try_by(preferences[first]) if first < len(preferences) else baseline
 
 
-def _dated(event: ClaimPayload, now: int) -> ClaimPayload:
+def _with_creation_time(event: ClaimPayload, now: int) -> ClaimPayload:
     """`event`, with the time of creation if it adds a claim."""
     if not isinstance(event, ResourceClaimAdded):
         return event
@@ -176,21 +184,23 @@ def _dated(event: ClaimPayload, now: int) -> ClaimPayload:
     return replace(event, object=msgspec.Raw(canonical_json(claim)))
 
 
-def _nominations(
-    state: State, entity: Entity, waiting: Sequence[Pod], found: _Found
+def _nomination_events(
+    state: State, entity: Entity, waiting: Sequence[Pod], result: _AttemptResult
 ) -> Iterator[PodNominated]:
     """The changes of nominated nodes, except for the Pods that were placed or skipped."""
-    if found.nominations is not None:
-        placed_or_skipped = {*(pod.key for pod, _ in found.bindings), *found.skipped}
+    if result.nominations is not None:
+        placed_or_skipped = {*(pod.key for pod, _ in result.bindings), *result.skipped}
         tried = (pod for pod in waiting if pod.key not in placed_or_skipped)
-        yield from new_nominations(state, entity, tried, found.nominations)
+        yield from nomination_changes(state, entity, tried, result.nominations)
 
 
-def _evictions(state: State, entity: Entity, first: Pod, found: _Found, now: int) -> Iterator[PodEvicted]:
+def _eviction_events(
+    state: State, entity: Entity, first: Pod, result: _AttemptResult, now: int
+) -> Iterator[PodEvicted]:
     """An eviction for each victim that is not being deleted already."""
     kind = entity.name.partition("/")[0].lower()
     scheduler = first.spec.scheduler
-    for pod in found.victims:
+    for pod in result.victims:
         if pod.deletion is None and pod.node is not None:
             released = policy_of(state).is_released(pod, now)
             yield PodEvicted(
@@ -206,23 +216,23 @@ def _evictions(state: State, entity: Entity, first: Pod, found: _Found, now: int
             )
 
 
-def _attempt(state: State, entity: Entity, now: int, found: _Found) -> GroupAttempted:
+def _attempt_event(state: State, entity: Entity, now: int, result: _AttemptResult) -> GroupAttempted:
     attempt = GroupAttempted(
         at=now,
         entity=entity.name,
-        fault=None if found.fault is None else found.fault.rule.value,
-        groups=found.groups,
-        lean=found.lean,
+        fault=None if result.fault is None else result.fault.rule.value,
+        groups=result.groups,
+        lean=result.lean,
         number=entity.attempts + 1,
-        outcome=found.outcome,
-        preemption=found.preemption,
+        outcome=result.outcome,
+        preemption=result.preemption,
         scheduler=SCHEDULER,
-        shapes=found.shapes,
-        skipped=found.skipped,
+        shapes=result.shapes,
+        skipped=result.skipped,
         snapshot=state.position,
-        victims=tuple(pod.key for pod in found.victims),
+        victims=tuple(pod.key for pod in result.victims),
     )
-    # An attempt that only repeats its findings refers to the earlier event, which keeps the log small.
+    # An attempt that only repeats its findings refers to the earlier event, so the log stays small.
     unchanged = entity.verdict is not LastOutcome.UNTRIED and entity.changed <= entity.snapshot
     if unchanged and findings_digest(attempt) == entity.findings:
         return GroupAttempted(
@@ -237,32 +247,34 @@ def _attempt(state: State, entity: Entity, now: int, found: _Found) -> GroupAtte
     return attempt
 
 
-def _try_pod(policy: Policy, entity: Entity, now: int) -> _Found:
+def _try_pod(policy: Policy, entity: Entity, now: int) -> _AttemptResult:
     state, pod = policy.state, policy.state.pods[entity.key]
-    usage = policy.room_for(entity, [pod], now)
-    ((_, shape),) = shaped(state, [pod])
+    usage = policy.node_usage_for(entity, [pod], now)
+    ((_, shape),) = pods_with_shapes(state, [pod])
     # 1. The Pod takes its nominated node if it fits there, else the node with the best score.
     nominated = nominated_row(usage, pod, shape)
     if nominated is not None:
         usage.assume(nominated, shape)
     rows = place(usage, shape, 1) if nominated is None else [nominated]
     if rows:
-        return _Found("scheduled", bindings=((pod, usage.names[rows[0]]),)).taking(usage)
+        return _AttemptResult("scheduled", bindings=((pod, usage.names[rows[0]]),)).with_reserved_claims(
+            usage
+        )
     # 2. The Pod fits on no node: collect the reasons of the filters.
-    diagnosis = diagnose(usage, shape)
+    diagnosis = diagnose_unschedulable(usage, shape)
     if diagnosis.failed:
-        fault = Fault(Rule.FILTER, diagnosis.message)
-        return _Found("error", fault=fault, shapes=(_shape_finding(shape, diagnosis, (pod.key,)),))
+        fault = Fault(TreeRule.FILTER, diagnosis.message)
+        return _AttemptResult("error", fault=fault, shapes=(_shape_finding(shape, diagnosis, (pod.key,)),))
     if not diagnosis.total:
-        return _Found("unschedulable", shapes=(_shape_finding(shape, diagnosis, (pod.key,)),))
+        return _AttemptResult("unschedulable", shapes=(_shape_finding(shape, diagnosis, (pod.key,)),))
     # 3. Look for a node on which preemption makes the Pod fit.
     preemption = preempt_for_pod(policy, entity, diagnosis, now)
     prefix = f"{texts.DEALLOCATED}, " if diagnosis.deallocations else ""
     finding = _shape_finding(shape, diagnosis, (pod.key,), f"{prefix}preemption: {preemption.text}")
-    return _refused(entity, preemption, shapes=(finding,), claims=diagnosis.deallocations)
+    return _refusal_result(entity, preemption, shapes=(finding,), claims=diagnosis.deallocations)
 
 
-def _refused(
+def _refusal_result(
     entity: Entity,
     answer: PreemptionResult,
     *,
@@ -270,11 +282,11 @@ def _refused(
     shapes: tuple[ShapeFinding, ...],
     skipped: tuple[str, ...] = (),
     claims: tuple[DevicesDeallocated, ...],
-) -> _Found:
+) -> _AttemptResult:
     """The findings of a refused attempt, with what preemption found."""
     until = answer.pauses_until
-    return _Found(
-        "waitingOnPreemption" if answer.waits else "unschedulable",
+    return _AttemptResult(
+        "waitingOnPreemption" if answer.waits_for_victims else "unschedulable",
         groups=groups,
         shapes=shapes,
         skipped=skipped,
@@ -286,28 +298,28 @@ def _refused(
     )
 
 
-def _try_tree(policy: Policy, entity: Entity, tree: Tree, waiting: Sequence[Pod], now: int) -> _Found:
+def _try_tree(policy: Policy, entity: Entity, tree: Tree, waiting: Sequence[Pod], now: int) -> _AttemptResult:
     """Try the pending members of `tree`. Members that are being deleted count only in step 1."""
     state = policy.state
     # 1. Check that the groups and Pods agree, for example on their scheduler name.
-    fault = disagreement(state, tree, waiting)
+    fault = find_tree_fault(state, tree, waiting)
     if fault is not None:
-        failed = fail_tree(policy.to_try(tree, shaped(state, waiting)), fault)
-        return _Found("error", fault=fault, groups=group_findings(state, failed, None))
+        failed = tree_error_outcome(policy.prepare_tree(tree, pods_with_shapes(state, waiting)), fault)
+        return _AttemptResult("error", fault=fault, groups=group_findings(state, failed, None))
     # 2. Prepare the tree, and a node usage in which capacity that is reserved for others counts as used.
     members = [pod for pod in waiting if pod.deletion is None]
     skipped = tuple(pod.key for pod in waiting if pod.deletion is not None)
-    tried = shaped(state, members)
-    root = policy.to_try(tree, tried)
-    usage = policy.room_for(entity, members, now)
+    tried = pods_with_shapes(state, members)
+    root = policy.prepare_tree(tree, tried)
+    usage = policy.node_usage_for(entity, members, now)
     lean = state.config.siblings == "lean"
     # 3. Place the groups, each all or nothing. Stand-ins for followers are placed, but never bound.
-    outcome = run_tree(root, usage, lean=lean)
+    outcome = schedule_tree(root, usage, lean=lean)
     if outcome.status is GroupStatus.ERROR:
         groups, shapes = group_findings(state, outcome, None), shape_findings(outcome)
-        return _Found("error", fault=outcome.fault, groups=groups, shapes=shapes, skipped=skipped)
+        return _AttemptResult("error", fault=outcome.fault, groups=groups, shapes=shapes, skipped=skipped)
     if outcome.succeeded:
-        return _Found(
+        return _AttemptResult(
             "scheduled",
             lean=outcome.lean,
             groups=group_findings(state, outcome, None),
@@ -316,20 +328,22 @@ def _try_tree(policy: Policy, entity: Entity, tree: Tree, waiting: Sequence[Pod]
             bindings=tuple(
                 (placed.pod, placed.node) for placed in outcome.placed if placed.pod.key in state.pods
             ),
-        ).taking(usage)
+        ).with_reserved_claims(usage)
     # 4. The tree does not fit: find out whether it would fit after preemption.
-    answer = preempt_for_group(policy, entity, tried, lambda cleared: _rerun(root, cleared, lean), now)
+    answer = preempt_for_group(
+        policy, entity, tried, lambda cleared: _retry_for_preemption(root, cleared, lean), now
+    )
     if answer.fault is not None:
-        failed = fail_tree(root, answer.fault)
-        return _Found(
+        failed = tree_error_outcome(root, answer.fault)
+        return _AttemptResult(
             "error", fault=answer.fault, groups=group_findings(state, failed, None), skipped=skipped
         )
     groups, shapes = group_findings(state, outcome, answer.text), shape_findings(outcome)
-    claims = _deallocations(state, outcome)
-    return _refused(entity, answer, groups=groups, shapes=shapes, skipped=skipped, claims=claims)
+    claims = _unused_claim_deallocations(state, outcome)
+    return _refusal_result(entity, answer, groups=groups, shapes=shapes, skipped=skipped, claims=claims)
 
 
-def _deallocations(state: State, refused: GroupOutcome) -> tuple[DevicesDeallocated, ...]:
+def _unused_claim_deallocations(state: State, refused: GroupOutcome) -> tuple[DevicesDeallocated, ...]:
     """The unused claims to deallocate. kube-scheduler 1.37 skips this for trees and topology constraints."""
     group = refused.branch.group
     if group.topology_key is not None:
@@ -340,32 +354,32 @@ def _deallocations(state: State, refused: GroupOutcome) -> tuple[DevicesDealloca
     return tuple(dict.fromkeys(unused))
 
 
-def _rerun(root: GroupToTry, usage: NodeUsage, lean: bool) -> Rerun:
+def _retry_for_preemption(root: GroupToTry, usage: NodeUsage, lean: bool) -> Rerun:
     """Try `root` again for preemption. `usage` is unchanged afterwards.
 
     The Pods of a PodGroup that then failed, by itself or with its parent, also count as placed:
     kube-scheduler 1.37.2 includes them when it checks which victims can be reprieved.
     """
-    outcome = run_tree(root, usage, lean=lean)
+    outcome = schedule_tree(root, usage, lean=lean)
     if not outcome.succeeded:
         return Rerun(succeeded=False, text=outcome.text, fault=outcome.fault)
     forget_assumed(outcome.placed, usage)
     placed = [
         (pod, shape, usage.columns.row[node])
-        for group in outcome.each()
+        for group in outcome.walk_outcomes()
         if group.branch.is_leaf
         for pod, shape, node in group.placed
     ]
     return Rerun(succeeded=True, placed=placed, outcome=outcome)
 
 
-def _domain_nodes(state: State, tree: Tree, *, constrained: bool = False) -> Iterator[str]:
+def _nodes_fixing_domain(state: State, tree: Tree, *, constrained: bool = False) -> Iterator[str]:
     """The nodes of the bound members that decide the topology domain of a group in `tree`."""
     constrained = constrained or tree.group.topology_key is not None
     if constrained and tree.group.kind == POD_GROUP:
         yield from (str(state.pods[key].node) for key in state.members_of(tree.group.key).bound)
     for child in tree.children:
-        yield from _domain_nodes(state, child, constrained=constrained)
+        yield from _nodes_fixing_domain(state, child, constrained=constrained)
 
 
 # What an attempt found, as the fields of its event.
@@ -408,14 +422,14 @@ def _group_findings(
 def shape_findings(outcome: GroupOutcome) -> tuple[ShapeFinding, ...]:
     """For each PodGroup in turn, one finding for each shape and message, with all its members."""
     findings: list[ShapeFinding] = []
-    for below in outcome.each():
-        merged: dict[tuple[PodShape, str], Misfit] = {}
+    for below in outcome.walk_outcomes():
+        merged: dict[tuple[PodShape, str], UnfitMembers] = {}
         for misfit in below.misfits:
             key = (misfit.shape.without_claims, misfit.diagnosis.message)
             if key in merged:
                 merged[key].pods.extend(misfit.pods)
             else:
-                merged[key] = Misfit(misfit.shape, misfit.diagnosis, list(misfit.pods))
+                merged[key] = UnfitMembers(misfit.shape, misfit.diagnosis, list(misfit.pods))
         findings += (
             _shape_finding(misfit.shape, misfit.diagnosis, tuple(pod.key for pod in misfit.pods))
             for misfit in merged.values()
@@ -426,7 +440,7 @@ def shape_findings(outcome: GroupOutcome) -> tuple[ShapeFinding, ...]:
 def _shape_finding(
     shape: PodShape, diagnosis: Diagnosis, pods: tuple[str, ...], preemption: str | None = None
 ) -> ShapeFinding:
-    """Why `pods`, which have one `shape`, fit on no node; `preemption` is added to the message."""
+    """Build the finding for `pods` of one `shape` that fit nowhere; `preemption` ends its message."""
     message = diagnosis.message if preemption is None else f"{diagnosis.message} {preemption}"
     return ShapeFinding(
         message=message,

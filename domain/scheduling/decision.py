@@ -6,13 +6,13 @@ from ganger.domain.log.events import GroupAttempted, Payload, PodAssumed, PodBou
 
 
 class Decision(msgspec.Struct, frozen=True):
-    """What a cycle decided at `at` microseconds, on the State of position `snapshot`.
+    """The decision of a cycle at `at` microseconds, on the State of position `snapshot`.
 
     `payloads` are the batch to append, GroupAttempted first; `cause` is the position of the change that led
-    to it. The other fields say what the decision relies on, so that it can be checked against later events:
+    to it. The other fields list what the decision relies on, so that it can be checked against later events:
 
     - `pods`: the keys of the Pods that were tried. `groups`: the subjects of all groups of the tree.
-    - `nodes`: the chosen nodes, which must still have as much free as the snapshot says.
+    - `nodes`: the chosen nodes, which must still have as much free as in the snapshot.
     - `domain_nodes`: nodes with running members, of which the labels decide the domain of a group.
     - `victims`: the keys of the Pods that it evicts.
     - `rules`: whether rules about other Pods apply. Then it relies on all Pods on nodes, on all nodes, and on

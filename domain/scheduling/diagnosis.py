@@ -1,4 +1,4 @@
-"""Why a shape fits on no node, in numbers."""
+"""Counts the reasons for which a shape fits on no node."""
 
 from itertools import compress
 
@@ -13,16 +13,16 @@ from ganger.domain.nodes.filter import Evaluation, evaluate
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
 
-_EXAMPLES = 3
+_MAX_EXAMPLE_NODES = 3
 
 
 class Diagnosis(msgspec.Struct, frozen=True):
-    """Why a shape fits on no node, at one moment of a cycle.
+    """The reasons for which a shape fits on no node, at one moment of a cycle.
 
     `message` is Kubernetes' text, without that of preemption. `nodes` are the reasons, in the order of the
     filters. `requests` and `resources` are sorted by name. `total` is the number of nodes, `resolvable` are
     those on which preemption may help. If a filter has `failed`, `message` is its error. `deallocations`
-    would free unused claims that keep the Pod off nodes.
+    would free unused claims that bar the Pod from nodes.
     """
 
     message: str
@@ -35,17 +35,17 @@ class Diagnosis(msgspec.Struct, frozen=True):
     deallocations: tuple[DevicesDeallocated, ...] = ()
 
 
-def diagnose(usage: NodeUsage, shape: PodShape) -> Diagnosis:
-    """Why a Pod of `shape` fits on no node of `usage`."""
+def diagnose_unschedulable(usage: NodeUsage, shape: PodShape) -> Diagnosis:
+    """Collect the reasons for which a Pod of `shape` fits on no node of `usage`."""
     evaluation = evaluate(usage, shape)
     helpable = ~(evaluation.unresolvable | evaluation.feasible)
     refusal = fit_error(len(usage), evaluation.counts(), evaluation.prefilter)
     claims, pod = usage.claims, shape.claimant
     return Diagnosis(
         message=str(evaluation.prefilter) if evaluation.failed else refusal,
-        nodes=_reasons(usage, evaluation),
+        nodes=_node_reasons(usage, evaluation),
         requests=shape.requests,
-        resources=tuple(_resource(usage, name, asked) for name, asked in shape.requests),
+        resources=tuple(_resource_finding(usage, name, asked) for name, asked in shape.requests),
         total=len(usage),
         resolvable=frozenset(compress(usage.names, helpable.tolist())),
         failed=evaluation.failed,
@@ -53,11 +53,11 @@ def diagnose(usage: NodeUsage, shape: PodShape) -> Diagnosis:
     )
 
 
-def _reasons(usage: NodeUsage, evaluation: Evaluation) -> tuple[NodeReason, ...]:
+def _node_reasons(usage: NodeUsage, evaluation: Evaluation) -> tuple[NodeReason, ...]:
     return tuple(
         NodeReason(
             count=int(np.count_nonzero(nodes)),
-            examples=_first_names(usage, nodes),
+            examples=_example_node_names(usage, nodes),
             filter=verdict.filter,
             preemption_may_help=bool(np.any(nodes & ~evaluation.unresolvable)),
             reason=reason,
@@ -68,12 +68,12 @@ def _reasons(usage: NodeUsage, evaluation: Evaluation) -> tuple[NodeReason, ...]
     )
 
 
-def _first_names(usage: NodeUsage, nodes: Mask) -> tuple[str, ...]:
-    return tuple(usage.names[row] for row in np.flatnonzero(nodes)[:_EXAMPLES])
+def _example_node_names(usage: NodeUsage, nodes: Mask) -> tuple[str, ...]:
+    return tuple(usage.names[row] for row in np.flatnonzero(nodes)[:_MAX_EXAMPLE_NODES])
 
 
-def _resource(usage: NodeUsage, name: str, asked: Amount) -> ResourceFinding:
-    """What is free of a resource on all nodes together, and on the best one."""
+def _resource_finding(usage: NodeUsage, name: str, asked: Amount) -> ResourceFinding:
+    """Return how much of a resource is free on all nodes together, and on the best one."""
     column = usage.columns.column.get(name)
     free = [] if column is None else np.maximum(usage.free(column), 0).tolist()
     return ResourceFinding(

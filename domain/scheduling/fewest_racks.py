@@ -18,16 +18,16 @@ import numpy as np
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.node_columns import NO_DOMAIN, Rows
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.gang import Member, run_leaf
+from ganger.domain.scheduling.gang import Member, try_pod_group
 from ganger.domain.scheduling.group_to_try import GroupToTry
 
 T = TypeVar("T")
 
-_MANY: Final = 2**31
+_UNLIMITED: Final = 2**31
 
 
 class _Rack(NamedTuple):
-    """`path` has its label values, the widest level first: racks of two blocks can have the same name."""
+    """`path` has the rack's label values, widest level first: racks of two blocks can share a name."""
 
     path: tuple[str | None, ...]
     rows: Rows
@@ -35,35 +35,35 @@ class _Rack(NamedTuple):
     has_members: bool
 
 
-def in_fewest_racks(
+def try_in_fewest_racks(
     branch: GroupToTry, members: Sequence[Member], usage: NodeUsage, attempt: Callable[[NodeUsage], T | None]
 ) -> T | None:
     """The result of `attempt` on the fewest racks where it succeeds for `members`; None if there are none."""
     assert branch.prefers
     required = branch.group.topology_key
     levels = (*([required] if required else ()), *branch.prefers)
-    main = _main_kind(members, usage)
-    racks = _racks(branch, levels, main, usage)
+    main = _dominant_members(members, usage)
+    racks = _racks_by_room(branch, levels, main, usage)
     # A member that can be in no rack, as a launcher on a node for CPUs, does not scatter the others.
     in_rack = usage.columns.domains(levels[-1]).of != NO_DOMAIN
     allowed = (eligibility(usage, shape).allowed for shape in {shape.without_claims for _, shape in members})
     outside = [np.flatnonzero(nodes) for nodes in allowed if not (nodes & in_rack).any()]
 
-    def attempt_on(some: Sequence[_Rack]) -> T | None:
+    def try_on_racks(some: Sequence[_Rack]) -> T | None:
         return attempt(usage.among(np.unique(np.concatenate([*outside, *(rack.rows for rack in some)]))))
 
     # 1. Go from the narrowest level to the widest. In each level, try the tightest domain first.
     for depth in range(len(levels), 0 if required else -1, -1):
-        for count, domain in sorted(_domains(racks, depth, len(main)), key=_tightest):
+        for count, domain in sorted(_domains_with_room(racks, depth, len(main)), key=_tightness_key):
             # 2. Try the fewest racks that have enough room by the count.
-            if found := attempt_on(_best_fit(domain, count, len(main))):
+            if found := try_on_racks(_best_fit_racks(domain, count, len(main))):
                 return found
             # 3. If these racks fail but the whole domain works, find the number of racks by bisection.
-            if count < len(domain) and (found := attempt_on(domain)):
+            if count < len(domain) and (found := try_on_racks(domain)):
                 too_few, enough = count - 1, len(domain)
                 while enough - too_few > 1:
                     middle = (too_few + enough) // 2
-                    if fewer := attempt_on(domain[:middle]):
+                    if fewer := try_on_racks(domain[:middle]):
                         found, enough = fewer, middle
                     else:
                         too_few = middle
@@ -71,25 +71,25 @@ def in_fewest_racks(
     return None
 
 
-def _main_kind(members: Sequence[Member], usage: NodeUsage) -> list[Member]:
+def _dominant_members(members: Sequence[Member], usage: NodeUsage) -> list[Member]:
     """Of the sets of members that request the same, the set with the most GPUs, then with the most Pods."""
     kinds: dict[object, list[Member]] = {}
     for pod, shape in members:
         kinds.setdefault((shape.requests, shape.claimant is None), []).append((pod, shape))
 
-    def size(kind: list[Member]) -> tuple[int, int]:
+    def gpus_and_pods(kind: list[Member]) -> tuple[int, int]:
         return len(kind) * sum(amount for _, amount in usage.ask(kind[0][1]).gpus), len(kind)
 
-    return max(kinds.values(), key=size)
+    return max(kinds.values(), key=gpus_and_pods)
 
 
-def _racks(
+def _racks_by_room(
     branch: GroupToTry, levels: Sequence[str], main: Sequence[Member], usage: NodeUsage
 ) -> list[_Rack]:
     """All racks with their room for `main`: first those with running members, then by room."""
     shape, columns = main[0][1], usage.columns
     allowed = eligibility(usage, shape.without_claims).allowed
-    capacity = np.where(allowed, usage.capacity(shape, slice(None), _MANY), 0)
+    capacity = np.where(allowed, usage.capacity(shape, slice(None), _UNLIMITED), 0)
     running = {tuple(map(each.labels.get, levels)) for each in branch.all_running()}
     numbers = np.array([columns.domains(level).of for level in levels])  # (levels, N)
     by_path = np.lexsort(numbers[::-1])
@@ -98,14 +98,14 @@ def _racks(
         if numbers[-1, rows[0]] == NO_DOMAIN:
             continue
         room = int(capacity[rows].sum())
-        if room and (shape.peer is not None or shape.claimant):  # resources alone do not tell
-            room = len(run_leaf(usage.among(rows), main, minimum=0, bound=0).placed)
+        if room and (shape.peer is not None or shape.claimant):  # resources alone do not determine the room
+            room = len(try_pod_group(usage.among(rows), main, minimum=0, bound=0).placed)
         path = tuple(map(columns.facts[rows[0]].labels.get, levels))
         racks.append(_Rack(path, rows, room, path in running))
     return sorted(racks, key=lambda rack: (not rack.has_members, -rack.room))
 
 
-def _domains(racks: Sequence[_Rack], depth: int, needed: int) -> Iterator[tuple[int, list[_Rack]]]:
+def _domains_with_room(racks: Sequence[_Rack], depth: int, needed: int) -> Iterator[tuple[int, list[_Rack]]]:
     """The domains with paths of length `depth` that have all running members, and room for `needed` more.
 
     Of each: how many racks it takes, and all its racks in the order in which to take them.
@@ -122,7 +122,7 @@ def _domains(racks: Sequence[_Rack], depth: int, needed: int) -> Iterator[tuple[
         yield max(bisect_left(sums, needed), in_use), domain
 
 
-def _best_fit(domain: Sequence[_Rack], count: int, needed: int) -> list[_Rack]:
+def _best_fit_racks(domain: Sequence[_Rack], count: int, needed: int) -> list[_Rack]:
     """The first `count` racks, but the last is the smallest that will do, to leave large racks to others."""
     *first, last = domain[:count]
     if not last.has_members:
@@ -131,6 +131,6 @@ def _best_fit(domain: Sequence[_Rack], count: int, needed: int) -> list[_Rack]:
     return [*first, last]
 
 
-def _tightest(choice: tuple[int, list[_Rack]]) -> tuple[int, int, int]:
+def _tightness_key(choice: tuple[int, list[_Rack]]) -> tuple[int, int, int]:
     count, domain = choice
     return count, sum(rack.room for rack in domain), int(domain[0].rows[0])

@@ -13,15 +13,15 @@ from ganger.domain.kube import messages as texts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
-from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose
+from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose_unschedulable
 from ganger.domain.scheduling.nominated_nodes import nominated_row
-from ganger.domain.scheduling.quorum import QuorumCheck, quorum
+from ganger.domain.scheduling.quorum import QuorumCheck, check_quorum
 from ganger.domain.state.objects import Pod
 
 Member: TypeAlias = tuple[Pod, PodShape]
 
 
-class Misfit(msgspec.Struct):
+class UnfitMembers(msgspec.Struct):
     """Members of one shape that did not fit, and why. `after` counts the members placed before them."""
 
     shape: PodShape
@@ -42,11 +42,11 @@ class LeafResult(msgspec.Struct):
     scheduled: int = 0
     remaining: int = 0
     placed: list[tuple[Pod, int]] = msgspec.field(default_factory=list)
-    misfits: list[Misfit] = msgspec.field(default_factory=list)
+    misfits: list[UnfitMembers] = msgspec.field(default_factory=list)
     untried: list[Pod] = msgspec.field(default_factory=list)
 
 
-def run_leaf(
+def try_pod_group(
     usage: NodeUsage,
     members: Sequence[Member],
     *,
@@ -63,14 +63,14 @@ def run_leaf(
     """
     result = LeafResult(succeeded=False, scheduled=bound, remaining=len(members))
     # 1. With too few Pods, the gang is refused before any node is evaluated.
-    if quorum(minimum, bound, len(members)) is QuorumCheck.IMPOSSIBLE:
+    if check_quorum(minimum, bound, len(members)) is QuorumCheck.IMPOSSIBLE:
         result.text = texts.flagged(texts.minimum_not_satisfiable(minimum, bound, len(members)))
         result.untried = [pod for pod, _ in members]
         return result
     start = 0
     while start < len(members) and (most is None or len(result.placed) < most):
         # 2. A member takes its nominated node if it fits there.
-        if _take_nominated(usage, members[start], result):
+        if _try_nominated_node(usage, members[start], result):
             start += 1
             continue
         # 3. Consecutive members of one shape are placed together, up to a member with a nominated node.
@@ -80,14 +80,17 @@ def run_leaf(
             end += 1
         if most is not None:
             end = min(end, start + most - len(result.placed))
-        stopped_at = _try_run(usage, members[start:end], shape, minimum, needed, result)
+        stopped_at = _try_members_of_shape(usage, members[start:end], shape, minimum, needed, result)
         # 4. If the minimum is out of reach or a filter has failed, forget all assumed members.
         if stopped_at is not None:
             result.text = texts.minimum_not_satisfiable(minimum, result.scheduled, result.remaining)
-            if quorum(minimum, result.scheduled, result.remaining) is not QuorumCheck.IMPOSSIBLE and needed:
+            if (
+                check_quorum(minimum, result.scheduled, result.remaining) is not QuorumCheck.IMPOSSIBLE
+                and needed
+            ):
                 result.text = texts.NEEDED_MEMBER
             result.untried = [pod for pod, _ in members[start + stopped_at :]]
-            _give_up(usage, members, result)
+            _undo_placements(usage, members, result)
             return result
         start = end
     result.untried = [pod for pod, _ in members[start:]]
@@ -95,7 +98,7 @@ def run_leaf(
     return result
 
 
-def _take_nominated(usage: NodeUsage, member: Member, result: LeafResult) -> bool:
+def _try_nominated_node(usage: NodeUsage, member: Member, result: LeafResult) -> bool:
     """Assume a member on its nominated node if it fits there, whatever the scores are."""
     pod, shape = member
     row = nominated_row(usage, pod, shape)
@@ -108,7 +111,7 @@ def _take_nominated(usage: NodeUsage, member: Member, result: LeafResult) -> boo
     return True
 
 
-def _try_run(
+def _try_members_of_shape(
     usage: NodeUsage,
     run: Sequence[Member],
     shape: PodShape,
@@ -126,7 +129,7 @@ def _try_run(
     result.remaining -= len(rows)
     if len(rows) == len(run):
         return None
-    misfit = Misfit(shape, diagnose(usage, shape), [], after=len(result.placed))
+    misfit = UnfitMembers(shape, diagnose_unschedulable(usage, shape), [], after=len(result.placed))
     result.misfits.append(misfit)
     for index in range(len(rows), len(run)):
         misfit.pods.append(run[index][0])
@@ -134,13 +137,13 @@ def _try_run(
         if (
             misfit.diagnosis.failed
             or run[index][0].key in needed
-            or quorum(minimum, result.scheduled, result.remaining) is QuorumCheck.IMPOSSIBLE
+            or check_quorum(minimum, result.scheduled, result.remaining) is QuorumCheck.IMPOSSIBLE
         ):
             return index + 1
     return None
 
 
-def _give_up(usage: NodeUsage, members: Sequence[Member], result: LeafResult) -> None:
+def _undo_placements(usage: NodeUsage, members: Sequence[Member], result: LeafResult) -> None:
     shapes = {pod.key: shape for pod, shape in members}
     for pod, row in reversed(result.placed):
         usage.forget(row, shapes[pod.key])

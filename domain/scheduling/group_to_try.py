@@ -1,11 +1,11 @@
-"""What a cycle tries: a group with its pending members in order, or with its child groups and theirs."""
+"""The input of an attempt: a group with its pending members in order, or with its child groups."""
 
 from collections.abc import Callable, Iterator, Sequence
 from typing import NamedTuple
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.scheduling.gang import Member
-from ganger.domain.scheduling.placements import Running
+from ganger.domain.scheduling.placements import RunningMember
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Pod
 from ganger.domain.state.queue import Entity
@@ -16,7 +16,7 @@ class GroupToTry(NamedTuple):
     """A group, with the members and child groups to try.
 
     For a PodGroup, `members` are tried in order, and `bound` other members are on nodes already; `running`
-    says where, if a topology constraint applies. `most` limits how many members are placed. In a composite,
+    shows where, if a topology constraint applies. `most` limits how many members are placed. In a composite,
     it limits the child groups, both running and newly started.
 
     Under the policy `gpu`, `prefers` lists node labels from the widest level down: the group prefers one
@@ -28,19 +28,19 @@ class GroupToTry(NamedTuple):
     children: "tuple[GroupToTry, ...]" = ()
     members: tuple[Member, ...] = ()
     bound: int = 0
-    running: tuple[Running, ...] = ()
+    running: tuple[RunningMember, ...] = ()
     most: int | None = None
     prefers: tuple[str, ...] | None = None
     leader_subgroups: "tuple[GroupToTry, ...]" = ()
     needed: frozenset[str] = frozenset()
 
-    def lean(self) -> "GroupToTry":
+    def with_minimal_children(self) -> "GroupToTry":
         """A copy in which each descendant gets only its minimum of members or groups."""
-        return self._replace(children=tuple(child.least() for child in self.children))
+        return self._replace(children=tuple(child.limited_to_minimum() for child in self.children))
 
-    def least(self) -> "GroupToTry":
-        """Like `lean`, but the group itself also gets only its minimum."""
-        return self.lean()._replace(most=max(self.group.min_count - self.bound, 0))
+    def limited_to_minimum(self) -> "GroupToTry":
+        """Like `with_minimal_children`, but the group itself also gets only its minimum."""
+        return self.with_minimal_children()._replace(most=max(self.group.min_count - self.bound, 0))
 
     def without_preferences(self) -> "GroupToTry":
         """A copy in which neither the group nor a descendant prefers a rack."""
@@ -48,7 +48,7 @@ class GroupToTry(NamedTuple):
             prefers=None, children=tuple(each.without_preferences() for each in self.children)
         )
 
-    def turns(self) -> "Iterator[tuple[GroupToTry, int | None]]":
+    def children_with_limits(self) -> "Iterator[tuple[GroupToTry, int | None]]":
         """The children in order, each with a limit: it is not tried if so many groups have started.
 
         The limit is `most`, less the children that come later and run already. None means no limit.
@@ -56,15 +56,15 @@ class GroupToTry(NamedTuple):
         if self.most is None:
             yield from ((child, None) for child in self.children)
             return
-        kept = sum(child.runs for child in self.children)
+        running_later = sum(child.has_minimum_running for child in self.children)
         for child in self.children:
-            kept -= child.runs
-            yield child, None if child.runs else self.most - kept
+            running_later -= child.has_minimum_running
+            yield child, None if child.has_minimum_running else self.most - running_later
 
     @property
-    def runs(self) -> bool:
+    def has_minimum_running(self) -> bool:
         """Whether its minimum is met already, by running members or groups."""
-        running = self.bound if self.is_leaf else sum(child.runs for child in self.children)
+        running = self.bound if self.is_leaf else sum(child.has_minimum_running for child in self.children)
         return running >= self.group.min_count
 
     @property
@@ -72,60 +72,60 @@ class GroupToTry(NamedTuple):
         """Whether it is a PodGroup."""
         return self.group.kind == POD_GROUP
 
-    def each(self) -> "Iterator[GroupToTry]":
+    def walk_groups(self) -> "Iterator[GroupToTry]":
         """The group and all below it, parents first."""
         yield self
         for child in self.children:
-            yield from child.each()
+            yield from child.walk_groups()
 
     def all_members(self) -> Iterator[Member]:
         """The members to be tried in it and below it."""
-        for branch in self.each():
+        for branch in self.walk_groups():
             yield from branch.members
 
-    def all_running(self) -> Iterator[Running]:
+    def all_running(self) -> Iterator[RunningMember]:
         """The members on nodes in it and below it."""
-        for branch in self.each():
+        for branch in self.walk_groups():
             yield from branch.running
 
     def sole_shape(self) -> PodShape | None:
         """The shape of all members to try; None if there are several shapes, or no members."""
-        if any(each.leader_subgroups or each.prefers for each in self.each()):
+        if any(each.leader_subgroups or each.prefers for each in self.walk_groups()):
             return None
         shapes = {shape for _, shape in self.all_members()}
         return shapes.pop() if len(shapes) == 1 else None
 
 
-def pending_in(state: State, leaf: Tree) -> list[Pod]:
+def sorted_pending_pods(state: State, leaf: Tree) -> list[Pod]:
     """The pending Pods of a PodGroup, in the order in which they are tried.
 
     Under the policy `gpu`, those with the most GPUs are first, unless a Pod has a required affinity:
     it may need an earlier member beside it.
     """
-    pods = sorted((state.pods[key] for key in state.members_of(leaf.group.key).pending), key=_turn)
-    if state.policy is not None and not any(_needs_peer(pod) for pod in pods):
+    pods = sorted((state.pods[key] for key in state.members_of(leaf.group.key).pending), key=_member_sort_key)
+    if state.policy is not None and not any(_has_required_affinity(pod) for pod in pods):
         pods.sort(key=state.gpus_of, reverse=True)
     return pods
 
 
-def _needs_peer(pod: Pod) -> bool:
+def _has_required_affinity(pod: Pod) -> bool:
     return (terms := pod.spec.peer.terms) is not None and bool(terms.affinity)
 
 
-def _turn(pod: Pod) -> tuple[int, int, int, str]:
+def _member_sort_key(pod: Pod) -> tuple[int, int, int, str]:
     """The sort key in a group: Pods that failed more often first, then older ones."""
     return (-pod.attempts, pod.queued_us, pod.arrival, pod.key)
 
 
-def members_of(state: State, entity: Entity) -> list[Pod]:
+def pods_to_try(state: State, entity: Entity) -> list[Pod]:
     """The Pods that an attempt would try, in their order."""
     if entity.is_pod:
         return [pod for pod in state.pending_of(entity) if pod.deletion is None]
-    waiting = (pod for leaf in state.tree_of(entity).leaves() for pod in pending_in(state, leaf))
+    waiting = (pod for leaf in state.tree_of(entity).leaves() for pod in sorted_pending_pods(state, leaf))
     return [pod for pod in waiting if pod.deletion is None]
 
 
-def branch_of(
+def build_group_to_try(
     state: State, tree: Tree, members: Sequence[Member], prepare: Callable[[State, GroupToTry], GroupToTry]
 ) -> GroupToTry:
     """The GroupToTry for `tree`, with the `members` of all its PodGroups. `prepare` adjusts each group."""
@@ -133,23 +133,23 @@ def branch_of(
     for member in members:
         by_group.setdefault(member[0].group, []).append(member)
 
-    def branch(tree: Tree, constrained: bool) -> GroupToTry:
+    def build_subtree(tree: Tree, constrained: bool) -> GroupToTry:
         group = tree.group
         if group.kind == COMPOSITE:
             top = prepare(state, GroupToTry(group))
             constrained = constrained or group.topology_key is not None or top.prefers is not None
-            return top._replace(children=tuple(branch(child, constrained) for child in tree.children))
+            return top._replace(children=tuple(build_subtree(child, constrained) for child in tree.children))
         own = tuple(by_group.get(group.key, ()))
         leaf = prepare(state, GroupToTry(group, members=own, bound=len(state.members_of(group.key).bound)))
         has_domain = constrained or leaf.prefers or leaf.group.topology_key
-        return leaf._replace(running=tuple(_running(state, group))) if has_domain else leaf
+        return leaf._replace(running=tuple(_running_members(state, group))) if has_domain else leaf
 
-    return branch(tree, constrained=False)
+    return build_subtree(tree, constrained=False)
 
 
-def _running(state: State, group: Group) -> Iterator[Running]:
+def _running_members(state: State, group: Group) -> Iterator[RunningMember]:
     """The members of a PodGroup that are on nodes, oldest first."""
     bound = [state.pods[key] for key in state.members_of(group.key).bound]
     for pod in sorted(bound, key=lambda pod: pod.arrival):
         labels = state.nodes.facts(pod.node).labels if pod.node in state.node_records else {}
-        yield Running(pod.key.partition("/")[2], labels)
+        yield RunningMember(pod.key.partition("/")[2], labels)

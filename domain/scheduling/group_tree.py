@@ -1,12 +1,13 @@
 """Scheduling a tree of groups: each group all or nothing, in order, each within its topology domain.
 
-The attempt is a recursion. `_run` chooses the nodes that a group may use, and `_try` places its members, or
-calls `_run` for its children. After a success the members stay assumed in the node usage, so the next group
-sees what is left. After a refusal the node usage is as it was before.
+The attempt is a recursion. `_schedule_group` chooses the nodes that a group may use, and `_try_on_all_nodes`
+places its members, or calls `_schedule_group` for its children. After a success the members stay assumed in
+the node usage, so the next group sees what is left. After a refusal the node usage is as it was before.
 
-A group with a topology constraint must be tried in each domain, and the best domain is kept. There are three
-ways to do that (`_choose`), with the same result: by counting (`survey_domains`), in all domains at once
-(`fill_domains`), or, where members or rules are of many kinds, in one domain after the other.
+A group with a topology constraint must be tried in each domain, and the best domain is chosen. There are
+three ways to do that (`_schedule_in_best_domain`), with the same result: by counting (`survey_domains`), in
+all domains at once (`fill_domains`), or, where members or rules are of many kinds, in one domain after the
+other.
 
 Source: kube-scheduler 1.37, PodGroup scheduling cycle, with the texts of 1.38 for composites; KEP-6012,
 KEP-5732.
@@ -26,20 +27,20 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log.events import PlacementFinding
 from ganger.domain.nodes.node_columns import Whole
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.fewest_racks import in_fewest_racks
-from ganger.domain.scheduling.gang import Misfit, run_leaf
+from ganger.domain.scheduling.fewest_racks import try_in_fewest_racks
+from ganger.domain.scheduling.gang import UnfitMembers, try_pod_group
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.scheduling.homogeneity import Fault, Rule
+from ganger.domain.scheduling.homogeneity import Fault, TreeRule
 from ganger.domain.scheduling.placement_score import best_domain
-from ganger.domain.scheduling.placements import UndeterminedDomain, candidates, most_nominated
-from ganger.domain.scheduling.quorum import QuorumCheck, quorum
+from ganger.domain.scheduling.placements import UndeterminedDomain, candidate_domains, most_nominated_domain
+from ganger.domain.scheduling.quorum import QuorumCheck, check_quorum
 from ganger.domain.scheduling.survey_domains import (
     can_fill_domains,
     can_survey,
     fill_domains,
-    shortfall,
-    shortfalls,
-    survey,
+    shortfall_finding,
+    shortfall_findings,
+    survey_all_domains,
 )
 from ganger.domain.state.objects import Pod
 
@@ -54,9 +55,7 @@ class GroupStatus(enum.Enum):
     """Not reached. At the end, such a group gets the status of a group above it."""
 
 
-class Placed(NamedTuple):
-    """A member with its node."""
-
+class PlacedPod(NamedTuple):
     pod: Pod
     shape: PodShape
     node: str
@@ -76,15 +75,15 @@ class GroupOutcome(msgspec.Struct):
     text: str = ""
     scheduled: int = 0
     remaining: int = 0
-    placed: list[Placed] = msgspec.field(default_factory=list)
-    misfits: list[Misfit] = msgspec.field(default_factory=list)
+    placed: list[PlacedPod] = msgspec.field(default_factory=list)
+    misfits: list[UnfitMembers] = msgspec.field(default_factory=list)
     untried: list[Pod] = msgspec.field(default_factory=list)
     children: "list[GroupOutcome]" = msgspec.field(default_factory=list)
     domain: str | None = None
     placements: tuple[PlacementFinding, ...] = ()
     refused_with: str | None = None
     """The subject of the ancestor from which the group inherits its status; None if the status is its own."""
-    broken: Rule | None = None
+    broken: TreeRule | None = None
     """The rule that the group or a descendant breaks, if its error is not inherited."""
     lean: bool = False
     """For a root: whether each group got its minimum before any got more."""
@@ -98,59 +97,59 @@ class GroupOutcome(msgspec.Struct):
     def succeeded(self) -> bool:
         return self.status is GroupStatus.SUCCESS
 
-    def each(self) -> "Iterator[GroupOutcome]":
+    def walk_outcomes(self) -> "Iterator[GroupOutcome]":
         """The outcomes of the group and of all below it, parents first."""
         yield self
         for child in self.children:
-            yield from child.each()
+            yield from child.walk_outcomes()
 
 
-def run_tree(root: GroupToTry, usage: NodeUsage, *, lean: bool = False) -> GroupOutcome:
+def schedule_tree(root: GroupToTry, usage: NodeUsage, *, lean: bool = False) -> GroupOutcome:
     """Try the tree of `root` as a whole. On success, the placed members stay assumed in `usage`.
 
-    With `lean`, a greedy pass in which some group fails is followed by a lean pass (`_lean_if_better`). A
+    With `lean`, a greedy pass in which some group fails is followed by a lean pass (`_try_lean_pass`). A
     tree that succeeds without placing any Pod is refused, so that preemption is tried.
     """
     outcome = try_tree(root, usage, lean=lean)
     if outcome.succeeded and not outcome.placed:
         outcome.status, outcome.text = GroupStatus.UNSCHEDULABLE, texts.flagged()
-    _pass_down(outcome, None)
+    _propagate_failure(outcome, None)
     return outcome
 
 
 def try_tree(root: GroupToTry, usage: NodeUsage, *, lean: bool = False) -> GroupOutcome:
-    """Like `run_tree`, but groups inherit no status, and a tree can succeed without placing a Pod."""
+    """Like `schedule_tree`, but groups inherit no status, and a tree can succeed without placing a Pod."""
     # 1. The greedy pass: each group gets all members that fit before the next group is tried.
-    outcome = _run(root, usage, alone=root.is_leaf)
+    outcome = _schedule_group(root, usage, alone=root.is_leaf)
     # 2. If a group failed, its siblings may have used the capacity for members beyond their minimum.
-    if lean and not root.is_leaf and not all(each.succeeded for each in outcome.each()):
-        outcome = _lean_if_better(root, usage, outcome)
+    if lean and not root.is_leaf and not all(each.succeeded for each in outcome.walk_outcomes()):
+        outcome = _try_lean_pass(root, usage, outcome)
     # 3. The rack that one group prefers may be the only place for another group: try without preferences.
-    has_preferences = any(each.prefers for child in root.children for each in child.each())
-    if has_preferences and not all(each.succeeded for each in outcome.each()):
+    has_preferences = any(each.prefers for child in root.children for each in child.walk_groups())
+    if has_preferences and not all(each.succeeded for each in outcome.walk_outcomes()):
         forget_assumed(outcome.placed if outcome.succeeded else (), usage)
         no_preferences = try_tree(root.without_preferences(), usage, lean=lean)
-        if _started(no_preferences) > _started(outcome):
+        if _count_started_groups(no_preferences) > _count_started_groups(outcome):
             return no_preferences
         forget_assumed(no_preferences.placed if no_preferences.succeeded else (), usage)
-        _assume(outcome.placed if outcome.succeeded else (), usage)
+        _assume_placed(outcome.placed if outcome.succeeded else (), usage)
     return outcome
 
 
-def _lean_if_better(root: GroupToTry, usage: NodeUsage, greedy: GroupOutcome) -> GroupOutcome:
+def _try_lean_pass(root: GroupToTry, usage: NodeUsage, greedy: GroupOutcome) -> GroupOutcome:
     """The outcome of a second, lean pass if it starts more groups than `greedy`, else `greedy`."""
     if greedy.status is GroupStatus.ERROR:
         return greedy
     # 1. Undo the greedy pass, and start as many groups as possible, each with only its minimum.
     if greedy.succeeded:
         forget_assumed(greedy.placed, usage)
-    outcome = _run(root.lean(), usage)
+    outcome = _schedule_group(root.with_minimal_children(), usage)
     if outcome.succeeded:
-        _start_rest(outcome, usage)
+        _start_extra_groups(outcome, usage)
     # 2. If more groups start, add the members beyond the minimum. An error in one group is an error of the
     # whole tree, whatever the order in which groups are tried.
-    if not _has_error(outcome) and _started(outcome) > _started(greedy):
-        _place_rest(outcome, usage)
+    if not _has_error(outcome) and _count_started_groups(outcome) > _count_started_groups(greedy):
+        _place_extra_members(outcome, usage)
         if not _has_error(outcome):
             outcome.lean = True
             return outcome
@@ -158,20 +157,19 @@ def _lean_if_better(root: GroupToTry, usage: NodeUsage, greedy: GroupOutcome) ->
     if outcome.succeeded:
         forget_assumed(outcome.placed, usage)
     if greedy.succeeded:
-        _assume(greedy.placed, usage)
+        _assume_placed(greedy.placed, usage)
     return greedy
 
 
 def _has_error(outcome: GroupOutcome) -> bool:
-    return any(each.status is GroupStatus.ERROR for each in outcome.each())
+    return any(each.status is GroupStatus.ERROR for each in outcome.walk_outcomes())
 
 
-def _started(outcome: GroupOutcome) -> int:
-    """How many groups start: the group itself and those below it."""
-    return 1 + sum(map(_started, outcome.children)) if outcome.succeeded else 0
+def _count_started_groups(outcome: GroupOutcome) -> int:
+    return 1 + sum(map(_count_started_groups, outcome.children)) if outcome.succeeded else 0
 
 
-def _start_rest(outcome: GroupOutcome, usage: NodeUsage) -> list[Placed]:
+def _start_extra_groups(outcome: GroupOutcome, usage: NodeUsage) -> list[PlacedPod]:
     """Try the child groups beyond the minimum of each composite, each child with only its own minimum.
 
     Parents come first, and children stay in the domain of their composite. The placed members are assumed in
@@ -179,23 +177,23 @@ def _start_rest(outcome: GroupOutcome, usage: NodeUsage) -> list[Placed]:
     """
     if outcome.branch.is_leaf:
         return []
-    inner = inside(outcome, usage)
-    placed: list[Placed] = []
+    inner = usage_in_domain(outcome, usage)
+    placed: list[PlacedPod] = []
     for index, child in enumerate(outcome.children):
         if child.status is GroupStatus.UNTRIED:
-            tried = outcome.children[index] = _run(child.branch, inner)
+            tried = outcome.children[index] = _schedule_group(child.branch, inner)
             outcome.remaining -= 1
             outcome.scheduled += tried.succeeded
             placed += tried.placed if tried.succeeded else []
     for child in outcome.children:
-        placed += _start_rest(child, inner) if child.succeeded else []
+        placed += _start_extra_groups(child, inner) if child.succeeded else []
     if inner is not usage:
-        _assume(placed, usage)
+        _assume_placed(placed, usage)
     outcome.placed += placed
     return placed
 
 
-def inside(outcome: GroupOutcome, usage: NodeUsage) -> NodeUsage:
+def usage_in_domain(outcome: GroupOutcome, usage: NodeUsage) -> NodeUsage:
     """The part of `usage` in the domain of `outcome`; `usage` itself if the group has no domain."""
     key = outcome.branch.group.topology_key
     if key is None or outcome.domain is None:
@@ -203,12 +201,12 @@ def inside(outcome: GroupOutcome, usage: NodeUsage) -> NodeUsage:
     return usage.inside(key, outcome.domain)
 
 
-def _place_rest(outcome: GroupOutcome, usage: NodeUsage) -> list[Placed]:
+def _place_extra_members(outcome: GroupOutcome, usage: NodeUsage) -> list[PlacedPod]:
     """Try the members beyond the minimum of each PodGroup that started, in the order of the tree.
 
     Members stay in the domain of their groups. The placed members are assumed in `usage` and returned.
     """
-    inner = inside(outcome, usage)
+    inner = usage_in_domain(outcome, usage)
     if outcome.branch.is_leaf:
         untried = {pod.key for pod in outcome.untried}
         rest = tuple(member for member in outcome.branch.members if member[0].key in untried)
@@ -217,77 +215,82 @@ def _place_rest(outcome: GroupOutcome, usage: NodeUsage) -> list[Placed]:
         outcome.status, outcome.scheduled, outcome.remaining = more.status, more.scheduled, more.remaining
         outcome.misfits, outcome.untried, placed = [*outcome.misfits, *more.misfits], [], more.placed
     else:
-        placed = [each for child in outcome.children if child.succeeded for each in _place_rest(child, inner)]
+        placed = [
+            each
+            for child in outcome.children
+            if child.succeeded
+            for each in _place_extra_members(child, inner)
+        ]
     if inner is not usage:
-        _assume(placed, usage)
+        _assume_placed(placed, usage)
     outcome.placed += placed
     return placed
 
 
-def fail_tree(root: GroupToTry, fault: Fault) -> GroupOutcome:
+def tree_error_outcome(root: GroupToTry, fault: Fault) -> GroupOutcome:
     """The outcome of a tree that breaks a rule, so that nothing of it is tried."""
-    outcome = _failed(root, fault)
-    _pass_down(outcome, None)
+    outcome = _error_outcome(root, fault)
+    _propagate_failure(outcome, None)
     return outcome
 
 
-def forget_assumed(placed: Sequence[Placed], usage: NodeUsage) -> None:
+def forget_assumed(placed: Sequence[PlacedPod], usage: NodeUsage) -> None:
     """Take the `placed` members off their nodes in `usage`."""
     for _, shape, node in reversed(placed):
         usage.forget(usage.columns.row[node], shape)
 
 
-def _assume(placed: Sequence[Placed], usage: NodeUsage) -> None:
+def _assume_placed(placed: Sequence[PlacedPod], usage: NodeUsage) -> None:
     for shape, alike in groupby(placed, key=lambda each: each.shape):
         usage.assume_all([usage.columns.row[each.node] for each in alike], shape)
 
 
-def _run(branch: GroupToTry, usage: NodeUsage, *, alone: bool = False) -> GroupOutcome:
+def _schedule_group(branch: GroupToTry, usage: NodeUsage, *, alone: bool = False) -> GroupOutcome:
     """Try one group on the nodes of `usage`. `alone` means that it is a PodGroup without a parent.
 
     The message of a refusal mentions placements, unless the group is alone and has no constraint.
     """
     if branch.prefers is not None:
-        return _run_in_fewest_racks(branch, branch.prefers[-1], usage, alone=alone)
+        return _schedule_in_fewest_racks(branch, branch.prefers[-1], usage, alone=alone)
     if branch.group.topology_key is not None:
-        return _choose(branch, usage)
-    outcome = _try(branch, usage)
+        return _schedule_in_best_domain(branch, usage)
+    outcome = _try_on_all_nodes(branch, usage)
     if outcome.status is GroupStatus.UNSCHEDULABLE and not alone:
         outcome.text = texts.no_placement(1, outcome.text)
     return outcome
 
 
-def _run_in_fewest_racks(branch: GroupToTry, key: str, usage: NodeUsage, *, alone: bool) -> GroupOutcome:
+def _schedule_in_fewest_racks(branch: GroupToTry, key: str, usage: NodeUsage, *, alone: bool) -> GroupOutcome:
     """Try a group that prefers one rack, which is a domain of the label `key`."""
     # 1. Try the group without its preference, to learn how many members fit.
     plain = branch._replace(prefers=None)
-    anywhere = _run(plain, usage, alone=alone)
+    anywhere = _schedule_group(plain, usage, alone=alone)
     placed = anywhere.placed if anywhere.succeeded else []
     # A refused group can still fit a rack: with Pod affinity, its first member may have chosen a small one.
     members = [each[:2] for each in placed] if anywhere.succeeded else list(branch.all_members())
     if anywhere.status is GroupStatus.ERROR or not members:
         return anywhere
 
-    # 2. Look for the fewest racks that take as many members. If that fails, keep the result of step 1.
-    def attempt(inner: NodeUsage) -> GroupOutcome | None:
-        tried = _run(plain, inner, alone=alone)
+    # 2. Look for the fewest racks that take as many members. If that fails, use the result of step 1.
+    def try_on_nodes(inner: NodeUsage) -> GroupOutcome | None:
+        tried = _schedule_group(plain, inner, alone=alone)
         return tried if tried.succeeded and len(tried.placed) >= len(placed) else None
 
     forget_assumed(placed, usage)
-    outcome = in_fewest_racks(branch, members, usage, attempt) or anywhere
+    outcome = try_in_fewest_racks(branch, members, usage, try_on_nodes) or anywhere
     if outcome.succeeded:
-        _assume(outcome.placed, usage)
+        _assume_placed(outcome.placed, usage)
         labels = [usage.columns.facts[usage.columns.row[each.node]].labels for each in outcome.placed]
         racks = {each.get(key) for each in (*labels, *(member.labels for member in branch.running))}
-        # The finding names a single rack, unless members are still to be tried, which must not be kept in it.
+        # The finding names a single rack, unless members are still to be tried, which must not be confined to
+        # it.
         if len(racks) == 1 and branch.is_leaf and not (outcome.domain or outcome.untried or None in racks):
             outcome.branch = plain._replace(group=replace(branch.group, topology_key=key))
             outcome.domain = racks.pop()
     return outcome
 
 
-def _try(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
-    """Try one group on all nodes of `usage`."""
+def _try_on_all_nodes(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
     if branch.leader_subgroups:
         return _try_leader_subgroups(branch, usage)
     return _try_members(branch, usage) if branch.is_leaf else _try_children(branch, usage)
@@ -298,13 +301,13 @@ def _try_leader_subgroups(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
 
     On success, `placed` includes the stand-ins. A refusal names only real Pods.
     """
-    placed: list[Placed] = []
+    placed: list[PlacedPod] = []
     for subgroup in branch.leader_subgroups:
-        outcome = _run(subgroup, usage, alone=True)
+        outcome = _schedule_group(subgroup, usage, alone=True)
         if not outcome.succeeded:
             forget_assumed(placed, usage)
             leader = subgroup.members[0][0]
-            misfits = [_as_leaders(each, subgroup) for each in outcome.misfits[-1:]]
+            misfits = [_attribute_to_leader(each, subgroup) for each in outcome.misfits[-1:]]
             untried = [pod for pod, _ in branch.members if not (misfits and pod is leader)]
             tried = branch._replace(group=subgroup.group) if outcome.placements else branch
             return replace(outcome, branch=tried, placed=[], misfits=misfits, untried=untried)
@@ -312,8 +315,8 @@ def _try_leader_subgroups(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
     return GroupOutcome(branch, GroupStatus.SUCCESS, scheduled=branch.bound + len(placed), placed=placed)
 
 
-def _as_leaders(misfit: Misfit, subgroup: GroupToTry) -> Misfit:
-    """`misfit` as a refusal of the leader. If a stand-in did not fit, the message says so."""
+def _attribute_to_leader(misfit: UnfitMembers, subgroup: GroupToTry) -> UnfitMembers:
+    """Return `misfit` as a refusal of the leader. The message mentions a stand-in that did not fit."""
     (leader, _), *followers = subgroup.members
     diagnosis = misfit.diagnosis
     if misfit.pods[0] is not leader:
@@ -324,11 +327,11 @@ def _as_leaders(misfit: Misfit, subgroup: GroupToTry) -> Misfit:
 
 def _try_members(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
     minimum, most = branch.group.min_count, branch.most
-    leaf = run_leaf(
+    leaf = try_pod_group(
         usage, branch.members, minimum=minimum, bound=branch.bound, most=most, needed=branch.needed
     )
     if leaf.misfits and leaf.misfits[-1].diagnosis.failed:
-        return _filter_failed(branch, leaf.misfits[-1])
+        return _filter_error_outcome(branch, leaf.misfits[-1])
     names = usage.names
     shapes = {pod.key: shape for pod, shape in branch.members}
     return GroupOutcome(
@@ -337,7 +340,7 @@ def _try_members(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
         leaf.text,
         leaf.scheduled,
         leaf.remaining,
-        [Placed(pod, shapes[pod.key], names[row]) for pod, row in leaf.placed],
+        [PlacedPod(pod, shapes[pod.key], names[row]) for pod, row in leaf.placed],
         leaf.misfits,
         leaf.untried,
     )
@@ -350,12 +353,12 @@ def _try_children(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
     """
     minimum = branch.group.min_count
     outcome = GroupOutcome(branch, GroupStatus.SUCCESS, remaining=len(branch.children))
-    can_succeed = quorum(minimum, 0, outcome.remaining) is not QuorumCheck.IMPOSSIBLE
-    for child, enough in branch.turns():
+    can_succeed = check_quorum(minimum, 0, outcome.remaining) is not QuorumCheck.IMPOSSIBLE
+    for child, enough in branch.children_with_limits():
         if not can_succeed or (enough is not None and outcome.scheduled >= enough):
-            outcome.children.append(_not_reached(child))
+            outcome.children.append(_untried_outcome(child))
             continue
-        result = _run(child, usage)
+        result = _schedule_group(child, usage)
         outcome.children.append(result)
         if result.status is GroupStatus.ERROR:
             outcome.status, outcome.text = GroupStatus.ERROR, texts.child_error(result.text)
@@ -366,7 +369,9 @@ def _try_children(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
         if result.succeeded:
             outcome.scheduled += 1
             outcome.placed += result.placed
-        can_succeed = quorum(minimum, outcome.scheduled, outcome.remaining) is not QuorumCheck.IMPOSSIBLE
+        can_succeed = (
+            check_quorum(minimum, outcome.scheduled, outcome.remaining) is not QuorumCheck.IMPOSSIBLE
+        )
     if not can_succeed:
         if outcome.status is not GroupStatus.ERROR:
             outcome.status = GroupStatus.UNSCHEDULABLE
@@ -375,21 +380,21 @@ def _try_children(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
     return outcome
 
 
-def _failed(branch: GroupToTry, fault: Fault) -> GroupOutcome:
-    outcome = _not_reached(branch, GroupStatus.ERROR, fault.text)
+def _error_outcome(branch: GroupToTry, fault: Fault) -> GroupOutcome:
+    outcome = _untried_outcome(branch, GroupStatus.ERROR, fault.text)
     outcome.broken = fault.rule
     return outcome
 
 
-def _filter_failed(branch: GroupToTry, misfit: Misfit) -> GroupOutcome:
+def _filter_error_outcome(branch: GroupToTry, misfit: UnfitMembers) -> GroupOutcome:
     """The Pod on which a filter has failed gets the filter's error. The others get the error of the group."""
-    outcome = _failed(branch, Fault(Rule.FILTER, texts.member_error(misfit.diagnosis.message)))
+    outcome = _error_outcome(branch, Fault(TreeRule.FILTER, texts.member_error(misfit.diagnosis.message)))
     outcome.misfits = [misfit]
     outcome.untried = [pod for pod in outcome.untried if pod not in misfit.pods]
     return outcome
 
 
-def _not_reached(
+def _untried_outcome(
     branch: GroupToTry, status: GroupStatus = GroupStatus.UNTRIED, text: str = ""
 ) -> GroupOutcome:
     return GroupOutcome(
@@ -399,11 +404,11 @@ def _not_reached(
         scheduled=branch.bound,
         remaining=len(branch.members) if branch.is_leaf else len(branch.children),
         untried=[pod for pod, _ in branch.members],
-        children=[_not_reached(child) for child in branch.children],
+        children=[_untried_outcome(child) for child in branch.children],
     )
 
 
-def _pass_down(outcome: GroupOutcome, cause: GroupOutcome | None) -> None:
+def _propagate_failure(outcome: GroupOutcome, cause: GroupOutcome | None) -> None:
     """If `outcome` failed, pass its status to the descendants that did not fail by themselves.
 
     `cause` is the ancestor from which `outcome` inherits its status; None if the status is its own.
@@ -419,10 +424,10 @@ def _pass_down(outcome: GroupOutcome, cause: GroupOutcome | None) -> None:
                 name = above.branch.group.name
                 child.text = texts.refused_with_parent(name, above.text, parent=above is outcome)
             child.misfits, child.untried = [], [pod for pod, _ in child.branch.members]
-        _pass_down(child, above if inherits else None)
+        _propagate_failure(child, above if inherits else None)
 
 
-class _Trial(NamedTuple):
+class _DomainTrial(NamedTuple):
     """The `outcome` of a group in the domain `name`, and the `usage` of the domain's nodes afterwards."""
 
     name: str
@@ -430,27 +435,29 @@ class _Trial(NamedTuple):
     outcome: GroupOutcome
 
 
-def _choose(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
-    """Try a group in each domain that its constraint allows, and keep the best domain.
+def _schedule_in_best_domain(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
+    """Try a group in each domain that its constraint allows, and assume it in the best one.
 
     Nominated nodes do not decide the domain: a better domain may have become free since the preemption.
     """
     key = branch.group.topology_key
     assert key is not None
     try:
-        numbers = candidates(usage.columns, key, branch.all_running())
+        numbers = candidate_domains(usage.columns, key, branch.all_running())
     except UndeterminedDomain as undetermined:
-        return _failed(branch, undetermined.fault)
+        return _error_outcome(branch, undetermined.fault)
     if not numbers:
-        return _not_reached(branch, GroupStatus.UNSCHEDULABLE, texts.NO_PLACEMENTS)
+        return _untried_outcome(branch, GroupStatus.UNSCHEDULABLE, texts.NO_PLACEMENTS)
     if len(numbers) > 1 and can_survey(branch):
-        return _choose_by_survey(branch, usage, key, numbers)
+        return _choose_domain_by_survey(branch, usage, key, numbers)
     if len(numbers) > 1 and can_fill_domains(branch, usage):
-        return _choose_by_filling(branch, usage, key, numbers)
-    return _choose_by_trial(branch, usage, key, numbers)
+        return _choose_domain_by_filling(branch, usage, key, numbers)
+    return _choose_domain_by_trial(branch, usage, key, numbers)
 
 
-def _choose_by_trial(branch: GroupToTry, usage: NodeUsage, key: str, numbers: Sequence[int]) -> GroupOutcome:
+def _choose_domain_by_trial(
+    branch: GroupToTry, usage: NodeUsage, key: str, numbers: Sequence[int]
+) -> GroupOutcome:
     """Try `branch` in each of the domains `numbers`."""
     trials = {}
     for number in numbers:
@@ -459,83 +466,92 @@ def _choose_by_trial(branch: GroupToTry, usage: NodeUsage, key: str, numbers: Se
             return trials[number].outcome
     fitting = {number: trial.outcome.placed for number, trial in trials.items() if trial.outcome.succeeded}
     if fitting:
-        asked = np.array([_taken_by(placed, usage) for placed in fitting.values()]).T
+        asked = np.array([_total_usage_of(placed, usage) for placed in fitting.values()]).T
         best = best_domain(usage, key, list(fitting), [len(placed) for placed in fitting.values()], asked)
-        return _adopt(trials[best], usage)
+        return _adopt_trial(trials[best], usage)
     # The group fits in no domain: record what each domain lacks.
-    return _refuse(
-        trials[_reported(branch, usage, key, numbers)],
+    return _no_domain_outcome(
+        trials[_domain_to_report(branch, usage, key, numbers)],
         tuple(
-            shortfall(
+            shortfall_finding(
                 branch,
                 trial.usage,
                 trial.name,
                 scheduled=trial.outcome.scheduled,
                 text=trial.outcome.text,
-                misfits=_decisive(trial.outcome).misfits,
+                misfits=_failing_group(trial.outcome).misfits,
             )
             for trial in trials.values()
         ),
     )
 
 
-def _taken_by(placed: Sequence[Placed], usage: NodeUsage) -> Whole:
-    """What the members in `placed` use together: shape (R + 2,), as in `NodeUsage.used`."""
+def _total_usage_of(placed: Sequence[PlacedPod], usage: NodeUsage) -> Whole:
+    """Sum the usage of the members in `placed`: shape (R + 2,), as in `NodeUsage.used`."""
     taken: Whole = np.zeros(len(usage.used), dtype=np.int64)
     for shape, alike in groupby(placed, key=lambda each: each.shape.without_claims):
         taken = taken + usage.taken(shape) * sum(1 for _ in alike)
     return taken
 
 
-def _reported(branch: GroupToTry, usage: NodeUsage, key: str, numbers: Sequence[int]) -> int:
+def _domain_to_report(branch: GroupToTry, usage: NodeUsage, key: str, numbers: Sequence[int]) -> int:
     """The domain that the message of a refusal is about."""
-    return most_nominated(usage.columns, key, (pod for pod, _ in branch.all_members()), numbers)
+    return most_nominated_domain(usage.columns, key, (pod for pod, _ in branch.all_members()), numbers)
 
 
-def _decisive(refused: GroupOutcome) -> GroupOutcome:
+def _failing_group(refused: GroupOutcome) -> GroupOutcome:
     """The group that made the quorum check of `refused` fail: a descendant, or the group itself."""
     below = [child for child in refused.children if child.status is GroupStatus.UNSCHEDULABLE]
-    return _decisive(below[-1]) if below else refused
+    return _failing_group(below[-1]) if below else refused
 
 
-def _choose_by_survey(branch: GroupToTry, usage: NodeUsage, key: str, numbers: Sequence[int]) -> GroupOutcome:
-    """The result of `_choose_by_trial`, found by counting. Only one domain is really tried."""
-    found = survey(branch, usage, key)
+def _choose_domain_by_survey(
+    branch: GroupToTry, usage: NodeUsage, key: str, numbers: Sequence[int]
+) -> GroupOutcome:
+    """The result of `_choose_domain_by_trial`, found by counting. Only one domain is really tried."""
+    found = survey_all_domains(branch, usage, key)
     fitting = [number for number in numbers if found.tallies[number].succeeded]
     if fitting:
         placed = np.array([found.tallies[number].placed for number in fitting], dtype=np.int64)
         asked = np.multiply.outer(usage.taken(found.shape), placed)
-        return _adopt(_try_domain(branch, usage, key, best_domain(usage, key, fitting, placed, asked)), usage)
-    shown = _reported(branch, usage, key, numbers)
-    return _refuse(_try_domain(branch, usage, key, shown), shortfalls(branch, usage, found, numbers))
+        return _adopt_trial(
+            _try_domain(branch, usage, key, best_domain(usage, key, fitting, placed, asked)), usage
+        )
+    shown = _domain_to_report(branch, usage, key, numbers)
+    return _no_domain_outcome(
+        _try_domain(branch, usage, key, shown), shortfall_findings(branch, usage, found, numbers)
+    )
 
 
-def _choose_by_filling(
+def _choose_domain_by_filling(
     branch: GroupToTry, usage: NodeUsage, key: str, numbers: Sequence[int]
 ) -> GroupOutcome:
-    """The result of `_choose_by_trial`, found in all domains at once. A refusal needs the single trials."""
+    """The result of `_choose_domain_by_trial`, found in all domains at once.
+
+    A refusal needs the single trials.
+    """
     found = fill_domains(branch, usage, key)
     fitting = [number for number in numbers if found.succeeded[number]]
     if not fitting:
-        return _choose_by_trial(branch, usage, key, numbers)
+        return _choose_domain_by_trial(branch, usage, key, numbers)
     best = best_domain(usage, key, fitting, found.placed[fitting], found.asked[:, fitting])
-    return _adopt(_try_domain(branch, usage, key, best), usage)
+    return _adopt_trial(_try_domain(branch, usage, key, best), usage)
 
 
-def _try_domain(branch: GroupToTry, usage: NodeUsage, key: str, number: int) -> _Trial:
+def _try_domain(branch: GroupToTry, usage: NodeUsage, key: str, number: int) -> _DomainTrial:
     """Try `branch` on the nodes of one domain of `key`, without assuming anything in `usage`."""
     inner = usage.within(key, number)
-    return _Trial(usage.columns.domains(key).names[number], inner, _try(branch, inner))
+    return _DomainTrial(usage.columns.domains(key).names[number], inner, _try_on_all_nodes(branch, inner))
 
 
-def _adopt(trial: _Trial, usage: NodeUsage) -> GroupOutcome:
+def _adopt_trial(trial: _DomainTrial, usage: NodeUsage) -> GroupOutcome:
     """Assume in `usage` what a trial has placed."""
-    _assume(trial.outcome.placed, usage)
+    _assume_placed(trial.outcome.placed, usage)
     trial.outcome.domain = trial.name
     return trial.outcome
 
 
-def _refuse(shown: _Trial, findings: tuple[PlacementFinding, ...]) -> GroupOutcome:
+def _no_domain_outcome(shown: _DomainTrial, findings: tuple[PlacementFinding, ...]) -> GroupOutcome:
     """The outcome if the group fits in no domain. Its message is about the domain of `shown`."""
     outcome = shown.outcome
     outcome.text = texts.no_placement(len(findings), outcome.text)

@@ -1,4 +1,4 @@
-"""What all groups and Pods of a tree must have in common, such as their priority.
+"""Checks that all groups and Pods of a tree agree, for example in their priority.
 
 Admission does not check it. The scheduler does so in every cycle, and one Pod or group that differs makes the
 whole tree an error. So does a tree with too many levels. Source: kube-scheduler 1.37, PodGroup cycle; for
@@ -16,12 +16,12 @@ from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Group, Pod, SchedulingSpec
 from ganger.domain.state.state import State
 
-LEVELS = 5
+MAX_TREE_LEVELS = 5
 """How many levels a tree may have, that of the PodGroups included."""
 
 
-class Rule(enum.Enum):
-    """The values are those of the field `fault` of GroupAttempted."""
+class TreeRule(enum.Enum):
+    """A rule that a tree can break. The values are those of the field `fault` of GroupAttempted."""
 
     LEVELS = "levels"
     GROUP_PRIORITY = "groupPriority"
@@ -37,65 +37,65 @@ class Rule(enum.Enum):
 class Fault(NamedTuple):
     """The broken rule, and Kubernetes' text for it."""
 
-    rule: Rule
+    rule: TreeRule
     text: str
 
 
-def disagreement(state: State, tree: Tree, members: Sequence[Pod]) -> Fault | None:
+def find_tree_fault(state: State, tree: Tree, members: Sequence[Pod]) -> Fault | None:
     """The first fault among the groups of `tree`, then its pending `members`, then the bound ones; None if
     there is none. Gangs of other systems and of Kubernetes 1.35 have no such rules. But in a real cluster,
     ganger binds no gang that it shares with another scheduler."""
     if state.schedules:
         first = members[0].spec.scheduler
-        for pod in (*members, *state.other_schedulers_pods(tree.group), *bound_in_order(state, tree)):
+        for pod in (*members, *state.other_schedulers_pods(tree.group), *bound_members_in_order(state, tree)):
             if pod.spec.scheduler != first:
-                return Fault(Rule.SCHEDULER_NAME, texts.other_scheduler(pod.spec.scheduler, first))
+                return Fault(TreeRule.SCHEDULER_NAME, texts.other_scheduler(pod.spec.scheduler, first))
     if tree.group.foreign or (tree.group.alpha is not None and tree.group.alpha.version == V1ALPHA1):
         return None
-    if tree.levels > LEVELS:
-        return Fault(Rule.LEVELS, texts.too_deep(tree.levels, LEVELS))
-    return _among_groups(tree.group, tree) or _among_pods(state, tree, members)
+    if tree.levels > MAX_TREE_LEVELS:
+        return Fault(TreeRule.LEVELS, texts.too_deep(tree.levels, MAX_TREE_LEVELS))
+    return _find_group_mismatch(tree.group, tree) or _find_pod_mismatch(state, tree, members)
 
 
-def _among_groups(root: Group, tree: Tree) -> Fault | None:
+def _find_group_mismatch(root: Group, tree: Tree) -> Fault | None:
     for child in tree.children:
         group = child.group
         if group.priority != root.priority:
             return Fault(
-                Rule.GROUP_PRIORITY,
+                TreeRule.GROUP_PRIORITY,
                 texts.other_group_priority(group.priority, group.key, root.priority, root.key),
             )
         if group.preemption_policy != root.preemption_policy:
             policies = (group.preemption_policy, group.key, root.preemption_policy, root.key)
-            return Fault(Rule.GROUP_PREEMPTION_POLICY, texts.other_group_policy(*policies))
-        if (fault := _among_groups(root, child)) is not None:
+            return Fault(TreeRule.GROUP_PREEMPTION_POLICY, texts.other_group_policy(*policies))
+        if (fault := _find_group_mismatch(root, child)) is not None:
             return fault
     return None
 
 
-def _among_pods(state: State, tree: Tree, members: Sequence[Pod]) -> Fault | None:
+def _find_pod_mismatch(state: State, tree: Tree, members: Sequence[Pod]) -> Fault | None:
     root = tree.group
     first = members[0].spec.scheduler
     agreeing: set[SchedulingSpec] = set()
-    for pod in (*members, *bound_in_order(state, tree)):
+    for pod in (*members, *bound_members_in_order(state, tree)):
         if pod.spec in agreeing:
             continue
         spec = pod.spec
         if spec.scheduler != first:
-            return Fault(Rule.SCHEDULER_NAME, texts.other_scheduler(spec.scheduler, first))
+            return Fault(TreeRule.SCHEDULER_NAME, texts.other_scheduler(spec.scheduler, first))
         if root.alpha is not None:  # KEP-5710 forbids other priorities only from beta on
             continue
         if spec.priority != root.priority:
-            return Fault(Rule.PRIORITY, texts.other_priority(spec.priority, root.priority))
+            return Fault(TreeRule.PRIORITY, texts.other_priority(spec.priority, root.priority))
         if spec.preemption_policy != root.preemption_policy:
             return Fault(
-                Rule.PREEMPTION_POLICY, texts.other_policy(spec.preemption_policy, root.preemption_policy)
+                TreeRule.PREEMPTION_POLICY, texts.other_policy(spec.preemption_policy, root.preemption_policy)
             )
         agreeing.add(pod.spec)
     return None
 
 
-def bound_in_order(state: State, tree: Tree) -> Iterator[Pod]:
+def bound_members_in_order(state: State, tree: Tree) -> Iterator[Pod]:
     """The members of `tree` on nodes, the oldest of each PodGroup first."""
     for leaf in tree.leaves():
         bound = [state.pods[key] for key in state.members_of(leaf.group.key).bound]

@@ -12,7 +12,7 @@ from ganger.domain.nodes.claim_usage import ClaimUsage
 from ganger.domain.nodes.filter import fits
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.plugins.registry import claim_plugins
-from ganger.domain.scheduling.pod_rules import pod_rules_apply, shape_now
+from ganger.domain.scheduling.pod_rules import current_shape, pod_rules_apply
 from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -20,7 +20,7 @@ from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import evaluable_claimant
 
 
-def usage_for(state: State, own: Sequence[Pod]) -> NodeUsage:
+def node_usage_for(state: State, own: Sequence[Pod]) -> NodeUsage:
     """The node usage for `own` Pods: by their profile, and with volumes and devices if they need any."""
     usage = state.nodes.for_cycle(state.profile_for(own))
     if state.has_claims(own):
@@ -34,18 +34,18 @@ def usage_for(state: State, own: Sequence[Pod]) -> NodeUsage:
 def usage_with_nominated(state: State, priority: int, own: Sequence[Pod]) -> NodeUsage:
     """The node usage for `own` Pods of `priority`, in which other nominated Pods of the same or a higher
     priority have their resources reserved."""
-    usage = usage_for(state, own)
+    usage = node_usage_for(state, own)
     if state.nominated:
         rules = pod_rules_apply(state, own)
-        for pod in reserving(state, priority, own):
+        for pod in blocking_nominated_pods(state, priority, own):
             row = usage.columns.row[str(pod.nominated)]
-            usage.reserve(row, shape_now(state, pod, rules=rules))
+            usage.reserve(row, current_shape(state, pod, rules=rules))
             if usage.claims is not None:
                 usage.claims.add_pod(pod.key, row)
     return usage
 
 
-def reserving(state: State, priority: int, own: Sequence[Pod]) -> Iterator[Pod]:
+def blocking_nominated_pods(state: State, priority: int, own: Sequence[Pod]) -> Iterator[Pod]:
     """The nominated Pods whose capacity `own` Pods of `priority` must leave free."""
     mine = {pod.key for pod in own}
     for key in state.nominated:
@@ -61,7 +61,7 @@ def nominated_row(usage: NodeUsage, pod: Pod, shape: PodShape) -> int | None:
     return row if row is not None and fits(usage, shape, row) else None
 
 
-def new_nominations(
+def nomination_changes(
     state: State, entity: Entity, waiting: Iterable[Pod], nominations: Mapping[str, str]
 ) -> Iterator[PodNominated]:
     """The changes after an attempt for `entity`: of each of its `waiting` Pods, and of others.

@@ -13,17 +13,17 @@ from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
 from ganger.domain.nodes.node_columns import LARGEST, NO_DOMAIN, Mask, Rows, Whole
 from ganger.domain.nodes.node_usage import NodeCache, NodeUsage
 
-_WITH_DEFAULTS = {CPU: -2, MEMORY: -1}
+_ROWS_WITH_DEFAULTS = {CPU: -2, MEMORY: -1}
 """The rows of `NodeUsage.used` with the defaults for containers that request no cpu or memory."""
 
-_ALWAYS = (CPU, MEMORY, EPHEMERAL_STORAGE)
+_ALWAYS_SCORED = (CPU, MEMORY, EPHEMERAL_STORAGE)
 """Other resources count only for groups that request them."""
 
-_FEW = 8
+_PARTIAL_UPDATE_RATIO = 8
 """If changed domains have less than one node in so many, it is faster to add up only these."""
 
 
-class Scored(NamedTuple):
+class ScoredResources(NamedTuple):
     """The S resources by which domains are compared: those of the profile that some node has.
 
     `allocatable` and `used` are their rows in the arrays of `NodeUsage`. `weights`, of shape (S, 1), are
@@ -37,14 +37,14 @@ class Scored(NamedTuple):
     always: Mask
 
 
-def scored(usage: NodeUsage) -> Scored:
+def scored_resources(usage: NodeUsage) -> ScoredResources:
     column = usage.columns.column
     found = [each for each in usage.profile.resources if each.name in column and each.name != PODS]
-    return Scored(
+    return ScoredResources(
         [column[each.name] for each in found],
-        [_WITH_DEFAULTS.get(each.name, column[each.name]) for each in found],
+        [_ROWS_WITH_DEFAULTS.get(each.name, column[each.name]) for each in found],
         np.array([[each.weight] for each in found], dtype=np.int64).reshape(-1, 1),
-        np.array([[each.name in _ALWAYS] for each in found], dtype=np.bool_).reshape(-1, 1),
+        np.array([[each.name in _ALWAYS_SCORED] for each in found], dtype=np.bool_).reshape(-1, 1),
     )
 
 
@@ -64,29 +64,29 @@ def best_domain(
     if len(numbers) == 1:
         return numbers[0]
     counts = np.array(placed, dtype=np.int64)
-    full = percent_used(usage, key, numbers, asked)
+    full = domain_utilization(usage, key, numbers, asked)
     weights = usage.profile.unranked or usage.profile.weights
     totals = counts * 100 // max(counts.max(), 1) + full * weights.node_resources_fit
     return numbers[int(totals.argmax())]
 
 
-def percent_used(usage: NodeUsage, key: str, numbers: Sequence[int], asked: Whole) -> Whole:
-    """How full n domains are with `asked` on top, each as if it were one node: shape (n,), in percent.
+def domain_utilization(usage: NodeUsage, key: str, numbers: Sequence[int], asked: Whole) -> Whole:
+    """Return how full n domains are with `asked` on top, each as one node: shape (n,), in percent.
 
     That can be more than a domain has, since containers without a request count with a default: then it is
     100. The mean leaves out resources that the domain does not have.
     """
-    by = scored(usage)
+    by = scored_resources(usage)
     allocatable = usage.columns.offered(key)[by.allocatable][:, numbers]
-    used = usage.cached(UseOfDomains, key).used[:, numbers] + asked[by.used]
+    used = usage.cached(DomainUsage, key).used[:, numbers] + asked[by.used]
     points = np.minimum(used, allocatable) * 100 // np.maximum(allocatable, 1)
     weights = by.weights * ((allocatable > 0) & (by.always | (asked[by.used] > 0)))
     mean: Whole = (points * weights).sum(axis=0) // np.maximum(weights.sum(axis=0), 1)
     return mean
 
 
-class UseOfDomains(NodeCache):
-    """What is in use in the D domains of `key`.
+class DomainUsage(NodeCache):
+    """The used resources of the D domains of `key`.
 
     As in Kubernetes, a node that has none of a resource does not count for it, whatever runs there.
     """
@@ -94,32 +94,31 @@ class UseOfDomains(NodeCache):
     def __init__(self, usage: NodeUsage, key: str) -> None:
         super().__init__(usage)
         self._domains = usage.columns.domains(key)
-        self._by = scored(usage)
-        self.used = self._add_up(usage)
-        """By the resources that are `scored`, shape (S, D); to be read only."""
+        self._by = scored_resources(usage)
+        self.used = self._sum_all_domains(usage)
+        """By the resources that are `scored_resources`, shape (S, D); to be read only."""
 
     def _update(self, usage: NodeUsage, touched: list[int]) -> None:
         numbers = sorted({int(self._domains.of[row]) for row in touched} - {NO_DOMAIN})
         domains = {number: self._domains.rows_of(number) for number in numbers}
-        if sum(map(len, domains.values())) * _FEW > len(usage):
-            self.used = self._add_up(usage)
+        if sum(map(len, domains.values())) * _PARTIAL_UPDATE_RATIO > len(usage):
+            self.used = self._sum_all_domains(usage)
             return
         for number, rows in domains.items():
-            used = [sum(column.tolist()) for column in self._columns(usage, rows)]
+            used = [sum(column.tolist()) for column in self._used_by_resource(usage, rows)]
             if max(used, default=0) > LARGEST:
-                self.used = self._add_up(usage)
+                self.used = self._sum_all_domains(usage)
                 return
             self.used[:, number] = used
 
     def _own_arrays(self) -> None:
         self.used = self.used.copy()
 
-    def _add_up(self, usage: NodeUsage) -> Whole:
-        sums = [self._domains.sums(column) for column in self._columns(usage, slice(None))]
+    def _sum_all_domains(self, usage: NodeUsage) -> Whole:
+        sums = [self._domains.sums(column) for column in self._used_by_resource(usage, slice(None))]
         return np.array(sums, dtype=None if sums else np.int64).reshape(-1, len(self._domains))
 
-    def _columns(self, usage: NodeUsage, rows: Rows | slice) -> list[Whole]:
-        """What counts as used on the nodes in `rows`, by resource."""
+    def _used_by_resource(self, usage: NodeUsage, rows: Rows | slice) -> list[Whole]:
         return [
             np.where(usage.allocatable[has][rows] > 0, usage.used[used][rows], 0)
             for has, used in zip(self._by.allocatable, self._by.used, strict=True)

@@ -10,11 +10,11 @@ from typing import NamedTuple
 
 from ganger.domain.kube import messages as texts
 from ganger.domain.nodes.node_columns import NodeColumns
-from ganger.domain.scheduling.homogeneity import Fault, Rule
+from ganger.domain.scheduling.homogeneity import Fault, TreeRule
 from ganger.domain.state.objects import Pod
 
 
-class Running(NamedTuple):
+class RunningMember(NamedTuple):
     """A member on a node: its name, and the labels of the node; none if the node does not exist."""
 
     name: str
@@ -24,12 +24,12 @@ class Running(NamedTuple):
 class UndeterminedDomain(Exception):
     """Running members are not in one domain; the message is Kubernetes' text."""
 
-    def __init__(self, rule: Rule, text: str) -> None:
+    def __init__(self, rule: TreeRule, text: str) -> None:
         super().__init__(text)
         self.fault = Fault(rule, text)
 
 
-def candidates(columns: NodeColumns, key: str, running: Iterable[Running]) -> list[int]:
+def candidate_domains(columns: NodeColumns, key: str, running: Iterable[RunningMember]) -> list[int]:
     """The numbers of the domains of `key` in which a group can be, sorted by name.
 
     If members are running, it is only theirs. Raises UndeterminedDomain if they are in several domains, or in
@@ -39,17 +39,17 @@ def candidates(columns: NodeColumns, key: str, running: Iterable[Running]) -> li
     pinned: set[str] = set()
     for pod, labels in running:
         if key not in labels:
-            raise UndeterminedDomain(Rule.NO_DOMAIN, texts.no_domain(pod))
+            raise UndeterminedDomain(TreeRule.NO_DOMAIN, texts.no_domain(pod))
         pinned.add(labels[key])
     if len(pinned) > 1:
         first, second, *_ = sorted(pinned)
-        raise UndeterminedDomain(Rule.SEVERAL_DOMAINS, texts.several_domains(first, second))
+        raise UndeterminedDomain(TreeRule.SEVERAL_DOMAINS, texts.several_domains(first, second))
     if not pinned:
         return list(range(len(domains)))
     return [number for number, name in enumerate(domains.names) if name in pinned]
 
 
-def most_nominated(columns: NodeColumns, key: str, pods: Iterable[Pod], numbers: Sequence[int]) -> int:
+def most_nominated_domain(columns: NodeColumns, key: str, pods: Iterable[Pod], numbers: Sequence[int]) -> int:
     """The domain in `numbers` to which most of `pods` are nominated, of equal ones the first."""
     domains = columns.domains(key)
     votes = Counter(

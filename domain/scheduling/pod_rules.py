@@ -18,25 +18,25 @@ def pod_rules_apply(state: State, pods: Iterable[Pod]) -> bool:
     return state.has_affinity_terms or any(pod.spec.shape.peer is not None for pod in pods)
 
 
-def shape_now(state: State, pod: Pod, *, rules: bool) -> PodShape:
+def current_shape(state: State, pod: Pod, *, rules: bool) -> PodShape:
     """The shape of `pod`. If rules about other Pods apply, it has a `peer`, as these see the Pod now."""
     shape = state.shape_of(pod)
     return replace(shape, peer=state.peer_of(pod)) if rules else shape
 
 
-def shaped(state: State, pods: Sequence[Pod]) -> list[tuple[Pod, PodShape]]:
+def pods_with_shapes(state: State, pods: Sequence[Pod]) -> list[tuple[Pod, PodShape]]:
     """`pods`, each with the shape that a cycle tries. Equal shapes are one object.
 
     Namespace and labels are a part of it only if rules about other Pods apply, or a plugin reads them.
     A Pod with volumes or devices has a shape of its own.
     """
-    members = _with_peers(state, pods)
+    members = _pods_with_peer_shapes(state, pods)
     if not state.has_claims(pods):
         return members
-    return [(pod, _with_claims(state, pod, shape)) for pod, shape in members]
+    return [(pod, _shape_with_claims(state, pod, shape)) for pod, shape in members]
 
 
-def _with_claims(state: State, pod: Pod, shape: PodShape) -> PodShape:
+def _shape_with_claims(state: State, pod: Pod, shape: PodShape) -> PodShape:
     if not state.has_claims([pod]):
         return shape
     served = {request.resource for request in state.requests_served_by_devices(pod.spec)}
@@ -45,7 +45,7 @@ def _with_claims(state: State, pod: Pod, shape: PodShape) -> PodShape:
     return replace(shape, claimant=pod.key, requests=counted.requests, from_devices=from_devices)
 
 
-def _with_peers(state: State, pods: Sequence[Pod]) -> list[tuple[Pod, PodShape]]:
+def _pods_with_peer_shapes(state: State, pods: Sequence[Pod]) -> list[tuple[Pod, PodShape]]:
     if not pod_rules_apply(state, pods) and not read_labels(state.config.added_plugins):
         return [(pod, pod.spec.shape) for pod in pods]
     seen: dict[SchedulingSpec, PodShape] = {}

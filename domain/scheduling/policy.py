@@ -35,11 +35,12 @@ _SHIFT = 2**31
 
 
 class PreemptionResult(msgspec.Struct, frozen=True):
-    """What preemption found for a refused entity.
+    """The result of preemption for a refused entity.
 
-    If the entity `waits`, it fits once `victims` have ended; victims that are not being deleted yet must be
-    evicted. `fault` is set if the rerun ended in an error. `nominations` are the new nominated nodes by Pod;
-    None means that the nominations do not change. With `pauses_until`, a pause of preemption begins.
+    If the entity `waits_for_victims`, it fits once `victims` have ended; victims that are not being deleted
+    yet must be evicted. `fault` is set if the rerun ended in an error. `nominations` are the new nominated
+    nodes by Pod; None means that the nominations do not change. With `pauses_until`, a pause of preemption
+    begins.
     """
 
     text: str
@@ -50,17 +51,16 @@ class PreemptionResult(msgspec.Struct, frozen=True):
     pauses_until: int | None = None
 
     @property
-    def waits(self) -> bool:
-        """Whether the entity waits for Pods to end."""
+    def waits_for_victims(self) -> bool:
         return self.answer in (PreemptionAnswer.VICTIMS, PreemptionAnswer.ONGOING)
 
 
 class Rerun(msgspec.Struct, frozen=True):
     """The result of trying a group again without the units of lower priority.
 
-    The rerun has `succeeded` if it placed a Pod; else `text` says why not, and `fault` is set after an error.
-    `placed` are Pods, their shapes and the rows of their nodes, in the order of the cycle. They are not
-    assumed any more. Only a success has an `outcome`.
+    The rerun has `succeeded` if it placed a Pod; else `text` has the reason, and `fault` is set after an
+    error. `placed` are Pods, their shapes and the rows of their nodes, in the order of the cycle. They are
+    not assumed any more. Only a success has an `outcome`.
     """
 
     succeeded: bool
@@ -103,15 +103,15 @@ class NodeWithVictims(msgspec.Struct, frozen=True):
         "the most important victim started earlier",
         "the node comes later by name",
     )
-    """For each part of `order`: why a node is worse."""
+    """For each part of `sort_key`: why a node is worse."""
 
     @classmethod
     def of(cls, node: str, victims: list[DisruptionUnit], violators: Mapping[str, int]) -> "NodeWithVictims":
-        """`violators` is what `violating` returns."""
+        """Build one, and count its violations. `violators` is what `count_budget_violations` returns."""
         return cls(node, victims, sum(violators.get(unit.name, 0) for unit in victims))
 
-    def order(self) -> tuple[float | str, ...]:
-        """The sort key: the smallest is the best."""
+    def sort_key(self) -> tuple[float | str, ...]:
+        """The smallest key is the best node."""
         pods = [(unit.priority, pod) for unit in self.victims for pod in unit.pods]
         highest = max(unit.priority for unit in self.victims)
         first = min(unit.started_us for unit in self.victims if unit.priority == highest)
@@ -125,7 +125,7 @@ class NodeWithVictims(msgspec.Struct, frozen=True):
         )
 
 
-Candidates: TypeAlias = tuple[Sequence[NodeWithVictims], Counter[str]]
+PreemptionCandidates: TypeAlias = tuple[Sequence[NodeWithVictims], Counter[str]]
 """The nodes on which a single Pod fits if it evicts units, in any order, and how many of the other nodes are
 refused for each reason."""
 
@@ -141,37 +141,39 @@ class Policy(Protocol):
     is_worth_victims: bool = True
     """As a preference: whether a preemptor may evict more Pods in order to follow it."""
 
-    def order(self, now: int) -> Order:
+    def queue_order(self, now: int) -> Order:
         """The sort key by which entities are tried."""
 
     def next_decision(self, now: int, attempt: Attempt) -> Decision | None:
         """The attempt to log next; None if there is none at `now`."""
 
-    def next_due(self, now: int, attempt: Attempt) -> int | None:
+    def next_decision_time(self, now: int, attempt: Attempt) -> int | None:
         """The earliest time at which there may be a decision without a new event. It can be in the past."""
 
-    def to_try(self, tree: Tree, members: Sequence[Member]) -> GroupToTry:
+    def prepare_tree(self, tree: Tree, members: Sequence[Member]) -> GroupToTry:
         """`tree`, prepared for an attempt. `members` are the pending Pods of all its PodGroups."""
 
     def reservations(self, now: int) -> Sequence[Reservation]:
         """All capacity that is reserved for gangs, apart from nominated nodes."""
 
-    def room_for(self, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
+    def node_usage_for(self, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
         """The node usage for `entity` and its `own` Pods. Capacity reserved for others counts as used."""
 
-    def preferences(self, entity: Entity) -> "Sequence[Policy]":
-        """These rules with fewer nodes for `entity`, the fewest first. The first that has room decides."""
+    def preferred_variants(self, entity: Entity) -> "Sequence[Policy]":
+        """Return these rules with fewer nodes for `entity`, the fewest first. The first with room wins."""
 
-    def unless_paused(self, entity: Entity, found: PreemptionResult, now: int) -> PreemptionResult:
+    def apply_preemption_pause(self, entity: Entity, found: PreemptionResult, now: int) -> PreemptionResult:
         """`found`, or a pause in its place if `entity` may not evict these victims at `now`."""
 
-    def evictable(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
+    def evictable_units(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
         """The units that `entity` may evict, in any order."""
 
     def victims_for_group(self, group: ClearedGroup, now: int) -> VictimChoice:
-        """Which of the units to evict for a group that fits once all evictable units are removed."""
+        """Choose the units to evict for a group that fits once all evictable units are removed."""
 
-    def nodes_for_pod(self, entity: Entity, units: Units, nodes: frozenset[str], now: int) -> Candidates:
+    def preemption_nodes_for_pod(
+        self, entity: Entity, units: Units, nodes: frozenset[str], now: int
+    ) -> PreemptionCandidates:
         """The nodes among `nodes` on which a single Pod fits if it evicts some of `units`."""
 
     def is_released(self, victim: Pod, now: int) -> bool:

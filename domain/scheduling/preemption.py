@@ -22,12 +22,12 @@ from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.diagnosis import Diagnosis
 from ganger.domain.scheduling.gang import Member
-from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
+from ganger.domain.scheduling.pod_rules import pod_rules_apply, pods_with_shapes
 from ganger.domain.scheduling.policy import (
-    Candidates,
     ClearedGroup,
     NodeWithVictims,
     Policy,
+    PreemptionCandidates,
     PreemptionResult,
     Rerun,
     VictimChoice,
@@ -43,10 +43,10 @@ from ganger.domain.scheduling.reprieve import (
 from ganger.domain.scheduling.victims import (
     DisruptionUnit,
     UnitKind,
-    allowances,
+    budget_allowances,
+    count_budget_violations,
     never_preempts,
     unit_priority,
-    violating,
 )
 from ganger.domain.state.claims.unsupported import unsupported_choice_message, unsupported_claim_message
 from ganger.domain.state.objects import Pod
@@ -70,17 +70,17 @@ def preempt_for_group(
     assert root is not None
     # 1. Check that the group may evict. If not, `gpu/release` may still offer victims.
     never = never_preempts(state, entity, pods)
-    if never and not policy.evictable(entity, now, may_preempt=False):
+    if never and not policy.evictable_units(entity, now, may_preempt=False):
         return PreemptionResult(texts.NEVER_PREEMPTS, PreemptionAnswer.NEVER)
     # 2. While earlier victims are still terminating on the nominated nodes, wait and evict no more.
     nodes = {pod.nominated for pod in pods if pod.nominated is not None}
-    if ending := _ending_on(policy, nodes, root.priority):
+    if ending := _terminating_victims_on(policy, nodes, root.priority):
         return PreemptionResult(texts.ONGOING, PreemptionAnswer.ONGOING, victims=ending, nominations=None)
     # 3. Remove all evictable units, and try the group again. If it still fails, preemption cannot help.
-    units = policy.evictable(entity, now, may_preempt=not never)
+    units = policy.evictable_units(entity, now, may_preempt=not never)
     if not units:
         return PreemptionResult(texts.NO_VICTIMS)
-    usage = policy.room_for(entity, pods, now)
+    usage = policy.node_usage_for(entity, pods, now)
     remove_units(state, usage, units, rules=pod_rules_apply(state, pods))
     rerun = try_again(usage)
     if not rerun.succeeded:
@@ -90,19 +90,19 @@ def preempt_for_group(
     victims = _pods_of(chosen.victims)
     text = texts.found_for_group(len(victims))
     found = PreemptionResult(text, PreemptionAnswer.VICTIMS, victims=victims, nominations=chosen.nominations)
-    return _if_it_pays(policy, entity, members, found, now)
+    return _veto_useless_preemption(policy, entity, members, found, now)
 
 
-def _if_it_pays(
-    policy: Policy, entity: Entity, members: Sequence[Member], found: PreemptionResult, now: int
+def _veto_useless_preemption(
+    policy: Policy, entity: Entity, members: Sequence[Member], result: PreemptionResult, now: int
 ) -> PreemptionResult:
-    """`found`, unless ganger would refuse to bind `members` afterwards, or the policy pauses evictions."""
+    """Return `result`, unless ganger could not bind `members` afterwards, or the policy pauses evictions."""
     state, pods = policy.state, [pod for pod, _ in members]
     if state.schedules and state.has_claims(pods):
-        usage = policy.room_for(entity, pods, now)
-        victims = DisruptionUnit(UnitKind.POD, 0, found.victims)
+        usage = policy.node_usage_for(entity, pods, now)
+        victims = DisruptionUnit(UnitKind.POD, 0, result.victims)
         remove_units(state, usage, [victims], rules=pod_rules_apply(state, pods))
-        nodes = found.nominations or {}
+        nodes = result.nominations or {}
         nominated = [
             (pod, shape, usage.columns.row[nodes[pod.key]]) for pod, shape in members if pod.key in nodes
         ]
@@ -113,17 +113,17 @@ def _if_it_pays(
         chosen = () if usage.claims is None else usage.claims.events()
         if refusal := next(filter(None, refusals), None) or unsupported_choice_message(chosen):
             return PreemptionResult(texts.preemption_in_vain(refusal))
-    return policy.unless_paused(entity, found, now)
+    return policy.apply_preemption_pause(entity, result, now)
 
 
-def reprieve_around(state: State, group: ClearedGroup) -> VictimChoice:
-    """The group stays on the nodes of its rerun, and the units that are in its way there are the victims."""
+def choose_victims_by_reprieve(state: State, group: ClearedGroup) -> VictimChoice:
+    """Leave the group on the nodes of its rerun, and take the units that block it there as victims."""
     _, pods, units, usage, rerun, _ = group
     placed = [(shape, row) for _, shape, row in rerun.placed]
     if usage.claims is not None:
         # As in 1.37.2, PreFilter has run without the units. So the user of a ReadWriteOncePod claim can stay.
         usage.claims.skip_idle_plugins(shape.claimant for shape, _ in placed if shape.claimant is not None)
-    violators = violating(allowances(state), units)
+    violators = count_budget_violations(budget_allowances(state), units)
     victims = find_victims(state, usage, units, violators, placed, rules=pod_rules_apply(state, pods))
     return VictimChoice(victims, {pod.key: usage.names[row] for pod, _, row in rerun.placed})
 
@@ -133,50 +133,52 @@ def preempt_for_pod(policy: Policy, entity: Entity, diagnosis: Diagnosis, now: i
     pod = policy.state.pods[entity.key]
     spec, never = pod.spec, pod.spec.preemption_policy == "Never"
     # 1. Check that the Pod may evict.
-    if never and not policy.evictable(entity, now, may_preempt=False):
+    if never and not policy.evictable_units(entity, now, may_preempt=False):
         return PreemptionResult(texts.NEVER_PREEMPTS, PreemptionAnswer.NEVER, nominations=None)
     # 2. While earlier victims are still terminating on the nominated node, wait and evict no more.
     if pod.nominated in diagnosis.resolvable and (
-        ending := _ending_on(policy, {pod.nominated}, spec.priority)
+        ending := _terminating_victims_on(policy, {pod.nominated}, spec.priority)
     ):
         return PreemptionResult(texts.VICTIM_ENDS, PreemptionAnswer.ONGOING, victims=ending, nominations=None)
     # 3. Find the victims on each node where preemption can help.
-    units = policy.evictable(entity, now, may_preempt=not never)
-    candidates, refusals = policy.nodes_for_pod(entity, units, diagnosis.resolvable, now)
+    units = policy.evictable_units(entity, now, may_preempt=not never)
+    candidates, refusals = policy.preemption_nodes_for_pod(entity, units, diagnosis.resolvable, now)
     if not candidates:
         looked_at = len(units_by_node(units, diagnosis.resolvable))
-        return PreemptionResult(_no_candidate(refusals, diagnosis, looked_at))
+        return PreemptionResult(_no_candidate_message(refusals, diagnosis, looked_at))
     # 4. Nominate the node whose victims rank best.
-    best = min(candidates, key=lambda each: each.order())
+    best = min(candidates, key=lambda each: each.sort_key())
     victims = _pods_of(best.victims)
     text = texts.found_for_pod(best.node, len(victims))
     found = PreemptionResult(
         text, PreemptionAnswer.VICTIMS, victims=victims, nominations={pod.key: best.node}
     )
-    return _if_it_pays(policy, entity, shaped(policy.state, [pod]), found, now)
+    return _veto_useless_preemption(policy, entity, pods_with_shapes(policy.state, [pod]), found, now)
 
 
 def candidates_for_pod(
-    policy: Policy, entity: Entity, on_node: "OnNode", now: int, order: SparingOrder | None = None
-) -> Candidates:
+    policy: Policy, entity: Entity, on_node: "UnitsByNode", now: int, order: SparingOrder | None = None
+) -> PreemptionCandidates:
     """Try the Pod on each node of `on_node` without that node's units, then reprieve what can stay."""
     if not on_node:
         return [], Counter()
     state = policy.state
     pod = state.pods[entity.key]
-    usage = policy.room_for(entity, [pod], now)
-    ((_, shape),) = shaped(state, [pod])
-    search = _all_nodes_at_once if shape.peer is None and shape.claimant is None else _node_by_node
+    usage = policy.node_usage_for(entity, [pod], now)
+    ((_, shape),) = pods_with_shapes(state, [pod])
+    search = (
+        _candidates_in_one_pass if shape.peer is None and shape.claimant is None else _candidates_node_by_node
+    )
     return search(state, usage, shape, on_node, order)
 
 
-OnNode: TypeAlias = Mapping[str, Sequence[DisruptionUnit]]
+UnitsByNode: TypeAlias = Mapping[str, Sequence[DisruptionUnit]]
 """The units with a Pod on each node that is looked at."""
 
 
-def _all_nodes_at_once(
-    state: State, usage: NodeUsage, shape: PodShape, on_node: OnNode, order: SparingOrder | None
-) -> Candidates:
+def _candidates_in_one_pass(
+    state: State, usage: NodeUsage, shape: PodShape, on_node: UnitsByNode, order: SparingOrder | None
+) -> PreemptionCandidates:
     """`candidates_for_pod` where no rules about other Pods apply.
 
     Removing Pods from one node then makes no difference to other nodes. So the units are removed from all
@@ -189,7 +191,7 @@ def _all_nodes_at_once(
     names = usage.names
     feasible_rows = [row for row in np.flatnonzero(evaluation.feasible).tolist() if names[row] in on_node]
     preemptor_nodes = PreemptorNodes(usage, [(shape, row) for row in feasible_rows])
-    allowed = allowances(state)
+    allowed = budget_allowances(state)
     candidates = []
     for row in feasible_rows:
         node, units = names[row], on_node[names[row]]
@@ -199,38 +201,38 @@ def _all_nodes_at_once(
                 [(pod.spec.shape, row) for pod in unit.pods if pod.node == node]
             )
 
-        violators = violating(allowed, units)
+        violators = count_budget_violations(allowed, units)
         candidates.append(
             NodeWithVictims.of(node, reprieve_in_order(units, violators, can_stay, order), violators)
         )
     looked_at = np.array([name in on_node for name in names], dtype=np.bool_)
-    return candidates, _refusals(evaluation, looked_at)
+    return candidates, _count_refusals(evaluation, looked_at)
 
 
-def _node_by_node(
-    state: State, usage: NodeUsage, shape: PodShape, on_node: OnNode, order: SparingOrder | None
-) -> Candidates:
+def _candidates_node_by_node(
+    state: State, usage: NodeUsage, shape: PodShape, on_node: UnitsByNode, order: SparingOrder | None
+) -> PreemptionCandidates:
     """`candidates_for_pod` with rules about other Pods or claims: it clears one node at a time."""
     rules = shape.peer is not None
     candidates = []
     refusals = Counter[str]()
-    allowed = allowances(state)
+    allowed = budget_allowances(state)
     for node, units in sorted(on_node.items()):
         row = usage.columns.row[node]
         remove_units(state, usage, units, rules=rules)
         if fits(usage, shape, row):
-            violators = violating(allowed, units)
+            violators = count_budget_violations(allowed, units)
             victims = find_victims(state, usage, units, violators, [(shape, row)], rules=rules, order=order)
             candidates.append(NodeWithVictims.of(node, victims, violators))
         else:
             looked_at = np.arange(len(usage)) == row
-            refusals += _refusals(evaluate(usage, shape), looked_at)
+            refusals += _count_refusals(evaluate(usage, shape), looked_at)
         restore_units(state, usage, units, rules=rules)
     return candidates, refusals
 
 
-def _refusals(evaluation: Evaluation, looked_at: Mask) -> Counter[str]:
-    """How many of the nodes `looked_at` are refused for each reason."""
+def _count_refusals(evaluation: Evaluation, looked_at: Mask) -> Counter[str]:
+    """Count the nodes `looked_at` that are refused for each reason."""
     counts = Counter[str]()
     if evaluation.failed:
         counts[str(evaluation.prefilter)] = int(np.count_nonzero(looked_at))
@@ -240,8 +242,8 @@ def _refusals(evaluation: Evaluation, looked_at: Mask) -> Counter[str]:
     return counts
 
 
-def _no_candidate(refusals: Counter[str], diagnosis: Diagnosis, looked_at: int) -> str:
-    """Why preemption helps on no node, as a FitError. `looked_at` is the number of nodes with units."""
+def _no_candidate_message(refusals: Counter[str], diagnosis: Diagnosis, looked_at: int) -> str:
+    """Describe why preemption helps on no node, as a FitError. `looked_at` counts the nodes with units."""
     counts = refusals + Counter(
         {
             texts.NO_VICTIMS_ON_NODE: len(diagnosis.resolvable) - looked_at,
@@ -262,7 +264,7 @@ def units_by_node(units: Sequence[DisruptionUnit], nodes: frozenset[str]) -> dic
     return found
 
 
-def _ending_on(policy: Policy, nodes: set[str], priority: int) -> tuple[Pod, ...]:
+def _terminating_victims_on(policy: Policy, nodes: set[str], priority: int) -> tuple[Pod, ...]:
     """The victims on `nodes` that have not ended yet, and that a preemptor with `priority` may evict."""
     state = policy.state
     highest = priority if policy.evicts_equal_priority else priority - 1

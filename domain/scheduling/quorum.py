@@ -14,8 +14,8 @@ class QuorumCheck(enum.Enum):
     IMPOSSIBLE = "impossible"
 
 
-def quorum(minimum: int, scheduled: int, remaining: int) -> QuorumCheck:
-    """The quorum check: `scheduled` members are placed, `remaining` are still to be tried."""
+def check_quorum(minimum: int, scheduled: int, remaining: int) -> QuorumCheck:
+    """Check `minimum` when `scheduled` members are placed, and `remaining` are still to be tried."""
     if remaining + scheduled < minimum:
         return QuorumCheck.IMPOSSIBLE
     return QuorumCheck.POSSIBLE if scheduled < minimum else QuorumCheck.MET

@@ -24,7 +24,7 @@ from ganger.domain.nodes.claim_usage import ClaimUsage
 from ganger.domain.nodes.filter import allowed_by_other_pods_at
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.topology_counts import topology_counts_of
-from ganger.domain.scheduling.pod_rules import shape_now
+from ganger.domain.scheduling.pod_rules import current_shape
 from ganger.domain.scheduling.victims import DisruptionUnit
 from ganger.domain.state.objects import Pod, SchedulingSpec
 from ganger.domain.state.state import State
@@ -37,30 +37,30 @@ SparingOrder: TypeAlias = Callable[[Collection[DisruptionUnit]], Sequence[Disrup
 
 def remove_units(state: State, usage: NodeUsage, units: Collection[DisruptionUnit], *, rules: bool) -> None:
     """Take the Pods of `units` off their nodes. `rules` is whether rules about other Pods apply."""
-    for shape, by_row in _by_shape(state, usage, units, rules=rules):
+    for shape, by_row in _count_by_shape_and_row(state, usage, units, rules=rules):
         usage.forget_all(by_row, shape)
     if usage.claims is not None:
-        for pod, row in _with_volumes(usage, units):
+        for pod, row in _pods_with_volumes(usage, units):
             usage.claims.remove_pod(pod, row)
 
 
 def restore_units(state: State, usage: NodeUsage, units: Collection[DisruptionUnit], *, rules: bool) -> None:
     """Undo `remove_units`."""
-    for shape, by_row in _by_shape(state, usage, units, rules=rules):
+    for shape, by_row in _count_by_shape_and_row(state, usage, units, rules=rules):
         usage.assume_all(list(by_row.elements()), shape)
     if usage.claims is not None:
-        for pod, row in _with_volumes(usage, units):
+        for pod, row in _pods_with_volumes(usage, units):
             usage.claims.add_pod(pod, row)
 
 
-def _with_volumes(usage: NodeUsage, units: Iterable[DisruptionUnit]) -> list[tuple[str, int]]:
+def _pods_with_volumes(usage: NodeUsage, units: Iterable[DisruptionUnit]) -> list[tuple[str, int]]:
     """The keys of the Pods of `units` that have volumes, with the rows of their nodes."""
     rows = usage.columns.row
     pods = (pod for unit in units for pod in unit.pods if pod.spec.volumes is not None)
     return [(pod.key, rows[pod.node]) for pod in pods if pod.node in rows]
 
 
-def _by_shape(
+def _count_by_shape_and_row(
     state: State, usage: NodeUsage, units: Iterable[DisruptionUnit], *, rules: bool
 ) -> list[tuple[PodShape, Counter[int]]]:
     """The shapes of the Pods of `units`, and how many of each are on each row."""
@@ -71,13 +71,13 @@ def _by_shape(
             if pod.node in rows:
                 alike.setdefault((pod.spec, pod.deletion is None) if rules else pod.spec, []).append(pod)
     return [
-        (shape_now(state, pods[0], rules=rules), Counter([rows[str(pod.node)] for pod in pods]))
+        (current_shape(state, pods[0], rules=rules), Counter([rows[str(pod.node)] for pod in pods]))
         for pods in alike.values()
     ]
 
 
 class PreemptorNodes:
-    """What is free on the preemptor's nodes after its Pods, which are `placed`, have been assumed there.
+    """The free resources on the preemptor's nodes after its `placed` Pods were assumed there.
 
     Only the resources that these Pods request count. They still fit if a node lacks another resource.
     """
@@ -92,13 +92,13 @@ class PreemptorNodes:
         free: dict[int, list[int]] = {}
         for shape, row in placed:
             spare = self._left.setdefault(row, {})
-            for column, amount in self._asked_by(shape):
+            for column, amount in self._checked_requests(shape):
                 if shape.from_devices and not usage.is_limited_at(shape, column, row):
                     continue
                 if column not in free:
                     free[column] = usage.free(column).tolist()
                 spare[column] = spare.get(column, free[column][row]) - amount
-            if ports := self._ports_of(shape):
+            if ports := self._checked_host_ports(shape):
                 taken = self._ports.setdefault(row, [])
                 self._clash |= ports_conflict(ports, taken)
                 taken.extend(ports)
@@ -110,20 +110,20 @@ class PreemptorNodes:
 
     def has_pod_of(self, unit: DisruptionUnit) -> bool:
         """Whether a Pod of `unit` is on one of these nodes."""
-        return unit.is_on(self._names)
+        return unit.has_pod_on(self._names)
 
     def add_if_fits(self, pods: ShapesOnRows) -> bool:
-        """Add `pods`, if the preemptor's Pods then still fit; whether they do."""
+        """Add `pods` if the preemptor's Pods then still fit, and return whether they do."""
         left: dict[int, dict[int, int]] = {}
         for shape, row in pods:
             if row not in self._left:
                 continue
-            if (ports := self._ports_of(shape)) and ports_conflict(ports, self._ports.get(row, ())):
+            if (ports := self._checked_host_ports(shape)) and ports_conflict(ports, self._ports.get(row, ())):
                 return False
             spare = left.get(row)
             if spare is None:
                 spare = left[row] = self._left[row].copy()
-            for column, amount in self._asked_by(shape):
+            for column, amount in self._checked_requests(shape):
                 if column in spare:
                     spare[column] -= amount
                     if spare[column] < 0:
@@ -135,12 +135,12 @@ class PreemptorNodes:
         """Undo `add_if_fits`."""
         for shape, row in pods:
             spare = self._left.get(row, {})
-            for column, amount in self._asked_by(shape):
+            for column, amount in self._checked_requests(shape):
                 if column in spare:
                     spare[column] += amount
 
-    def _asked_by(self, shape: PodShape) -> list[tuple[int, int]]:
-        """What a Pod of `shape` takes, by column; nothing if no filter looks at it."""
+    def _checked_requests(self, shape: PodShape) -> list[tuple[int, int]]:
+        """Return the requests of a Pod of `shape` by column; none if no filter checks them."""
         asked = self._asked.get(shape)
         if asked is None:
             usage, asked = self._usage, []
@@ -150,7 +150,7 @@ class PreemptorNodes:
             self._asked[shape] = asked
         return asked
 
-    def _ports_of(self, shape: PodShape) -> Sequence[HostPort]:
+    def _checked_host_ports(self, shape: PodShape) -> Sequence[HostPort]:
         """The host ports of a Pod of `shape`; none if no filter looks at them."""
         return shape.host_ports if self._usage.profile.checks_ports else ()
 
@@ -172,7 +172,7 @@ class PreemptorPods:
         return any(topology_counts.is_affected_by(peer) for topology_counts in self._counts.values())
 
     def add_if_fits(self, pods: ShapesOnRows) -> bool:
-        """Add `pods`, if the preemptor's Pods then still fit; whether they do."""
+        """Add `pods` if the preemptor's Pods then still fit, and return whether they do."""
         for shape, row in pods:
             self._usage.assume(row, shape)
         if self.all_fit():
@@ -182,8 +182,7 @@ class PreemptorPods:
             self._usage.forget(row, shape)
         return False
 
-    def remove_others(self) -> None:
-        """Take off all Pods that were added."""
+    def remove_added_pods(self) -> None:
         for shape, row in self._added:
             self._usage.forget(row, shape)
         self._added.clear()
@@ -219,18 +218,18 @@ class PreemptorClaims:
         for shape, row in placed:
             if shape.claimant and (volumes := claims.claimant(shape.claimant).volumes):
                 self._on_row.setdefault(row, []).append(shape.claimant)
-                for rival in _sole_users(state, volumes.claim_keys(shape.claimant)):
+                for rival in _exclusive_claim_users(state, volumes.claim_keys(shape.claimant)):
                     self._rivals.setdefault(rival, []).append(row)
 
-    def affected_by(self, unit: DisruptionUnit) -> list[tuple[str, int]]:
+    def pods_affected_by(self, unit: DisruptionUnit) -> list[tuple[str, int]]:
         """The preemptor's Pods that may not fit beside `unit`, with their rows."""
-        pods = _with_volumes(self._usage, [unit])
+        pods = _pods_with_volumes(self._usage, [unit])
         rows = {each for pod, row in pods for each in (row, *self._rivals.get(pod, ()))}
         return [(pod, row) for row in sorted(rows) for pod in self._on_row.get(row, ())]
 
     def add_if_fits(self, unit: DisruptionUnit, other_checks: Callable[[DisruptionUnit], bool]) -> bool:
         """Add `unit`, if the preemptor's Pods then still fit and `other_checks` agree; whether it was."""
-        affected, pods = self.affected_by(unit), _with_volumes(self._usage, [unit])
+        affected, pods = self.pods_affected_by(unit), _pods_with_volumes(self._usage, [unit])
         before = self._count_fitting(affected)  # not always all: Pods of a PodGroup that failed count, too
         for pod, row in pods:
             self._claims.add_pod(pod, row)
@@ -253,7 +252,7 @@ class PreemptorClaims:
         return len(fitting) + last_fits
 
 
-def _sole_users(state: State, claims: Iterable[str]) -> Iterator[str]:
+def _exclusive_claim_users(state: State, claims: Iterable[str]) -> Iterator[str]:
     """The Pods on nodes that use one of the `claims` with the access mode ReadWriteOncePod."""
     for key in claims:
         if key in state.volumes.claims and state.volumes.claims[key].is_for_one_pod:
@@ -270,7 +269,7 @@ def find_victims(
     rules: bool,
     order: SparingOrder | None = None,
 ) -> list[DisruptionUnit]:
-    """Which of `units` cannot stay beside the preemptor's Pods, which are `placed`: the most important first.
+    """Return the `units` that cannot stay beside the preemptor's `placed` Pods, the most important first.
 
     `usage` has neither the units nor these Pods, and is unchanged afterwards. `violators` names the units
     that would violate a budget. `rules` is whether rules about other Pods apply.
@@ -284,11 +283,11 @@ def find_victims(
     # 1. No unit can stay if the preemptor's Pods do not fit all at once. That can happen, since the Pods of a
     # PodGroup that failed count as placed, too.
     if not nodes.fits_all() or (peers is not None and not peers.all_fit()):
-        return sorted(units, key=DisruptionUnit.importance)
-    affected = set() if peers is None else _seen_by_rules(state, units, peers)
+        return sorted(units, key=DisruptionUnit.importance_key)
+    affected = set() if peers is None else _units_affecting_pod_rules(state, units, peers)
 
     def can_stay(unit: DisruptionUnit) -> bool:
-        pods = _pods_on_nodes(state, usage, unit, rules=rules)
+        pods = _shapes_and_rows(state, usage, unit, rules=rules)
         if not nodes.add_if_fits(pods):
             return False
         if peers is None or unit.name not in affected or peers.add_if_fits(pods):
@@ -302,18 +301,20 @@ def find_victims(
         for unit in units
         if nodes.has_pod_of(unit)
         or (affected and unit.name in affected)
-        or (claims and claims.affected_by(unit))
+        or (claims and claims.pods_affected_by(unit))
     ]
     # 3. Add these units back one by one. A unit is a victim if the preemptor would not fit beside it.
     victims = reprieve_in_order(
         relevant, violators, partial(claims.add_if_fits, other_checks=can_stay) if claims else can_stay, order
     )
     if peers is not None:
-        peers.remove_others()
+        peers.remove_added_pods()
     return victims
 
 
-def _seen_by_rules(state: State, units: Iterable[DisruptionUnit], peers: PreemptorPods) -> set[str]:
+def _units_affecting_pod_rules(
+    state: State, units: Iterable[DisruptionUnit], peers: PreemptorPods
+) -> set[str]:
     return {unit.name for unit in units if any(peers.is_affected_by(state.peer_of(pod)) for pod in unit.pods)}
 
 
@@ -323,23 +324,23 @@ def reprieve_in_order(
     can_stay: Callable[[DisruptionUnit], bool],
     order: SparingOrder | None = None,
 ) -> list[DisruptionUnit]:
-    """Which of `units` cannot stay, the most important first. `can_stay` is called once for each unit.
+    """Return the `units` that cannot stay, the most important first. `can_stay` is called once for each.
 
     Without an `order`, units that would violate a budget come first, then the more important units.
     """
-    ranked = sorted(units, key=DisruptionUnit.importance)
+    ranked = sorted(units, key=DisruptionUnit.importance_key)
     chances = sorted(ranked, key=lambda unit: unit.name not in violators) if violators else ranked
     victims = {unit.name for unit in (order(ranked) if order else chances) if not can_stay(unit)}
     return [unit for unit in ranked if unit.name in victims]
 
 
-def _pods_on_nodes(
+def _shapes_and_rows(
     state: State, usage: NodeUsage, unit: DisruptionUnit, *, rules: bool = False
 ) -> ShapesOnRows:
     """The Pods of `unit` that are on nodes of `usage`, with their rows."""
     rows = usage.columns.row
     return [
-        (shape_now(state, pod, rules=rules), rows[pod.node])
+        (current_shape(state, pod, rules=rules), rows[pod.node])
         for pod in unit.pods
         if pod.node is not None and pod.node in rows
     ]

@@ -3,8 +3,8 @@
 A group with a topology constraint must be tried in every domain, and a cluster can have hundreds of racks.
 But Pods of one shape fill a node the same way in any order, unless rules about other Pods apply. So the
 number of them that fit in a domain is the sum over its nodes, whichever nodes they take. From this number
-alone follows whether the group gets its minCount, and how many members are placed (`tally`). The members are
-placed for real only in the domain that is chosen.
+alone follows whether the group gets its minCount, and how many members are placed (`predict_outcome`). The
+members are placed for real only in the domain that is chosen.
 
 The sums are a cache (`PodCapacity`), which follows the nodes that have changed. So groups after the first one
 cost about one trial, not one for each domain. A group whose members differ in shape is tried in all
@@ -30,18 +30,18 @@ from ganger.domain.nodes.greedy import Numbers
 from ganger.domain.nodes.node_columns import NO_DOMAIN, Domains, Mask, Whole
 from ganger.domain.nodes.node_usage import NodeCache, NodeUsage
 from ganger.domain.nodes.score import by_resources
-from ganger.domain.scheduling.gang import Misfit
+from ganger.domain.scheduling.gang import UnfitMembers
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.scheduling.quorum import QuorumCheck, quorum
+from ganger.domain.scheduling.quorum import QuorumCheck, check_quorum
 
-_MANY: Final = 2**31
+_UNLIMITED: Final = 2**31
 """More Pods than any group has: the limit for what a node is asked about."""
 
-_FEW: Final = 64
+_MAX_UPDATED_SINGLY: Final = 64
 """Up to so many changed nodes, it is faster to look at each than at all nodes together."""
 
 
-class MembersPlaced(NamedTuple):
+class PredictedOutcome(NamedTuple):
     """How a group would come out: the members `placed` if it succeeds, the numbers of its last quorum check,
     and whether it was refused because a member did not fit (`misfit`)."""
 
@@ -53,7 +53,7 @@ class MembersPlaced(NamedTuple):
 
 
 class PodCapacity(NodeCache):
-    """How many more Pods of a shape fit on each node, and in each domain of a label.
+    """A cache of how many more Pods of a shape fit on each node, and in each domain of a label.
 
     The shape must have no host ports, and no rule about other Pods may apply to it.
     """
@@ -63,28 +63,30 @@ class PodCapacity(NodeCache):
         self._shape, key = about
         self._domains = usage.columns.domains(key)
         self._allowed = eligibility(usage, self._shape).allowed
-        self._look_at_all(usage)
+        self._recount_all_nodes(usage)
 
     def by_node(self, limit: int) -> Numbers:
-        """How many more Pods fit on each node, at most `limit`: shape (N,)."""
+        """Count how many more Pods fit on each node, at most `limit`: shape (N,)."""
         return np.minimum(self._by_node, limit)
 
     def by_domain(self, limit: int) -> Numbers:
-        """How many more Pods fit in each domain, at most `limit`: shape (D,)."""
+        """Count how many more Pods fit in each domain, at most `limit`: shape (D,)."""
         return np.minimum(self._by_domain, limit)
 
-    def _look_at_all(self, usage: NodeUsage) -> None:
-        self._by_node: Numbers = np.where(self._allowed, usage.capacity(self._shape, slice(None), _MANY), 0)
+    def _recount_all_nodes(self, usage: NodeUsage) -> None:
+        self._by_node: Numbers = np.where(
+            self._allowed, usage.capacity(self._shape, slice(None), _UNLIMITED), 0
+        )
         self._by_domain: Numbers = self._domains.sums(self._by_node).astype(np.int64, copy=False)
 
     def _update(self, usage: NodeUsage, touched: list[int]) -> None:
-        if len(touched) > _FEW:
-            self._look_at_all(usage)
+        if len(touched) > _MAX_UPDATED_SINGLY:
+            self._recount_all_nodes(usage)
             return
         for row in dict.fromkeys(touched):
             if self._allowed[row]:
                 before = int(self._by_node[row])
-                self._by_node[row] = now = usage.capacity_at(self._shape, row, _MANY)
+                self._by_node[row] = now = usage.capacity_at(self._shape, row, _UNLIMITED)
                 if (domain := self._domains.of[row]) != NO_DOMAIN:
                     self._by_domain[domain] += now - before
 
@@ -92,17 +94,16 @@ class PodCapacity(NodeCache):
         self._by_node, self._by_domain = self._by_node.copy(), self._by_domain.copy()
 
 
-class Survey(NamedTuple):
-    """How a group of `members` Pods, all of `shape`, comes out; `tallies` has one result for each domain."""
+class DomainSurvey(NamedTuple):
+    """The predicted outcomes of a group of `members` Pods of `shape`: `tallies` has one for each domain."""
 
     shape: PodShape
     members: int
     domains: Domains
     pod_capacity: PodCapacity
-    tallies: list[MembersPlaced]
+    tallies: list[PredictedOutcome]
 
-    def capacity(self) -> Numbers:
-        """How many of the members fit on each node: shape (N,)."""
+    def members_fitting_by_node(self) -> Numbers:
         return self.pod_capacity.by_node(self.members)
 
 
@@ -111,58 +112,59 @@ def can_survey(branch: GroupToTry) -> bool:
     shape = branch.sole_shape()
     if shape is None or shape.peer is not None or shape.host_ports or shape.claimant:
         return False
-    return all(below.group.topology_key is None for child in branch.children for below in child.each())
+    return all(below.group.topology_key is None for child in branch.children for below in child.walk_groups())
 
 
-def survey(branch: GroupToTry, usage: NodeUsage, key: str) -> Survey:
-    """How `branch`, which `can_survey`, comes out in each domain of `key`."""
+def survey_all_domains(branch: GroupToTry, usage: NodeUsage, key: str) -> DomainSurvey:
+    """Predict the outcome of `branch`, which must pass `can_survey`, in each domain of `key`."""
     shape = branch.sole_shape()
     assert shape is not None
     domains = usage.columns.domains(key)
     members = sum(1 for _ in branch.all_members())
     pod_capacity = usage.cached(PodCapacity, (shape, key))
     places = pod_capacity.by_domain(members).tolist()
-    known = {count: tally(branch, count) for count in set(places)}  # many domains have the same number
-    return Survey(shape, members, domains, pod_capacity, [known[count] for count in places])
+    # Many domains have the same number.
+    known = {count: predict_outcome(branch, count) for count in set(places)}
+    return DomainSurvey(shape, members, domains, pod_capacity, [known[count] for count in places])
 
 
-def tally(branch: GroupToTry, places: int) -> MembersPlaced:
-    """How `branch` comes out where so many Pods of its shape fit.
+def predict_outcome(branch: GroupToTry, places: int) -> PredictedOutcome:
+    """Predict the outcome of `branch` where `places` Pods of its shape fit.
 
-    It takes the same decisions as the cycle does (`gang.run_leaf`, `group_tree._try_children`), by number
-    only.
+    It takes the same decisions as the cycle does (`gang.try_pod_group`, `group_tree._try_children`), by
+    number only.
     """
-    return _tally_leaf(branch, places) if branch.is_leaf else _tally_children(branch, places)
+    return _predict_pod_group(branch, places) if branch.is_leaf else _predict_composite(branch, places)
 
 
-def _tally_leaf(branch: GroupToTry, places: int) -> MembersPlaced:
+def _predict_pod_group(branch: GroupToTry, places: int) -> PredictedOutcome:
     minimum, count = branch.group.min_count, len(branch.members)
-    if quorum(minimum, branch.bound, count) is QuorumCheck.IMPOSSIBLE:
-        return MembersPlaced(False, 0, branch.bound, count)
+    if check_quorum(minimum, branch.bound, count) is QuorumCheck.IMPOSSIBLE:
+        return PredictedOutcome(False, 0, branch.bound, count)
     placed = min(count, places if branch.most is None else min(places, branch.most))
     scheduled = branch.bound + placed
     if scheduled < minimum:
-        return MembersPlaced(False, 0, scheduled, minimum - scheduled - 1, misfit=True)
-    return MembersPlaced(True, placed, scheduled, 0)
+        return PredictedOutcome(False, 0, scheduled, minimum - scheduled - 1, misfit=True)
+    return PredictedOutcome(True, placed, scheduled, 0)
 
 
-def _tally_children(branch: GroupToTry, places: int) -> MembersPlaced:
+def _predict_composite(branch: GroupToTry, places: int) -> PredictedOutcome:
     minimum = branch.group.min_count
     placed = scheduled = 0
     remaining = len(branch.children)
     misfit = False
-    for child, enough in branch.turns():
-        if quorum(minimum, scheduled, remaining) is QuorumCheck.IMPOSSIBLE:
+    for child, enough in branch.children_with_limits():
+        if check_quorum(minimum, scheduled, remaining) is QuorumCheck.IMPOSSIBLE:
             break
         if enough is not None and scheduled >= enough:
             continue
-        below = tally(child, places - placed)
+        below = predict_outcome(child, places - placed)
         remaining -= 1
         scheduled += below.succeeded
         placed += below.placed
         misfit = misfit if below.succeeded else below.misfit
-    succeeded = quorum(minimum, scheduled, remaining) is QuorumCheck.MET
-    return MembersPlaced(succeeded, placed if succeeded else 0, scheduled, remaining, misfit)
+    succeeded = check_quorum(minimum, scheduled, remaining) is QuorumCheck.MET
+    return PredictedOutcome(succeeded, placed if succeeded else 0, scheduled, remaining, misfit)
 
 
 # Trying all domains of a label at once, for a PodGroup whose members differ in shape.
@@ -173,8 +175,8 @@ def _tally_children(branch: GroupToTry, places: int) -> MembersPlaced:
 # long as scores depend on the resources of each node only (`can_fill_domains`).
 
 
-class Filled(NamedTuple):
-    """How a PodGroup comes out in each of D domains.
+class FilledDomains(NamedTuple):
+    """The outcome of a PodGroup in each of D domains.
 
     `succeeded` and `placed`, the number of members, are of shape (D,); `asked`, of shape (R + 2, D), is what
     these take together, as in `NodeUsage.used`. Both numbers are valid only where it has `succeeded`.
@@ -200,8 +202,8 @@ def can_fill_domains(branch: GroupToTry, usage: NodeUsage) -> bool:
     return all(eligibility(usage, shape).indifferent for shape in shapes)
 
 
-def fill_domains(branch: GroupToTry, usage: NodeUsage, key: str) -> Filled:
-    """How `branch`, which `can_fill_domains`, comes out in each domain of `key`."""
+def fill_domains(branch: GroupToTry, usage: NodeUsage, key: str) -> FilledDomains:
+    """Try `branch`, which must pass `can_fill_domains`, in all domains of `key` at once."""
     domains = usage.columns.domains(key)
     inside = usage.copy()
     minimum, members = branch.group.min_count, branch.members
@@ -211,15 +213,17 @@ def fill_domains(branch: GroupToTry, usage: NodeUsage, key: str) -> Filled:
     possible = branch.bound + placed + remaining >= minimum
     for shape, alike in groupby(members, key=lambda member: member[1]):
         count = sum(1 for _ in alike)
-        taken = _place(inside, shape, domains, np.where(possible, count, 0), branch.most, placed)
+        taken = _place_in_each_domain(
+            inside, shape, domains, np.where(possible, count, 0), branch.most, placed
+        )
         placed += taken
         asked = asked + np.multiply.outer(usage.taken(shape), taken)
         remaining -= count
         possible &= branch.bound + placed + remaining >= minimum
-    return Filled(possible, placed, asked)
+    return FilledDomains(possible, placed, asked)
 
 
-def _place(
+def _place_in_each_domain(
     usage: NodeUsage, shape: PodShape, domains: Domains, wanted: Numbers, most: int | None, placed: Numbers
 ) -> Numbers:
     """Assume up to `wanted` Pods of `shape` in each domain, and return how many fit: shape (D,).
@@ -249,63 +253,76 @@ def _place(
 # What each topology domain lacks for a group that must be in one domain.
 
 
-def shortfall(
-    branch: GroupToTry, usage: NodeUsage, name: str, *, scheduled: int, text: str, misfits: Sequence[Misfit]
+def shortfall_finding(
+    branch: GroupToTry,
+    usage: NodeUsage,
+    name: str,
+    *,
+    scheduled: int,
+    text: str,
+    misfits: Sequence[UnfitMembers],
 ) -> PlacementFinding:
-    """Why `branch` did not fit in the domain `name`. `usage` has the nodes of the domain, without its Pods.
+    """Explain why `branch` did not fit in the domain `name`. `usage` has its nodes, without the Pods.
 
     `scheduled` and `text` are those of its outcome there, `misfits` those of the PodGroup that decided it.
     """
-    found = PlacementFinding(domain=name, nodes=len(usage), reason=text, scheduled=scheduled)
+    finding = PlacementFinding(domain=name, nodes=len(usage), reason=text, scheduled=scheduled)
     if not misfits:
-        return found
+        return finding
     shape, diagnosis = misfits[0].shape, misfits[0].diagnosis
     counts: dict[str, int] = {}
-    for said in diagnosis.nodes:
-        counts[said.reason] = counts.get(said.reason, 0) + said.count
+    for refusal in diagnosis.nodes:
+        counts[refusal.reason] = counts.get(refusal.reason, 0) + refusal.count
     reason = min(counts, key=lambda reason: (-counts[reason], reason), default=diagnosis.message)
-    found = replace(found, reason=reason)
+    finding = replace(finding, reason=reason)
     resource = _resources_by_reason(shape).get(reason)
     if resource is None:
-        return found
-    return _short_of(found, resource, _asked(branch, resource), sum(_free(usage, shape, resource).tolist()))
+        return finding
+    return _with_shortage(
+        finding,
+        resource,
+        _minimum_request(branch, resource),
+        sum(_free_on_eligible_nodes(usage, shape, resource).tolist()),
+    )
 
 
-def shortfalls(
-    branch: GroupToTry, usage: NodeUsage, found: Survey, numbers: Sequence[int]
+def shortfall_findings(
+    branch: GroupToTry, usage: NodeUsage, domain_survey: DomainSurvey, numbers: Sequence[int]
 ) -> tuple[PlacementFinding, ...]:
-    """The `shortfall` of each of the domains `numbers` of the survey `found`, if `branch` fits in none."""
-    nodes = found.domains.sums(np.ones(len(usage), dtype=np.int64)).tolist()
-    reasons = _most_said(usage, found, nodes)
-    resources = _resources_by_reason(found.shape)
+    """Return a finding for each of the surveyed domains `numbers`, if `branch` fits in none."""
+    nodes = domain_survey.domains.sums(np.ones(len(usage), dtype=np.int64)).tolist()
+    reasons = _top_reason_by_domain(usage, domain_survey, nodes)
+    resources = _resources_by_reason(domain_survey.shape)
     short = {reason: resources[reason] for reason in dict.fromkeys(reasons) if reason in resources}
-    asked = {reason: _asked(branch, resource) for reason, resource in short.items()}
+    asked = {reason: _minimum_request(branch, resource) for reason, resource in short.items()}
     free = {
-        reason: found.domains.sums(_free(usage, found.shape, resource)).tolist()
+        reason: domain_survey.domains.sums(
+            _free_on_eligible_nodes(usage, domain_survey.shape, resource)
+        ).tolist()
         for reason, resource in short.items()
     }
     findings = []
     for number in numbers:
-        tally = found.tallies[number]
-        reason = _text(branch, tally) or reasons[number]
+        tally = domain_survey.tallies[number]
+        reason = _quorum_failure_text(branch, tally) or reasons[number]
         finding = PlacementFinding(
-            domain=found.domains.names[number],
+            domain=domain_survey.domains.names[number],
             nodes=nodes[number],
             reason=reason,
             scheduled=tally.scheduled,
         )
         if reason in short:
-            finding = _short_of(finding, short[reason], asked[reason], free[reason][number])
+            finding = _with_shortage(finding, short[reason], asked[reason], free[reason][number])
         findings.append(finding)
     return tuple(findings)
 
 
-def _short_of(found: PlacementFinding, resource: str, asked: int, free: int) -> PlacementFinding:
-    """`found` with the amounts of `resource`, of which too little is free."""
-    return replace(found, resource=resource, asked=at_rest(asked), free=at_rest(free))
+def _with_shortage(finding: PlacementFinding, resource: str, asked: int, free: int) -> PlacementFinding:
+    """Return `finding` with the amounts of `resource`, of which too little is free."""
+    return replace(finding, resource=resource, asked=at_rest(asked), free=at_rest(free))
 
 
-def _text(branch: GroupToTry, tally: MembersPlaced) -> str | None:
+def _quorum_failure_text(branch: GroupToTry, tally: PredictedOutcome) -> str | None:
     """The text of a group that was refused by its quorum check alone; else None."""
     if tally.misfit:
         return None
@@ -315,16 +332,16 @@ def _text(branch: GroupToTry, tally: MembersPlaced) -> str | None:
     return texts.flagged(texts.minimum_not_satisfiable(minimum, tally.scheduled, tally.remaining))
 
 
-def _asked(branch: GroupToTry, resource: str) -> int:
-    """How much of `resource` the first members request, as many as the group needs."""
+def _minimum_request(branch: GroupToTry, resource: str) -> int:
+    """Sum the requests for `resource` of the first members, as many as the group needs."""
     if not branch.is_leaf:
-        return sum(_asked(child, resource) for child in branch.children[: branch.group.min_count])
+        return sum(_minimum_request(child, resource) for child in branch.children[: branch.group.min_count])
     needed = branch.members[: max(branch.group.min_count - branch.bound, 1)]
     return sum(1 if resource == PODS else shape.requested(resource) for _, shape in needed)
 
 
-def _free(usage: NodeUsage, shape: PodShape, resource: str) -> Whole:
-    """What is free of `resource` on each node, 0 on nodes that `shape` is not allowed on."""
+def _free_on_eligible_nodes(usage: NodeUsage, shape: PodShape, resource: str) -> Whole:
+    """Return the free amount of `resource` on each node; 0 on nodes that `shape` is not allowed on."""
     column = usage.columns.column.get(resource)
     if column is None:
         return np.zeros(len(usage), dtype=np.int64)
@@ -336,9 +353,9 @@ def _resources_by_reason(shape: PodShape) -> dict[str, str]:
     return {shortage(resource): resource for resource in (PODS, *(name for name, _ in shape.requests))}
 
 
-def _most_said(usage: NodeUsage, found: Survey, nodes: Sequence[int]) -> list[str]:
+def _top_reason_by_domain(usage: NodeUsage, found: DomainSurvey, nodes: Sequence[int]) -> list[str]:
     """The most frequent reason in each domain, once as many Pods as fit are there."""
-    evaluation = evaluate(usage.filled(found.capacity(), found.shape), found.shape)
+    evaluation = evaluate(usage.filled(found.members_fitting_by_node(), found.shape), found.shape)
     if evaluation.prefilter is not None:
         return [fit_error(count, {}, evaluation.prefilter) for count in nodes]
     counts: dict[str, Whole] = {}

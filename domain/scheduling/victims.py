@@ -23,7 +23,7 @@ _node = attrgetter("node")
 
 
 class UnitKind(enum.IntEnum):
-    """What a unit belongs to. Between units of equal priority, the smaller number is more important."""
+    """The kind of owner of a unit. Between units of equal priority, the smaller is more important."""
 
     COMPOSITE = 0
     GROUP = 1
@@ -45,18 +45,17 @@ class DisruptionUnit(NamedTuple):
     @property
     def started_us(self) -> int:
         """When the first of its Pods started; later than any real time if no Pod has started."""
-        return min(map(_started, self.pods))
+        return min(map(_start_time_or_latest, self.pods))
 
-    def is_on(self, nodes: AbstractSet[str]) -> bool:
-        """Whether one of its Pods is on one of `nodes`."""
+    def has_pod_on(self, nodes: AbstractSet[str]) -> bool:
         return not nodes.isdisjoint(map(_node, self.pods))
 
-    def importance(self) -> tuple[int, int, int, int, str]:
+    def importance_key(self) -> tuple[int, int, int, int, str]:
         """The sort key, the most important first."""
         return (-self.priority, self.kind, -len(self.pods), self.started_us, self.pods[0].uid)
 
 
-def units_below(state: State, priority: int) -> list[DisruptionUnit]:
+def units_below_priority(state: State, priority: int) -> list[DisruptionUnit]:
     """All units that a preemptor of `priority` may evict, in any order.
 
     Pods that are being deleted are included: they free their nodes in any case. Left out are Pods on nodes
@@ -65,7 +64,7 @@ def units_below(state: State, priority: int) -> list[DisruptionUnit]:
     lowest = min((*state.bound_priorities, *state.group_priorities), default=priority)
     if lowest >= priority:
         return []
-    units = _units(state, priority)
+    units = _disruption_units(state, priority)
     return (
         [unit for unit in units if all(map(state.may_evict, unit.pods))] if state.schedules else list(units)
     )
@@ -85,25 +84,25 @@ def never_preempts(state: State, entity: Entity, pods: Iterable[Pod]) -> bool:
 
 def unit_priority(state: State, pod: Pod) -> int:
     """The priority at which `pod` can be a victim."""
-    rank = None if pod.group is None else _rank(state, pod.group)
+    rank = None if pod.group is None else _group_rank(state, pod.group)
     return pod.spec.priority if rank is None else rank.priority
 
 
 def subject_of(state: State, unit: DisruptionUnit) -> str:
     """The subject of the Pod or the group that `unit` belongs to as a whole."""
     first = unit.pods[0]
-    rank = None if first.group is None else _rank(state, first.group)
+    rank = None if first.group is None else _group_rank(state, first.group)
     if rank is not None and rank.whole is not None:
         return rank.whole.subject
     return first.subject if len(unit.pods) == 1 else state.entity_name(first)
 
 
-def allowances(state: State) -> Allowances:
+def budget_allowances(state: State) -> Allowances:
     """Each PodDisruptionBudget, with the number of disruptions that it still allows."""
     return [(budget, allowed_disruptions(budget, state.pods)) for budget in state.budgets.values()]
 
 
-def violating(allowed: Allowances, units: Iterable[DisruptionUnit]) -> dict[str, int]:
+def count_budget_violations(allowed: Allowances, units: Iterable[DisruptionUnit]) -> dict[str, int]:
     """For each unit, by name: how many of its Pods would violate a budget if all `units` were evicted.
 
     Units without a violation are left out. The most important unit is evicted first. Each Pod takes one
@@ -114,7 +113,7 @@ def violating(allowed: Allowances, units: Iterable[DisruptionUnit]) -> dict[str,
     budgets = [budget for budget, _ in allowed]
     disruptions_left = {budget.key: disruptions for budget, disruptions in allowed}
     broken: dict[str, int] = {}
-    for unit in sorted(units, key=DisruptionUnit.importance):
+    for unit in sorted(units, key=DisruptionUnit.importance_key):
         for pod in unit.pods:
             charged = [budget.key for budget in charged_budgets(budgets, pod)]
             for key in charged:
@@ -131,14 +130,14 @@ def charged_budgets(budgets: Sequence[DisruptionBudget], pod: Pod) -> Iterator[D
             yield budget
 
 
-class _Rank(NamedTuple):
+class _GroupRank(NamedTuple):
     """The `priority` of a Pod's root group, and the highest group above the Pod in disruption mode `all`."""
 
     priority: int
     whole: Group | None
 
 
-def _rank(state: State, group: str) -> _Rank | None:
+def _group_rank(state: State, group: str) -> _GroupRank | None:
     """The rank of the Pods that name the PodGroup `group`; None if the group does not exist.
 
     If an ancestor is missing, the highest group below the gap counts as the root.
@@ -147,19 +146,19 @@ def _rank(state: State, group: str) -> _Rank | None:
     if not groups:
         return None
     whole = [above for above in groups if above.disrupted_whole]
-    return _Rank(groups[-1].priority, whole[-1] if whole else None)
+    return _GroupRank(groups[-1].priority, whole[-1] if whole else None)
 
 
-def _units(state: State, below: int) -> Iterator[DisruptionUnit]:
+def _disruption_units(state: State, below: int) -> Iterator[DisruptionUnit]:
     """The units with a priority less than `below`. A group in disruption mode `all` is one unit."""
     nodes = state.node_records
-    ranks: dict[str | None, _Rank | None] = {None: None}
+    ranks: dict[str | None, _GroupRank | None] = {None: None}
     whole_groups: dict[str, tuple[Group, int]] = {}
     for pod in state.pods.values():
         if pod.node not in nodes or pod.phase in TERMINAL_PHASES:
             continue
         if pod.group is not None and pod.group not in ranks:
-            ranks[pod.group] = _rank(state, pod.group)
+            ranks[pod.group] = _group_rank(state, pod.group)
         rank = ranks[pod.group]
         priority = pod.spec.priority if rank is None else rank.priority
         if priority >= below:
@@ -168,13 +167,13 @@ def _units(state: State, below: int) -> Iterator[DisruptionUnit]:
             whole_groups[rank.whole.subject] = (rank.whole, priority)
         else:
             yield DisruptionUnit(UnitKind.POD if pod.group is None else UnitKind.GROUP, priority, (pod,))
-    yield from (whole_unit(state, group, priority) for group, priority in whole_groups.values())
+    yield from (whole_group_unit(state, group, priority) for group, priority in whole_groups.values())
 
 
-def whole_unit(state: State, group: Group, priority: int) -> DisruptionUnit:
+def whole_group_unit(state: State, group: Group, priority: int) -> DisruptionUnit:
     kind = UnitKind.GROUP if group.kind == POD_GROUP else UnitKind.COMPOSITE
     return DisruptionUnit(kind, priority, tuple(state.bound_below(group.kind, group.key)))
 
 
-def _started(pod: Pod) -> int:
+def _start_time_or_latest(pod: Pod) -> int:
     return LATEST + 1 if pod.started_us is None else pod.started_us

@@ -207,8 +207,8 @@ class Queue:
     leaves the old entry behind; an entry counts only if it has the entity's current version. Outdated entries
     are dropped when they come to the top, or all at once when they are more than half of the heap (`_push`).
 
-    **Time goes forward.** `first_due` moves entries whose time has come to `_ready`, for good. If it is asked
-    about an earlier time, it searches all entities instead.
+    **Time goes forward.** `first_due` moves entries whose time has come to `_slot_ready_times`, for good. If
+    it is asked about an earlier time, it searches all entities instead.
 
     `last_changes[k]` is the position of the last change of kind `k`. No hint is asked for an entity while
     it is being tried. So any change of the kind that it waits for causes another attempt, if the change came
@@ -224,7 +224,8 @@ class Queue:
         """By name, the newest last."""
         self.newest_version = 0
         self._untried: dict[str, int] = {}
-        """Entities that are due at once, by name, with their versions. They are not in `_ready` yet: a group
+        """Entities that are due at once, by name, with their versions. They are not in `_slot_ready_times`
+        yet: a group
         whose Pods are created one by one is sorted in once, when the next entity is asked for."""
         self._ready: list[tuple[SortKey, int, str]] = []
         """A heap of the entities that are due, in the order in which they are tried."""

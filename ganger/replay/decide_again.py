@@ -4,8 +4,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from ganger.domain.log.events import Event, GroupAttempted, Payload
-from ganger.domain.scheduling.commit_check import still_holds
-from ganger.domain.scheduling.cycle import as_made_by, decide
+from ganger.domain.scheduling.commit_check import is_still_valid
+from ganger.domain.scheduling.cycle import decide, with_scheduler_version
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.state import State
 from ganger.history.history import attempt_of
@@ -29,7 +29,7 @@ class _Early:
 
     def survives(self, event: Event, state: State) -> bool:
         """Whether the decision, if there was one, is still valid after `event`, which follows `state`."""
-        return self.decision is None or still_holds(self.decision, event, state)
+        return self.decision is None or is_still_valid(self.decision, event, state)
 
 
 class DecisionsAgain:
@@ -72,7 +72,9 @@ class DecisionsAgain:
         """The events that `attempt`, the next event, and its batch should have; none if nothing was due."""
         early = self._decided.pop(attempt.position, None)
         decision = decide(self._state, attempt.payload.at) if early is None else early.decision
-        return () if decision is None else as_made_by(attempt.payload.scheduler, decision.payloads)
+        return (
+            () if decision is None else with_scheduler_version(attempt.payload.scheduler, decision.payloads)
+        )
 
 
 def read_attempt(stored: StoredEvent) -> LoggedAttempt:

@@ -6,7 +6,7 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.kube.kinds import kind_named
-from ganger.domain.scheduling.gpu.rack import levels_of
+from ganger.domain.scheduling.gpu.rack import topology_levels
 from ganger.domain.state.conditions import UNSCHEDULABLE
 from ganger.domain.state.objects import (
     DISRUPTION_TARGET,
@@ -85,7 +85,11 @@ def ignored_topology(state: State, pod: Pod) -> str:
     groups = () if pod.group is None else state.chain_to_root(pod.group).groups
     racks = (*(each.preference for each in groups), pod.rack and pod.rack.preference)
     rack = next(filter(None, racks), None)
-    if state.policy is None or rack is None or not _is_unknown(state, key := levels_of(state, rack)[-1]):
+    if (
+        state.policy is None
+        or rack is None
+        or not _is_unknown(state, key := topology_levels(state, rack)[-1])
+    ):
         return ""
     return f"No node has the label {key}, so the preferred topology has no effect."
 

@@ -16,7 +16,11 @@ from typing import Final, NamedTuple
 from ganger.domain.describing.avoided_nodes import avoided_nodes
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import SECOND
-from ganger.domain.scheduling.gpu.reservations import is_kept_off_nodes, next_timer, reservations
+from ganger.domain.scheduling.gpu.reservations import (
+    active_reservations,
+    is_blocked_by_reservation,
+    next_timed_change,
+)
 from ganger.domain.state.gpu.job_records import job_subject_of_entity
 from ganger.domain.state.queue import Entity, Queue
 from ganger.domain.state.state import State
@@ -36,7 +40,7 @@ class NodesLeftOut(NamedTuple):
 def nodes_left_out(state: State, entity: Entity, now: int) -> NodesLeftOut:
     may_avoid = entity.gate is None and state.gpu.setbacks.has_refusing_nodes
     avoids = may_avoid and bool(avoided_nodes(state, entity, state.pending_of(entity), now))
-    return NodesLeftOut(is_kept_off_nodes(state, entity, now), avoids)
+    return NodesLeftOut(is_blocked_by_reservation(state, entity, now), avoids)
 
 
 class _Kind(NamedTuple):
@@ -100,8 +104,8 @@ class OutdatedStatuses:
     def _follow_surroundings(self, state: State, now: int) -> list[str]:
         """Note what is reserved or avoided. Returns the entities that gain or lose a reservation."""
         setbacks = state.gpu.setbacks
-        reserved = [(each.entities, each.priority, each.nodes) for each in reservations(state, now)]
-        refusing = setbacks.has_refusing_nodes and (state.position, next_timer(state, now))
+        reserved = [(each.entities, each.priority, each.nodes) for each in active_reservations(state, now)]
+        refusing = setbacks.has_refusing_nodes and (state.position, next_timed_change(state, now))
         surroundings = (reserved or refusing) and (reserved, refusing, state.nodes.arranged())
         if surroundings == self._surroundings:
             return []

@@ -25,8 +25,8 @@ from ganger.domain.kube.messages import (
 )
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
-from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
+from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.gpu.services import replicas_of
 from ganger.domain.state.gpu.vacancies import count_stuck_members
 from ganger.domain.state.group_forest import Tree
@@ -328,11 +328,11 @@ class NewReservations:
 
     def __init__(self) -> None:
         self._last: Sequence[Reservation] = ()
-        self._since_us: dict[tuple[str, Purpose], int] = {}
+        self._since_us: dict[tuple[str, ReservationPurpose], int] = {}
 
     def notes(self, state: State, now: int) -> Iterator[tuple[Pod, What, str]]:
         """The Events for the reservations that have begun since the last call."""
-        found = reservations(state, now)
+        found = active_reservations(state, now)
         if found is self._last:
             return
         lasting, before = {(each.entity, each.purpose) for each in self._last}, self._since_us
@@ -349,7 +349,7 @@ class NewReservations:
 def _event_for(state: State, reservation: Reservation) -> tuple[What, str]:
     count = len(reservation.nodes)
     nodes = "1 node" if count == 1 else f"{count} nodes"
-    if reservation.purpose is Purpose.LONG_WAIT:
+    if reservation.purpose is ReservationPurpose.LONG_WAIT:
         return _HELD, (
             f"Reserving {nodes} for this job, which has waited since {rfc3339(reservation.since_us)}. "
             "Other jobs of its priority or less cannot take the capacity that it needs there, "
@@ -357,7 +357,7 @@ def _event_for(state: State, reservation: Reservation) -> tuple[What, str]:
         )
     if reservation.return_end_us is not None:  # more Pods can fail, which changes the nodes and the time
         return _KEPT, "Reserving capacity for each Pod that this gang loses, while its owner replaces it."
-    is_lost = reservation.purpose is Purpose.LOST_MEMBER
+    is_lost = reservation.purpose is ReservationPurpose.LOST_MEMBER
     whom = "the gang to replace what it has lost" if is_lost else "the Pods that follow their leader"
     if reservation.entity in state.gpu.lost_replicas:
         kind, _, name = reservation.entity.split("/")
@@ -416,7 +416,9 @@ class ShortGangs:
             lambda: Counter(pod.group for pod in state.pods.values() if pod.phase == "Succeeded")
         )
         awaiting_followers = {
-            each.entity for each in reservations(state, now) if each.purpose is Purpose.FOLLOWERS
+            each.entity
+            for each in active_reservations(state, now)
+            if each.purpose is ReservationPurpose.FOLLOWERS
         }
         changed = []
         for name in names:

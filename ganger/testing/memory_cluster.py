@@ -9,7 +9,7 @@ from msgspec import UNSET
 
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.cycle import decide, decide_for, next_due
+from ganger.domain.scheduling.cycle import decide, decide_for, next_decision_time
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.gpu.stuck_pods import new_stuck_events, next_stuck_time
 from ganger.domain.state.pre_bind import binding_events
@@ -118,7 +118,7 @@ class MemoryCluster(MemoryLog):
                 continue
             moments = (
                 self.kubelet.next_due(self.state),
-                next_due(self.state, self.now),
+                next_decision_time(self.state, self.now),
                 next_stuck_time(self.state),
             )
             due = min((moment for moment in moments if moment is not None), default=None)

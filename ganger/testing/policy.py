@@ -9,12 +9,12 @@ from msgspec.structs import replace
 from ganger.domain.kube.resources import PODS
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.cycle import decide_for
-from ganger.domain.scheduling.gpu.contenders import begin_of_hold
-from ganger.domain.scheduling.gpu.expected_ends import ends_by_itself
-from ganger.domain.scheduling.gpu.holds import change_of_hold
-from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
-from ganger.domain.scheduling.gpu.reservations import reservations
-from ganger.domain.scheduling.group_to_try import members_of
+from ganger.domain.scheduling.gpu.contenders import earliest_hold_time
+from ganger.domain.scheduling.gpu.expected_ends import is_expected_to_end
+from ganger.domain.scheduling.gpu.holds import next_hold_decision
+from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
+from ganger.domain.scheduling.gpu.reservations import active_reservations
+from ganger.domain.scheduling.group_to_try import pods_to_try
 from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.deadlines import deadline_of, latest_end
 from ganger.domain.state.gpu.pauses import preemption_pause
@@ -57,8 +57,8 @@ def policy_difference(state: State, events: Sequence[ev.Event]) -> Difference | 
 
 def _reserved_against(state: State, attempt: ev.GroupAttempted, priority: int) -> list[Reservation]:
     """The reservations that `attempt` must leave alone. Each reservation must be of use."""
-    found = reservations(state, attempt.at) if attempt.snapshot == state.position else ()
-    is_outdated = change_of_hold(state, attempt.at, partial(decide_for, state, now=attempt.at))
+    found = active_reservations(state, attempt.at) if attempt.snapshot == state.position else ()
+    is_outdated = next_hold_decision(state, attempt.at, partial(decide_for, state, now=attempt.at))
     for each in () if is_outdated else found:
         _check_can_use(state, each, attempt.at)
     own = {each.purpose for each in found if attempt.entity in each.entities}
@@ -67,8 +67,8 @@ def _reserved_against(state: State, attempt: ev.GroupAttempted, priority: int) -
         for each in found
         if attempt.entity not in each.entities
         and each.priority >= priority
-        and not (each.purpose is Purpose.LONG_WAIT and own - {Purpose.LONG_WAIT})
-        and not (each.purpose is Purpose.LONG_WAIT and _may_pass(state, attempt, each))
+        and not (each.purpose is ReservationPurpose.LONG_WAIT and own - {ReservationPurpose.LONG_WAIT})
+        and not (each.purpose is ReservationPurpose.LONG_WAIT and _may_pass(state, attempt, each))
     ]
 
 
@@ -77,10 +77,10 @@ def _may_pass(state: State, attempt: ev.GroupAttempted, hold: Reservation) -> bo
     entity, holder = state.queue.entities[attempt.entity], state.queue.entities[hold.entity]
     is_older = (entity.timestamp, entity.arrival) < (holder.timestamp, holder.arrival)
     has_its_turn = holder.namespace != entity.namespace and bool(state.gpu.turns)
-    is_overdue = (begin := begin_of_hold(state, entity)) is not None and begin <= attempt.at
+    is_overdue = (begin := earliest_hold_time(state, entity)) is not None and begin <= attempt.at
     if entity.priority == holder.priority and (is_older or entity.is_short or (has_its_turn and is_overdue)):
         return True
-    pods = members_of(state, entity)
+    pods = pods_to_try(state, entity)
     on_held_nodes = {pod.uid for pod in state.pods.values() if pod.node in hold.nodes}
     if all(pod.owner in on_held_nodes for pod in pods):
         return True
@@ -135,13 +135,13 @@ def _check_can_use(state: State, held: Reservation, now: int) -> None:
                 f"room is kept for {key}, which lacks no Pod", "its Pods", count, f"under {wanted}"
             )
         return
-    if held.purpose is not Purpose.LONG_WAIT:
+    if held.purpose is not ReservationPurpose.LONG_WAIT:
         lost = state.gpu.vacancies.get(held.entity, Vacancies()).expected
         goes_on = any(will_replace(state.read_objects, each) for each in lost)
         if not (goes_on or any(pod.deletion is None for pod in state.bound_below(kind, key))):
             raise BrokenRule(f"room is kept for {key}, which does not run", "its bound Pods", 0, "at least 1")
         return
-    pods = members_of(state, state.queue.entities[held.entity])
+    pods = pods_to_try(state, state.queue.entities[held.entity])
     if state.has_claims(pods):
         return  # devices are free only once a controller has released their claims
     shapes = [pod.spec.shape for pod in pods]
@@ -151,7 +151,7 @@ def _check_can_use(state: State, held: Reservation, now: int) -> None:
     assert later.policy is not None
     others = (pod for pod in later.pods.values() if later.entity_name(pod) != held.entity or pod.deletion)
     on_nodes = (pod for pod in others if pod.node and not pod.terminal)
-    ending = [pod for pod in on_nodes if ends_by_itself(pod) or deadline_of(state, pod, state.at)]
+    ending = [pod for pod in on_nodes if is_expected_to_end(pod) or deadline_of(state, pod, state.at)]
     payloads: list[ev.Payload] = [
         ev.PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in ending
     ]

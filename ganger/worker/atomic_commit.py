@@ -12,7 +12,7 @@ from ganger.domain.errors import GangerError, PositionConflict, Unfoldable
 from ganger.domain.log.envelope import OBSERVER, SCHEDULER, Draft
 from ganger.domain.log.events import Event, Payload
 from ganger.domain.log.upcasters import EVENT_READER, draft_event
-from ganger.domain.scheduling.commit_check import still_holds
+from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.store.append import EventBatch as AppendedBatch
 from ganger.store.log import Alongside, AppendOutcome, EventLog
 from ganger.worker.clocks import SystemClock
@@ -60,7 +60,7 @@ class CommittingLog(FoldedLog):
                 epoch=epoch,
                 snapshot_position=decision.snapshot,
                 guard=lambda tail: all(
-                    still_holds(decision, EVENT_READER.decode_event(stored.type, stored.line), self.state)
+                    is_still_valid(decision, EVENT_READER.decode_event(stored.type, stored.line), self.state)
                     for stored in tail
                 ),
             )

@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final, NamedTuple, Protocol
 from ganger.domain.errors import GangerError, PositionConflict
 from ganger.domain.log.envelope import SCHEDULER
 from ganger.domain.log.events import Event, GroupAttempted, Payload
-from ganger.domain.scheduling.cycle import decide, next_due
+from ganger.domain.scheduling.cycle import decide, next_decision_time
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.gpu.stuck_pods import new_stuck_events, next_stuck_time
 from ganger.domain.state.pre_bind import binding_events, next_bind_deadline
@@ -112,7 +112,9 @@ class Decider:
     def next_decision(self) -> int | None:
         """The next moment at which an entity is due to be scheduled; None: never."""
         state, now = self.cluster.state, self.cluster.clock.now()
-        return earliest(next_due(state, now), state.queue.next_incomplete_report(now), next_stuck_time(state))
+        return earliest(
+            next_decision_time(state, now), state.queue.next_incomplete_report(now), next_stuck_time(state)
+        )
 
     def decide_due(self) -> bool:
         """Decide and commit; False if nothing was due."""

@@ -8,7 +8,7 @@ import pytest
 from ganger.domain.describing.advice import advice_on_binding
 from ganger.domain.nodes.filter import fits
 from ganger.domain.nodes.plugins.registry import USAGE_FILTERS
-from ganger.domain.scheduling.pod_rules import shaped
+from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.store.engine import Store
 from support.running.advising import Advising
 from support.running.record_writing import NODE, listed_pod
@@ -51,7 +51,7 @@ def test_each_pod_on_each_node(sqlite_store: Store, running: dict[str, Any]) -> 
         *(listed_pod(key, spec) for key, spec in waiting.items()),
     ).cluster.state
     usage = state.nodes.for_cycle()
-    for (pod, shape), node in product(shaped(state, [state.pods[key] for key in waiting]), nodes):
+    for (pod, shape), node in product(pods_with_shapes(state, [state.pods[key] for key in waiting]), nodes):
         expected = fits(usage, shape, usage.columns.row[node])
         assert (advice_on_binding(state, pod, node, 0) is None) == expected, (pod.key, node)
 

@@ -6,7 +6,7 @@ import pytest
 from msgspec.structs import replace
 
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.gpu import candidates, contenders, holds, kept_room, policy
+from ganger.domain.scheduling.gpu import candidates, contenders, holds, kept_capacity, policy
 from ganger.domain.state import reducer
 from ganger.domain.state.gpu import job_records, vacancies, waits
 from support.running import binding_world
@@ -17,7 +17,7 @@ def no_node_is_avoided(patch: pytest.MonkeyPatch) -> None:
 
 
 def a_failed_gang_keeps_no_capacity(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(kept_room, "will_replace", lambda *_: False)
+    patch.setattr(kept_capacity, "will_replace", lambda *_: False)
 
 
 def no_pod_is_stuck(patch: pytest.MonkeyPatch) -> None:
@@ -26,7 +26,7 @@ def no_pod_is_stuck(patch: pytest.MonkeyPatch) -> None:
 
 
 def no_preemption_pauses(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(policy, "unless_paused", lambda _state, _entity, found, _now: found)
+    patch.setattr(policy, "apply_preemption_pause", lambda _state, _entity, found, _now: found)
 
 
 def namespaces_take_no_turns(patch: pytest.MonkeyPatch) -> None:
@@ -39,18 +39,18 @@ def namespaces_take_no_turns(patch: pytest.MonkeyPatch) -> None:
 
 
 def no_gang_holds_nodes(patch: pytest.MonkeyPatch) -> None:
-    patch.setattr(policy, "change_of_hold", lambda *_: None)
+    patch.setattr(policy, "next_hold_decision", lambda *_: None)
 
 
 def no_capacity_is_kept_in_a_backoff(patch: pytest.MonkeyPatch) -> None:
-    for module in (kept_room, vacancies):
+    for module in (kept_capacity, vacancies):
         patch.setattr(module, "backoff_of", lambda _: 0)
 
 
 def a_job_loses_its_place(patch: pytest.MonkeyPatch) -> None:
     """The capacity of a gang is still kept during its backoff, but not while its new Pods wait."""
     patch.setattr(
-        kept_room, "return_window_end", lambda record: record and record.lost_us and record.lost_us + 1
+        kept_capacity, "return_window_end", lambda record: record and record.lost_us and record.lost_us + 1
     )
     patch.setattr(job_records, "_on_single_pod_added", lambda *_: None)
     patch.setattr(waits, "carried_over_wait", lambda *_: 0)

@@ -52,14 +52,14 @@ def test_an_evicted_sweep_may_not_pass_a_team_with_fewer_gpus(cluster_of, monkey
 
 
 def test_a_hold_must_be_earned(cluster_of, monkeypatch):
-    monkeypatch.setattr(holds._Review, "_is_in_time", lambda *_: True)
+    monkeypatch.setattr(holds._HoldReview, "_has_enough_credit", lambda *_: True)
     cluster = cluster_of(2, hold_after_us=MINUTE).submit("red/old", gpus=1).run(3600)
     with pytest.raises(Violation, match=UNEARNED_HOLD):
         cluster.submit("blue/big", 2).run(300)
 
 
 def test_a_hold_must_keep_other_jobs_out(cluster_of, monkeypatch):
-    monkeypatch.setattr(reservations, "is_exempt", lambda *_: True)
+    monkeypatch.setattr(reservations, "is_exempt_from_hold", lambda *_: True)
     cluster = cluster_of(2, hold_after_us=MINUTE, hold_factor_millionths=0)
     cluster.submit("red/old", gpus=1).submit("blue/big", 2).run(300)
     with pytest.raises(Violation, match=HELD_CAPACITY):

@@ -10,7 +10,7 @@ from ganger.domain.describing.next_try import _because
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
@@ -326,7 +326,7 @@ def test_a_gang_has_started_although_the_binding_of_a_spare_member_failed_last(c
     cluster.jobs.submit(Job("red", "elastic", 3, 8, 2, 0, DAY))
     cluster.run(SECOND)
     assert cluster.world.state.gpu.jobs["PodGroup/red/elastic"].whole_us is not None
-    assert not reservations(cluster.world.state, cluster.objects.now)
+    assert not active_reservations(cluster.world.state, cluster.objects.now)
 
 
 def test_the_wait_of_a_member_that_was_pending_at_the_start_counts_once(cluster_of):  # noqa: F811

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.filter import fits
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
-from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
+from ganger.domain.scheduling.pod_rules import pod_rules_apply, pods_with_shapes
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
@@ -72,7 +72,7 @@ def forests(draw: st.DrawFn) -> list[Manifest]:
 def placements(state: State, pods: list[Pod]) -> Iterator[Where]:
     """Every way in which some of `pods` can be on nodes together."""
     usage = usage_with_nominated(state, 0, pods)
-    members = shaped(state, pods)
+    members = pods_with_shapes(state, pods)
     rules = pod_rules_apply(state, pods)
     for rows in product((None, *range(len(usage))), repeat=len(pods)):
         chosen = [

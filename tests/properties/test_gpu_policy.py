@@ -15,8 +15,8 @@ from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodBound, SchedulerConfigured
 from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.scheduling.gpu.reservation import Purpose
-from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
+from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.replay.replay import StoredLog
@@ -115,8 +115,10 @@ def backfilled(events):
     for each in events:
         if isinstance(bound := each.payload, PodBound) and state.gpu.holds:
             pod, now = state.pods[bound.pod], each.at
-            for hold in reservations(state, now):
-                if hold.purpose is Purpose.LONG_WAIT and jumps_the_line(state, pod, bound.node, hold):
+            for hold in active_reservations(state, now):
+                if hold.purpose is ReservationPurpose.LONG_WAIT and jumps_the_line(
+                    state, pod, bound.node, hold
+                ):
                     last = max(
                         (expected_end(other, now) for other in pods_on(state, hold.nodes)), default=now
                     )

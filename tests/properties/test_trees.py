@@ -12,7 +12,7 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling import cycle
 from ganger.domain.scheduling import group_tree as tree
 from ganger.domain.scheduling.cycle import decide
-from ganger.domain.scheduling.diagnosis import diagnose
+from ganger.domain.scheduling.diagnosis import diagnose_unschedulable
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import GroupOutcome
 from ganger.domain.state.snapshots.codec import encode_state
@@ -164,12 +164,12 @@ def runs(objects: list[Manifest], siblings: str) -> list[Seen]:
 
     def watched(root: GroupToTry, usage: NodeUsage, *, lean: bool) -> GroupOutcome:
         before = usage.used.tolist()
-        outcome = tree.run_tree(root, usage, lean=lean)
+        outcome = tree.schedule_tree(root, usage, lean=lean)
         seen.append(Seen(before, usage, outcome))
         return outcome
 
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(cycle, "run_tree", watched)
+        patch.setattr(cycle, "schedule_tree", watched)
         decide(story.state, story.now)
     return seen
 
@@ -226,7 +226,7 @@ def test_what_is_seen_again_is_what_was_decided(objects: list[Manifest], sibling
         can = {each.node: each.total for each in seen.nodes if not each.verdict}
         if turn.node is None:
             assert can == {}
-            messages[turn.pod.key] = diagnose(turn.usage, turn.shape).message
+            messages[turn.pod.key] = diagnose_unschedulable(turn.usage, turn.shape).message
         else:
             assert seen.chosen is not None
             assert seen.chosen.node == turn.node == max(can, key=lambda name: can[name] or 0)

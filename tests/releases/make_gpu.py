@@ -14,7 +14,7 @@ from pathlib import Path
 
 from states import described, states
 
-from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.store.engine import open_store
 from ganger.testing.manifests import within
 from ganger.worker.clocks import VirtualClock
@@ -33,7 +33,7 @@ def simulated() -> GpuCluster:
     cluster.run(60).submit(job("urgent", 8, runs=20, **HIGH)).run(120)
     assert len(cluster.evicted()) == 4
     cluster.submit(job("short", 8, 4)).run(5).end("short-3").submit(job("next", 8, 2))
-    assert [each.purpose for each in reservations(cluster.state, cluster.now)] == ["lostMember"]
+    assert [each.purpose for each in active_reservations(cluster.state, cluster.now)] == ["lostMember"]
     cluster.run(120)
     assert len(cluster.evicted()) == 7
     return cluster.submit(job("waiting", 8, 4)).run(70).submit(job("last", 1))

@@ -212,7 +212,7 @@ def test_the_earlier_package_warns_and_works():
     )
     cluster = book.Book(manifests.node("n"), manifests.pod("a")).settle()
     assert cluster.state.pods["default/a"].node == "n"
-    assert len(lines.lines_of(book=cluster)) == len(cluster.events)
+    assert len(lines.candidate_buckets(book=cluster)) == len(cluster.events)
 
 
 # What a release wrote

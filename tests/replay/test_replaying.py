@@ -16,7 +16,7 @@ from ganger.domain.log.envelope import Envelope, canonical_json, decode_line, en
 from ganger.domain.log.hash_chain import GENESIS
 from ganger.domain.log.scheduler_version import RULES, SCHEDULER
 from ganger.domain.log.upcasters import draft_event
-from ganger.domain.scheduling.commit_check import still_holds
+from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.replay import replay as replaying
@@ -76,7 +76,7 @@ def test_an_attempt_that_was_committed_after_others_wrote_decides_the_same(
     before = copy_state(book.state)
     for action in meanwhile:
         perform(action, book)
-    if all(still_holds(decision, event, before) for event in book.events[before.position :]):
+    if all(is_still_valid(decision, event, before) for event in book.events[before.position :]):
         book.append(*decision.payloads)
     book.settle()
     assert replay(Lines(lines_of(book))).same

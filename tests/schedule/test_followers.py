@@ -14,7 +14,7 @@ from ganger.domain.kube.messages import HELD_ROOM_MESSAGE
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
 from ganger.domain.observing.observer import Observation, Observer
-from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.gating import BELOW_MINIMUM
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
@@ -45,7 +45,7 @@ class Racks(Gang):
         self.add_racks(**dict.fromkeys(NODES, 1))
 
     def kept(self):
-        return sorted(node for each in reservations(self.state, self.now) for node in each.nodes)
+        return sorted(node for each in active_reservations(self.state, self.now) for node in each.nodes)
 
     def bind(self, *pods):
         """See `pods`, decide, and see those that got a node there."""

@@ -7,7 +7,7 @@ import pytest
 
 from ganger.cli.main import run
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.testing.manifests import Manifest, node, pod, priority_class
 from ganger.worker.clocks import wall_us
 from real_cluster.cluster import gang_labels, is_unschedulable, node_of, shared_cluster
@@ -86,7 +86,7 @@ def run_on(world: World, on: str, name: str, *, for_us: int = 0, gpu: int = 1) -
 def held(world: World) -> dict[str, set[str]]:
     """The nodes that are held for each gang, according to the log."""
     world.log.refresh()
-    found = reservations(world.log.state, wall_us())
+    found = active_reservations(world.log.state, wall_us())
     return {each.entity.rpartition("/")[2]: set(each.nodes) for each in found}
 
 

@@ -25,7 +25,7 @@ from ganger.domain.log.events import (
     SchedulerConfigured,
 )
 from ganger.domain.scheduling.cycle import decide
-from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.record.progress import RecorderProgress
 from ganger.record.writer import RecordWriter
 from ganger.schedule.actuator import TurnContext
@@ -458,11 +458,11 @@ def test_a_hold_is_told_when_its_time_has_come_and_not_again_when_it_moves(world
     world.settle()
     (note,) = world.notes("g0", "NodesHeld")
     assert note.startswith("Reserving 1 node for this job, which has waited since ")
-    (before,) = reservations(world.cluster.state, world.now)
+    (before,) = active_reservations(world.cluster.state, world.now)
     world.put({**{"n": NODE, "m": other}[before.nodes[0]], "spec": {"unschedulable": True}})
     world.decide()
     world.settle()
-    assert reservations(world.cluster.state, world.now)[0].nodes != before.nodes
+    assert active_reservations(world.cluster.state, world.now)[0].nodes != before.nodes
     assert ["series" in each for each in world.server.events.values() if each["reason"] == "NodesHeld"] == [
         False
     ]

@@ -9,7 +9,7 @@ from ganger.domain.describing.contention import entity_waits_since
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.scheduling.gpu.reservations import active_reservations
 from tests.schedule.test_gang_terms import Gang, each_way
 from tests.schedule.test_rules import gang, manifest, member, pod
 
@@ -40,7 +40,7 @@ class Full(Gang):
         """Hours, and whether it holds nodes."""
         assert self.run() == []
         (entity,) = self.state.queue.entities.values()
-        return (self.now - entity.timestamp) / HOUR, bool(reservations(self.state, self.now))
+        return (self.now - entity.timestamp) / HOUR, bool(active_reservations(self.state, self.now))
 
     def workload(self, hours, admitted=True):
         job = {"apiVersion": "batch/v1", "kind": "Job", "name": "job", "uid": "uid-job", "controller": True}
@@ -123,7 +123,7 @@ def test_an_admitted_gang_holds_although_an_equal_one_is_older():
     world = Full()
     world.see(*world.aged(3, *gang("older", 4)), world.workload(2), *world.aged(0, *world.pods("a")))
     assert world.run() == []
-    assert [each.entity for each in reservations(world.state, world.now)] == ["PodGroup/default/g"]
+    assert [each.entity for each in active_reservations(world.state, world.now)] == ["PodGroup/default/g"]
 
 
 def test_with_hold_after_never_an_admitted_gang_holds_nothing():

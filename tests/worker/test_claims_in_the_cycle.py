@@ -8,7 +8,7 @@ from ganger.domain.describing.queue_listing import list_queue
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.commit_check import still_holds
+from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.store.engine import Store
@@ -158,7 +158,7 @@ def test_a_change_of_volumes_or_devices_outdates_only_decisions_about_claims(
     snapshot, decision = copy_state(cluster.state), decide(cluster.state, cluster.now)
     assert decision is not None
     cluster.apply([change])
-    assert still_holds(decision, cluster.events[-1], snapshot) is not has_claims
+    assert is_still_valid(decision, cluster.events[-1], snapshot) is not has_claims
 
 
 @pytest.mark.parametrize("kind", [ev.DevicesAllocated, ev.PodAssumed, ev.BindingCompleted])

@@ -1,11 +1,11 @@
 """The rules of the policy `gpu`. Each is a function of the State and the time. Holds and pauses are logged.
 
-1. Pack: `nodes/plugins/gpu_packing`     5. Keep capacity for expected members: `kept_room`, `followers`
+1. Pack: `nodes/plugins/gpu_packing`     5. Keep capacity for expected members: `kept_capacity`, `followers`
 2. Order: `order`                        6. Cheapest victims: `cheapest_victims`, `whole_gangs`
 3. Retry without backoff: `retry`        7. Release a gang below its minimum: `release`
 4. Hold nodes: `holds`, `hold_choice`    8. One rack: `rack`
 
 `reservations` combines rules 4 and 5, and `draining` chooses the nodes for both, by `expected_ends`.
-When things fail, `avoided_nodes` keeps jobs off refusing nodes, and `paying_evictions` pauses preemptors.
-Start with `policy.py`, which says where each rule enters the cycle.
+When things fail, `avoided_nodes` steers jobs away from refusing nodes, and `preemption_pauses` pauses
+preemptors. Start with `policy.py`, which shows where each rule enters the cycle.
 """

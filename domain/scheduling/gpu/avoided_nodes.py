@@ -2,7 +2,7 @@
 
 A job tries the nodes that have refused it last. From the second refusal in a row it also skips such a node,
 for as long as the node has refused it, so that it can wait for other nodes. If it cannot do without the node,
-it only backs off, unless a try would strand its other members. `state/gpu/refusals` keeps the records.
+it only backs off, unless a try would strand its other members. `state/gpu/refusals` stores the records.
 """
 
 from collections.abc import Hashable, Iterable
@@ -15,7 +15,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import GPU_DEVICES, PODS
 from ganger.domain.log.events import BINDING_REFUSED
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.gpu.contested_nodes import could_take
+from ganger.domain.scheduling.gpu.contested_nodes import nodes_fitting_if_empty
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.gpu.job_records import job_subject_of_entity
 from ganger.domain.state.gpu.node_closures import is_closed_to_namespace
@@ -27,7 +27,7 @@ from ganger.domain.state.state import State
 from ganger.domain.state.totals import is_extended_resource
 
 _ONE_SLOT: Final = PodShape()
-_MOST_ANSWERS: Final = 1024
+_MAX_CACHED_ANSWERS: Final = 1024
 
 
 def closed_nodes(state: State, namespace: str, now: int) -> list[str]:
@@ -48,7 +48,7 @@ def refusals_of(state: State, entity: Entity) -> tuple[NodeRefusal, ...]:
     )
 
 
-def skipped_by(state: State, entity: Entity, now: int) -> list[NodeRefusal]:
+def refusals_to_skip(state: State, entity: Entity, now: int) -> list[NodeRefusal]:
     """The refusals for which `entity` skips nodes at `now`. A holder does not risk its hold for a try."""
     refusals, held = refusals_of(state, entity), state.gpu.holds.get(entity.name)
     if refusals and held is not None:
@@ -59,45 +59,45 @@ def skipped_by(state: State, entity: Entity, now: int) -> list[NodeRefusal]:
     if root is not None and state.has_minimum(root):
         return skipped
     demand = demand_of(state, entity)
-    if demand is None or _can_do_without(state, demand, frozenset(each.node for each in skipped)):
+    if demand is None or _fits_on_other_nodes(state, demand, frozenset(each.node for each in skipped)):
         return skipped
     starts_over = root is not None and not state.has_bound_pods(root)
-    shortened = (each if starts_over and each.was_late else _as_backoff(each) for each in skipped)
+    shortened = (each if starts_over and each.was_late else _shorten_to_backoff(each) for each in skipped)
     return [each for each in shortened if now < each.until_us]
 
 
-def _as_backoff(refusal: NodeRefusal) -> NodeRefusal:
+def _shorten_to_backoff(refusal: NodeRefusal) -> NodeRefusal:
     """A Pod whose binding was refused backs off in the queue. A rejected Pod is replaced by a new one."""
     end = refusal.at_us if refusal.reason == BINDING_REFUSED else refusal.backoff_end_us
     return replace(refusal, until_us=end)
 
 
-def _can_do_without(state: State, demand: Demand, nodes: frozenset[str]) -> bool:
+def _fits_on_other_nodes(state: State, demand: Demand, nodes: frozenset[str]) -> bool:
     """Whether the nodes other than `nodes` would have enough places for `demand` if they were empty."""
-    known = state.cached(_can_do_without, state.nodes.arranged(), dict[Hashable, bool])
-    if (demand, nodes) not in known:
-        if len(known) >= _MOST_ANSWERS:
-            known.clear()
+    cache = state.cached(_fits_on_other_nodes, state.nodes.arranged(), dict[Hashable, bool])
+    if (demand, nodes) not in cache:
+        if len(cache) >= _MAX_CACHED_ANSWERS:
+            cache.clear()
         usage, places = state.nodes.for_cycle(), 0
         for shape, count in demand.counts:
-            others = could_take(usage, shape) & ~usage.columns.mask(nodes)
+            others = nodes_fitting_if_empty(usage, shape) & ~usage.columns.mask(nodes)
             on_node = np.full(np.count_nonzero(others), count)
             for column, amount in usage.ask(shape).columns:
                 on_node = np.minimum(on_node, usage.allocatable[column, others] // amount)
             places += min(int(on_node.sum()), count)
-        known[demand, nodes] = places >= demand.needed
-    return known[demand, nodes]
+        cache[demand, nodes] = places >= demand.needed
+    return cache[demand, nodes]
 
 
-def is_closed_to(state: State, demand: Demand) -> bool:
-    """Whether a closed node takes no Pod of `demand`, since each requests devices of a device plugin."""
+def needs_plugin_devices(state: State, demand: Demand) -> bool:
+    """Whether each Pod of `demand` requests devices of a device plugin, and so can use no closed node."""
     return all(
         any(is_extended_resource(name) and not state.devices.class_for(name) for name, _ in shape.requests)
         for shape, _ in demand.counts
     )
 
 
-def tried_last(state: State, entity: Entity) -> list[str]:
+def last_resort_nodes(state: State, entity: Entity) -> list[str]:
     """The nodes that `entity` uses only if it must, the worst last.
 
     First come the nodes that another scheduler has refilled after its evictions, then those that refused it.
@@ -107,12 +107,12 @@ def tried_last(state: State, entity: Entity) -> list[str]:
     return list(dict.fromkeys((*refilled, *(each.node for each in refusals_of(state, entity)))))
 
 
-def leave_out(usage: NodeUsage, nodes: Iterable[str]) -> None:
+def exclude_nodes(usage: NodeUsage, nodes: Iterable[str]) -> None:
     """Let no Pod fit on `nodes`, whichever Pods end there."""
-    _reserve_all_of(usage, nodes, PODS, _ONE_SLOT)
+    _reserve_whole_resource(usage, nodes, PODS, _ONE_SLOT)
 
 
-def leave_out_devices(usage: NodeUsage, nodes: Iterable[str]) -> None:
+def exclude_node_devices(usage: NodeUsage, nodes: Iterable[str]) -> None:
     """Let no Pod with extended resources fit on `nodes`, whichever Pods end there."""
     for node in nodes:
         row = usage.columns.row[node]
@@ -121,12 +121,12 @@ def leave_out_devices(usage: NodeUsage, nodes: Iterable[str]) -> None:
         usage.reserve_all({row: 1}, PodShape(requests=tuple(devices)))
 
 
-def leave_out_claimed_gpus(usage: NodeUsage, nodes: Iterable[str]) -> None:
+def exclude_dra_gpus(usage: NodeUsage, nodes: Iterable[str]) -> None:
     """Count no GPU device of `nodes` as free, whichever Pods end there."""
-    _reserve_all_of(usage, nodes, GPU_DEVICES, PodShape(requests=((GPU_DEVICES, 1),)))
+    _reserve_whole_resource(usage, nodes, GPU_DEVICES, PodShape(requests=((GPU_DEVICES, 1),)))
 
 
-def _reserve_all_of(usage: NodeUsage, nodes: Iterable[str], resource: str, one: PodShape) -> None:
+def _reserve_whole_resource(usage: NodeUsage, nodes: Iterable[str], resource: str, one: PodShape) -> None:
     if rows := [usage.columns.row[node] for node in nodes]:
         has = usage.allocatable[usage.columns.column[resource]]
         usage.reserve_all({row: int(has[row]) for row in rows}, one)

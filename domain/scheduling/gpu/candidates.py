@@ -14,13 +14,13 @@ from heapq import heappop, heappush, merge
 from typing import Final, NamedTuple
 
 from ganger.domain.scheduling.capacity_bound import CapacityBound
-from ganger.domain.scheduling.gpu.avoided_nodes import closed_nodes, is_closed_to, skipped_by
-from ganger.domain.scheduling.gpu.contenders import turn_to_hold
-from ganger.domain.scheduling.gpu.holds import is_exempt
-from ganger.domain.scheduling.gpu.order import GpuOrder, LazyLine
-from ganger.domain.scheduling.gpu.release import releasable
-from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
-from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.scheduling.gpu.avoided_nodes import closed_nodes, needs_plugin_devices, refusals_to_skip
+from ganger.domain.scheduling.gpu.contenders import hold_order_key
+from ganger.domain.scheduling.gpu.holds import is_exempt_from_hold
+from ganger.domain.scheduling.gpu.order import GpuOrder, LazyBucket
+from ganger.domain.scheduling.gpu.release import releasable_gangs
+from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
+from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.deadlines import latest_end, limits_revision
 from ganger.domain.state.demand_classes import DemandClass
 from ganger.domain.state.objects import Pod
@@ -31,10 +31,10 @@ from ganger.domain.state.state import State
 _SPARE_ENTRIES: Final = 64
 
 
-def candidates(state: State, now: int, order: GpuOrder, due: Entity | None) -> Iterator[Entity]:
+def attempt_candidates(state: State, now: int, order: GpuOrder, due: Entity | None) -> Iterator[Entity]:
     """The entities that are due, and the refused entities that may fit now, in their order."""
-    queue, reserved, capacity = state.queue, reservations(state, now), _Capacity(state, now)
-    # 1. An entity with a reservation or a nominated node may use capacity that the rest of its line may not.
+    queue, reserved, capacity = state.queue, active_reservations(state, now), _FitChecker(state, now)
+    # 1. An entity with a reservation or a nominated node may use capacity that others in its bucket may not.
     # It is always a candidate, unless it only holds nodes: then it is checked against its own bound.
     holders = {each.entity for each in capacity.holds}
     reserved_or_nominated = {name for each in reserved for name in each.entities} - holders
@@ -47,10 +47,10 @@ def candidates(state: State, now: int, order: GpuOrder, due: Entity | None) -> I
     individuals = sorted(
         (queue.entities[name] for name in individual_names if name in queue.entities), key=order
     )
-    # 2. All other entities stand in lines. Those without a demand, such as new entities, need no capacity.
-    lines: list[LazyLine] = [(line[0][0], iter(line)) for line in queue.without_demand.lines.values()]
+    # 2. All other entities are in buckets. Those without a demand, such as new entities, need no capacity.
+    buckets: list[LazyBucket] = [(line[0][0], iter(line)) for line in queue.without_demand.lines.values()]
     for of_class in queue.classes.by_rounded.values():
-        lines += capacity.lines_of(of_class)
+        buckets += capacity.candidate_buckets(of_class)
 
     def is_candidate(entity: Entity) -> bool:
         if entity.name in reserved_or_nominated or entity.name in holders:
@@ -64,57 +64,62 @@ def candidates(state: State, now: int, order: GpuOrder, due: Entity | None) -> I
         )
 
     # 3. Merge both kinds in the order of the policy.
-    others = filter(is_candidate, order.merged(lines))
+    others = filter(is_candidate, order.merge_buckets(buckets))
     return merge(individuals, others, key=order) if individuals else others
 
 
-def timed_rules(state: State, now: int) -> tuple[Sequence[Reservation], list[str]]:
+def time_dependent_inputs(state: State, now: int) -> tuple[Sequence[Reservation], list[str]]:
     """The reservations and the releasable gangs: the inputs of an attempt that can change by time alone."""
-    return reservations(state, now), [root.subject for root in releasable(state, now)]
+    return active_reservations(state, now), [root.subject for root in releasable_gangs(state, now)]
 
 
-class _Capacity:
-    """What `CapacityBound` says about the waiting entities in `state` at `now`."""
+class _FitChecker:
+    """Cached results of `CapacityBound` for the waiting entities in `state` at `now`."""
 
     def __init__(self, state: State, now: int) -> None:
-        reserved, released = timed_rules(state, now)
+        reserved, released = time_dependent_inputs(state, now)
         room = [(each.entities, each.priority, each.purpose, each.shares) for each in reserved]
         stamp = state.queue.last_changes[ChangeKind.FREED], room, released
-        self.holds = [each for each in reserved if each.purpose is Purpose.LONG_WAIT]
+        self.holds = [each for each in reserved if each.purpose is ReservationPurpose.LONG_WAIT]
         self._state, self._now = state, now
-        self._unmet: set[Hashable] = state.cached(_Capacity, stamp, set)
+        self._unmet: set[Hashable] = state.cached(_FitChecker, stamp, set)
         self._met: set[Hashable] = set()
         self._bounds: dict[tuple[str | None, bool], CapacityBound] = {}
         self._has_plugins = bool(state.config.added_plugins)
 
     def may_start(self, entity: Entity, demand: Demand) -> bool:
-        """The rule of the module, for one entity. `lines_of` has all entities for which it is true."""
+        """Whether `entity` may fit, by the module's rule. `candidate_buckets` has all entities that may."""
         state, now = self._state, self._now
-        skipped = (each.node for each in skipped_by(state, entity, now))
-        avoided = self._closed(entity.namespace, demand).union(skipped)
+        skipped = (each.node for each in refusals_to_skip(state, entity, now))
+        avoided = self._closed_nodes_for(entity.namespace, demand).union(skipped)
         if self.may_fit(demand, avoided=avoided):
             return True
-        return self._is_exempt(entity) and self.may_fit(demand, backfills=True, avoided=avoided)
+        return self._is_exempt_from_any_hold(entity) and self.may_fit(demand, backfills=True, avoided=avoided)
 
-    def lines_of(self, of_class: DemandClass) -> list[LazyLine]:
+    def candidate_buckets(self, of_class: DemandClass) -> list[LazyBucket]:
         """The entities of the class whose demands may be met, and those that may be exempt from a hold."""
         # A filter of another package can refuse a smaller Pod where it allows a larger one.
         is_unknown, least = self._has_plugins and len(of_class.lines) > 1, of_class.least_demand
         if not (is_unknown or self.may_fit(least, backfills=bool(self.holds))):
             return []
-        lines: list[LazyLine] = []
+        buckets: list[LazyBucket] = []
         if is_unknown or self.may_fit(least):
             for part, heads in of_class.heads.items():
-                lines.append(
-                    (heads[0][0], of_class.entities_in_order(part, partial(self._fits, part.namespace)))
+                buckets.append(
+                    (
+                        heads[0][0],
+                        of_class.entities_in_order(
+                            part, partial(self._may_fit_on_open_nodes, part.namespace)
+                        ),
+                    )
                 )
         if self.holds:
-            as_long_as = None if self._has_backfiller(of_class) else self._is_ahead_of_a_holder
+            as_long_as = None if self._may_have_backfiller(of_class) else self._is_ahead_of_a_holder
             for part, heads in of_class.heads.items():
                 if as_long_as is None or as_long_as(heads[0][1]):
                     takes = partial(self._fits_only_on_held_nodes, part.namespace)
-                    lines.append((heads[0][0], of_class.entities_in_order(part, takes, as_long_as)))
-        return lines
+                    buckets.append((heads[0][0], of_class.entities_in_order(part, takes, as_long_as)))
+        return buckets
 
     def may_fit(
         self,
@@ -136,36 +141,43 @@ class _Capacity:
         (self._met if fits else self._unmet).add(key)
         return fits
 
-    def _fits(self, namespace: str, demand: Demand, *, backfills: bool = False) -> bool:
-        return self.may_fit(demand, backfills=backfills, avoided=self._closed(namespace, demand))
+    def _may_fit_on_open_nodes(self, namespace: str, demand: Demand, *, backfills: bool = False) -> bool:
+        return self.may_fit(demand, backfills=backfills, avoided=self._closed_nodes_for(namespace, demand))
 
     def _fits_only_on_held_nodes(self, namespace: str, demand: Demand) -> bool:
-        return not self._fits(namespace, demand) and self._fits(namespace, demand, backfills=True)
+        return not self._may_fit_on_open_nodes(namespace, demand) and self._may_fit_on_open_nodes(
+            namespace, demand, backfills=True
+        )
 
-    def _closed(self, namespace: str, demand: Demand) -> frozenset[str]:
+    def _closed_nodes_for(self, namespace: str, demand: Demand) -> frozenset[str]:
         state = self._state
-        is_closed = state.gpu.setbacks.device_errors and is_closed_to(state, demand)
+        is_closed = state.gpu.setbacks.device_errors and needs_plugin_devices(state, demand)
         return frozenset(closed_nodes(state, namespace, self._now) if is_closed else ())
 
-    def _is_exempt(self, entity: Entity) -> bool:
-        return any(is_exempt(self._state, entity, hold, self._now) for hold in self.holds)
+    def _is_exempt_from_any_hold(self, entity: Entity) -> bool:
+        return any(is_exempt_from_hold(self._state, entity, hold, self._now) for hold in self.holds)
 
-    def _has_backfiller(self, of_class: DemandClass) -> bool:
+    def _may_have_backfiller(self, of_class: DemandClass) -> bool:
         """False if no entity of the class is exempt from a hold by its deadline or by its owner."""
-        state, index = self._state, backfillers(self._state, self._now)
+        state, index = self._state, backfill_index(self._state, self._now)
         ends = [each.expected_end_us for each in self.holds if each.expected_end_us is not None]
         if ends and index.any_ends_by(state, of_class, max(ends)):
             return True
-        return any(map(self._is_exempt, index.owned(state, of_class)))
+        return any(map(self._is_exempt_from_any_hold, index.entities_owned_by_pods(state, of_class)))
 
     def _is_ahead_of_a_holder(self, name: str) -> bool:
-        """True for a holder, too, whose turn does not follow from its place in the line."""
+        """Also True for a holder itself, whose turn does not follow from its queue position."""
         state = self._state
-        return name in state.gpu.holds or turn_to_hold(state, state.queue.entities[name]) < self._last_turn
+        return (
+            name in state.gpu.holds
+            or hold_order_key(state, state.queue.entities[name]) < self._last_holder_turn
+        )
 
     @cached_property
-    def _last_turn(self) -> tuple[int, bool, int, int, int]:
-        return max(turn_to_hold(self._state, self._state.queue.entities[each.entity]) for each in self.holds)
+    def _last_holder_turn(self) -> tuple[int, bool, int, int, int]:
+        return max(
+            hold_order_key(self._state, self._state.queue.entities[each.entity]) for each in self.holds
+        )
 
 
 # Whether any waiting entity of a class could be exempt from a hold by its deadline or by its owner.
@@ -175,25 +187,28 @@ class _Capacity:
 # these bounds has at its top the only entities that could end in time.
 
 
-def backfillers(state: State, now: int) -> "Backfillers":
-    """The index of `state`, up to date. It begins anew when a Job or a Workload with a limit changes."""
-    found = state.cached(backfillers, limits_revision(state), Backfillers)
+def backfill_index(state: State, now: int) -> "BackfillIndex":
+    """Return the current index of `state`. It is rebuilt when a Job or a Workload with a limit changes."""
+    found = state.cached(backfill_index, limits_revision(state), BackfillIndex)
     found.catch_up(state, now)
     return found
 
 
-class _OfClass(NamedTuple):
+class _ClassEntries(NamedTuple):
     ends: list[tuple[int, int, str]]
     """A heap of the entities with a deadline: a lower bound for the end, the version, and the name."""
     owned: dict[str, int]
     """The versions of the entities whose Pods are all owned by other Pods."""
 
 
-class Backfillers:
-    """A class is read at the first question about it. An entry counts only with its entity's version."""
+class BackfillIndex:
+    """The entities that may be exempt from a hold, indexed for each demand class on first use.
+
+    An entry is valid only while its entity has the same version.
+    """
 
     def __init__(self) -> None:
-        self._classes: dict[Demand, _OfClass] = {}
+        self._classes: dict[Demand, _ClassEntries] = {}
         self._now = self._version = self._entries = 0
 
     def catch_up(self, state: State, now: int) -> None:
@@ -203,16 +218,16 @@ class Backfillers:
         self._now = now
         for name in queue.names_changed_since(self._version) if self._classes else ():
             if (of_class := queue.classes.class_of(name)) and of_class.rounded in self._classes:
-                self._add(state, self._classes[of_class.rounded], name)
+                self._index_entity(state, self._classes[of_class.rounded], name)
         self._version = queue.newest_version
 
     def any_ends_by(self, state: State, of_class: DemandClass, moment: int) -> bool:
         """Whether an entity of the class must have ended by `moment` if it starts now."""
-        ends = self._read(state, of_class).ends
+        ends = self._entries_of(state, of_class).ends
         while ends and ends[0][0] <= moment:
             _, version, name = ends[0]
             is_current = state.queue.version_of(name) == version
-            end = latest_end(state, _pods_of(state, name), self._now) if is_current else None
+            end = latest_end(state, _live_pending_pods(state, name), self._now) if is_current else None
             if end is not None and end <= moment:
                 return True
             heappop(ends)
@@ -220,23 +235,23 @@ class Backfillers:
                 heappush(ends, (end, version, name))
         return False
 
-    def owned(self, state: State, of_class: DemandClass) -> Iterator[Entity]:
+    def entities_owned_by_pods(self, state: State, of_class: DemandClass) -> Iterator[Entity]:
         """The entities of the class whose Pods are all owned by other Pods."""
-        queue, owned = state.queue, self._read(state, of_class).owned
+        queue, owned = state.queue, self._entries_of(state, of_class).owned
         for name in [name for name, version in owned.items() if queue.version_of(name) != version]:
             del owned[name]
         return map(queue.entities.__getitem__, owned)
 
-    def _read(self, state: State, of_class: DemandClass) -> _OfClass:
-        if (found := self._classes.get(of_class.rounded)) is None:
-            found = self._classes[of_class.rounded] = _OfClass([], {})
+    def _entries_of(self, state: State, of_class: DemandClass) -> _ClassEntries:
+        if (entries := self._classes.get(of_class.rounded)) is None:
+            entries = self._classes[of_class.rounded] = _ClassEntries([], {})
             self._entries += 1
             for name in of_class.entity_names():
-                self._add(state, found, name)
-        return found
+                self._index_entity(state, entries, name)
+        return entries
 
-    def _add(self, state: State, to: _OfClass, name: str) -> None:
-        pods, version = _pods_of(state, name), state.queue.version_of(name)
+    def _index_entity(self, state: State, to: _ClassEntries, name: str) -> None:
+        pods, version = _live_pending_pods(state, name), state.queue.version_of(name)
         if (end := latest_end(state, pods, self._now)) is not None:
             heappush(to.ends, (end, version, name))
             self._entries += 1
@@ -245,5 +260,5 @@ class Backfillers:
             self._entries += end is None
 
 
-def _pods_of(state: State, name: str) -> list[Pod]:
+def _live_pending_pods(state: State, name: str) -> list[Pod]:
     return [pod for pod in state.pending_of(state.queue.entities[name]) if pod.deletion is None]

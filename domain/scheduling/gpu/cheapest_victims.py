@@ -1,6 +1,7 @@
 """The cheapest victims: choose the victims first, and then the nodes.
 
-Sets of victims are compared by their `Cost`. The best set is too costly to find, so the search has steps:
+Sets of victims are compared by their `EvictionCost`. The best set is too costly to find, so the search has
+steps:
 
 1. The goal is to place all Pods that fit once all units are removed. A Pod that stayed Pending would cause a
    second preemption.
@@ -20,14 +21,20 @@ from typing import ClassVar
 
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
-from ganger.domain.scheduling.gpu.victim_plan import Cost, Free, Planner, Resources, VictimCosts
-from ganger.domain.scheduling.group_tree import Placed
-from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
+from ganger.domain.scheduling.gpu.victim_plan import (
+    EvictionCost,
+    FreeByRow,
+    FreeResources,
+    VictimCosts,
+    VictimPlanner,
+)
+from ganger.domain.scheduling.group_tree import PlacedPod
+from ganger.domain.scheduling.pod_rules import pod_rules_apply, pods_with_shapes
 from ganger.domain.scheduling.policy import (
-    Candidates,
     ClearedGroup,
     NodeWithVictims,
     Policy,
+    PreemptionCandidates,
     Units,
     VictimChoice,
 )
@@ -42,7 +49,7 @@ _MOST_PLACEMENTS = 50_000
 
 
 class NodeWithCost(NodeWithVictims, frozen=True):
-    cost: Cost
+    cost: EvictionCost
     compared: ClassVar[tuple[str, ...]] = (
         *NodeWithVictims.compared[:2],
         "the victims have more GPUs",
@@ -51,42 +58,42 @@ class NodeWithCost(NodeWithVictims, frozen=True):
         "the node comes later by name",
     )
 
-    def order(self) -> tuple[float | str, ...]:
+    def sort_key(self) -> tuple[float | str, ...]:
         return (*self.cost, self.node)
 
 
 def victims_for_group(policy: Policy, group: ClearedGroup, now: int) -> VictimChoice:
     """The cheapest victims that the search finds for `group`, and the nodes to nominate."""
 
-    def attempt(usage: NodeUsage) -> Sequence[Placed]:
+    def place_group(usage: NodeUsage) -> Sequence[PlacedPod]:
         outcome = group.try_again(usage).outcome
         return () if outcome is None else outcome.placed
 
     goal = group.rerun.outcome
     assert goal is not None
     costs = VictimCosts(policy.state, group.units, now)
-    search = _Search(policy, group.entity, group.pods, now, costs, attempt, goal.placed)
-    planner = Planner(costs, search.resources, group.usage, goal.placed)
-    found: list[tuple[Cost, list[int], Sequence[Placed]]] = []
+    search = _VictimSearch(policy, group.entity, group.pods, now, costs, place_group, goal.placed)
+    planner = VictimPlanner(costs, search.resources, group.usage, goal.placed)
+    results: list[tuple[EvictionCost, list[int], Sequence[PlacedPod]]] = []
     # Steps 2 to 4 of the module. A higher priority is tried only if this pool fails or violates a budget.
-    for pool in costs.pools():
-        if search.accept(planner.victims(goal.branch, pool)):
-            search.spare_each()
-        elif search.accept(pool):
+    for pool in costs.pools_by_priority():
+        if search.try_victims(planner.choose_victims(goal.branch, pool)):
+            search.spare_one_by_one()
+        elif search.try_victims(pool):
             search.spare_in_halves(costs.most_costly_first(pool[len(costs.terminating) :]))
-            search.spare_each()
+            search.spare_one_by_one()
         else:
             continue
-        found.append((costs.cost(search.victims), sorted(search.victims), search.placed))
-        if not found[-1][0].violations:
+        results.append((costs.cost(search.victims), sorted(search.victims), search.placed))
+        if not results[-1][0].violations:
             break
-    _, victims, placed = min(found, key=lambda each: each[:2])
-    return VictimChoice(costs.by_importance(victims), {each.pod.key: each.node for each in placed})
+    _, victims, placed = min(results, key=lambda each: each[:2])
+    return VictimChoice(costs.units_by_importance(victims), {each.pod.key: each.node for each in placed})
 
 
-def nodes_for_pod(
+def preemption_nodes_for_pod(
     policy: Policy, entity: Entity, units: Units, nodes: frozenset[str], now: int
-) -> Candidates:
+) -> PreemptionCandidates:
     """Each node among `nodes` on which a single Pod fits by preemption, with its cheapest victims."""
     costs = VictimCosts(policy.state, units, now)
     numbers = {unit.name: number for number, unit in enumerate(costs.units)}
@@ -94,39 +101,41 @@ def nodes_for_pod(
     def most_costly_first(some: Collection[DisruptionUnit]) -> list[DisruptionUnit]:
         return [costs.units[each] for each in costs.most_costly_first([numbers[unit.name] for unit in some])]
 
-    def candidate(node: str, victims: set[int]) -> NodeWithCost:
+    def node_with_cost(node: str, victims: set[int]) -> NodeWithCost:
         cost = costs.cost(victims)
-        return NodeWithCost(node, costs.by_importance(victims), cost.violations, cost)
+        return NodeWithCost(node, costs.units_by_importance(victims), cost.violations, cost)
 
     best: dict[str, NodeWithCost] = {}
     refusals = Counter[str]()
     # 1. Find the cheapest victims on each node. A node is settled once its victims violate no budget.
-    for pool in costs.pools():
+    for pool in costs.pools_by_priority():
         unsettled = nodes - {node for node, each in best.items() if not each.violations}
         on_node = units_by_node([costs.units[each] for each in pool], unsettled)
         found, refusals = candidates_for_pod(policy, entity, on_node, now, most_costly_first)
         for each in found:
-            new = candidate(each.node, costs.with_whole_gangs([numbers[unit.name] for unit in each.victims]))
-            best[new.node] = min(best.get(new.node, new), new, key=NodeWithCost.order)
+            new = node_with_cost(
+                each.node, costs.with_whole_gangs([numbers[unit.name] for unit in each.victims])
+            )
+            best[new.node] = min(best.get(new.node, new), new, key=NodeWithCost.sort_key)
     if not best:
         return [], refusals
 
     # 2. Evicting a whole gang frees other nodes too, on which the Pod may need fewer victims.
-    first = min(best.values(), key=NodeWithCost.order)
-    ((pod, shape),) = shaped(policy.state, [policy.state.pods[entity.key]])
+    first = min(best.values(), key=NodeWithCost.sort_key)
+    ((pod, shape),) = pods_with_shapes(policy.state, [policy.state.pods[entity.key]])
 
-    def attempt(usage: NodeUsage) -> Sequence[Placed]:
-        return [Placed(pod, shape, usage.names[row]) for row in place(usage, shape, 1)]
+    def place_pod(usage: NodeUsage) -> Sequence[PlacedPod]:
+        return [PlacedPod(pod, shape, usage.names[row]) for row in place(usage, shape, 1)]
 
-    search = _Search(policy, entity, [pod], now, costs, attempt, [Placed(pod, shape, first.node)])
-    if len(first.victims) > 1 and search.accept([numbers[unit.name] for unit in first.victims]):
-        search.spare_each()
+    search = _VictimSearch(policy, entity, [pod], now, costs, place_pod, [PlacedPod(pod, shape, first.node)])
+    if len(first.victims) > 1 and search.try_victims([numbers[unit.name] for unit in first.victims]):
+        search.spare_one_by_one()
         if len(search.victims) < len(first.victims):
-            best[search.placed[0].node] = candidate(search.placed[0].node, search.victims)
+            best[search.placed[0].node] = node_with_cost(search.placed[0].node, search.victims)
     return list(best.values()), refusals
 
 
-class _Search:
+class _VictimSearch:
     """The search's current `victims`, and where the preemptor's Pods are `placed` once the victims are gone.
 
     `attempt` places the preemptor in a node usage. It must place Pods with all the shapes of `goal`.
@@ -139,46 +148,48 @@ class _Search:
         pods: Sequence[Pod],
         now: int,
         costs: VictimCosts,
-        attempt: Callable[[NodeUsage], Sequence[Placed]],
-        goal: Sequence[Placed],
+        attempt: Callable[[NodeUsage], Sequence[PlacedPod]],
+        goal: Sequence[PlacedPod],
     ) -> None:
         self._state, self._costs, self._attempt = policy.state, costs, attempt
-        self._new_usage = partial(policy.room_for, entity, pods, now)
+        self._new_usage = partial(policy.node_usage_for, entity, pods, now)
         self._rules = pod_rules_apply(policy.state, pods)
         self._goal = Counter(each.shape.without_claims for each in goal)
         self._attempts_left = _MOST_PLACEMENTS // len(goal)
         usage = self._new_usage()
-        self.resources = Resources(usage, costs, self._goal)
+        self.resources = FreeResources(usage, costs, self._goal)
         self._demands = list(self.resources.demands.values()) if usage.profile.checks_resources else []
-        self._room_now = [sum(self.resources.room_now(each).values()) for each in self._demands]
+        self._room_now = [
+            sum(self.resources.fitting_without_victims(each).values()) for each in self._demands
+        ]
         self.victims: set[int] = set()
         self.placed = goal
-        self._free: Free = {}
+        self._free: FreeByRow = {}
         self._surplus: list[int] = []
         """For each demand: how many more Pods than needed fit by resources once the victims are gone."""
 
-    def accept(self, victims: Collection[int] | None) -> bool:
+    def try_victims(self, victims: Collection[int] | None) -> bool:
         """Adopt `victims` and the rest of each gang that they break, if the goal is then reached."""
         if victims is None:
             return False
         whole = self._costs.with_whole_gangs(victims)
-        placed = self._attempt(self._without(whole))
+        placed = self._attempt(self._usage_without(whole))
         if self._goal - Counter(each.shape.without_claims for each in placed):
             return False
-        self.victims, self.placed, self._free = whole, placed, self.resources.after({}, whole)
+        self.victims, self.placed, self._free = whole, placed, self.resources.free_after_eviction({}, whole)
         self._surplus = [
-            room + self.resources.gain(demand, {}, self._free) - demand.pods
+            room + self.resources.count_gained_pods(demand, {}, self._free) - demand.pods
             for demand, room in zip(self._demands, self._room_now, strict=True)
         ]
         return True
 
     def spare_in_halves(self, victims: Sequence[int]) -> None:
         """Spare `victims` all at once, or else half by half. A long list then needs few attempts."""
-        if not self._spare(victims) and len(victims) > 1:
+        if not self._try_spare(victims) and len(victims) > 1:
             self.spare_in_halves(victims[: len(victims) // 2])
             self.spare_in_halves(victims[len(victims) // 2 :])
 
-    def spare_each(self) -> None:
+    def spare_one_by_one(self) -> None:
         """Spare victims until none can be spared."""
         costs, before = self._costs, None
         while before != self.victims:
@@ -186,39 +197,39 @@ class _Search:
             gangs = {member: members for members in costs.gangs_below_minimum(before) for member in members}
             for victim in costs.most_costly_first(before.difference(costs.terminating)):
                 members = gangs.get(victim, [victim])
-                if victim == members[0] and not self._spare(members) and len(members) > 1:
-                    # The gang may keep its minimum if it loses only its members on the preemptor's nodes.
+                if victim == members[0] and not self._try_spare(members) and len(members) > 1:
+                    # The gang may retain its minimum if it loses only its members on the preemptor's nodes.
                     nodes = {each.node for each in self.placed}
-                    self._spare([each for each in members if not costs.units[each].is_on(nodes)])
+                    self._try_spare([each for each in members if not costs.units[each].has_pod_on(nodes)])
         # Terminating Pods cost nothing, but the preemptor should wait only for those that are in its way.
         self.spare_in_halves(sorted(self.victims.intersection(costs.terminating)))
         if self._attempts_left <= 0:
-            self._spare_around_the_preemptor()
+            self._reprieve_in_place()
 
-    def _spare(self, spared: Collection[int]) -> bool:
+    def _try_spare(self, spared: Collection[int]) -> bool:
         """Take `spared` out of the victims if the goal is still reached; return whether that was done."""
         spared = self.victims.intersection(spared)
         # Most victims are needed for their resources, which is known without an attempt.
-        changed = self.resources.after(self._free, spared, evicted=False)
+        changed = self.resources.free_after_eviction(self._free, spared, evicted=False)
         for demand, surplus in zip(self._demands, self._surplus, strict=True):
-            if surplus + self.resources.gain(demand, self._free, changed) < 0:
+            if surplus + self.resources.count_gained_pods(demand, self._free, changed) < 0:
                 return False
         if self._attempts_left <= 0 or self._costs.with_whole_gangs(self.victims - spared) == self.victims:
             return False
         self._attempts_left -= 1
-        return self.accept(self.victims - spared)
+        return self.try_victims(self.victims - spared)
 
-    def _spare_around_the_preemptor(self) -> None:
+    def _reprieve_in_place(self) -> None:
         """Reprieve victims as kube-scheduler does: with the preemptor's Pods fixed on their nodes."""
-        usage, units = self._without(self.victims), self._costs.units
+        usage, units = self._usage_without(self.victims), self._costs.units
         placed = [(shape, usage.columns.row[node]) for _, shape, node in self.placed]
         chosen = [units[each] for each in self.victims]
         needed = {
             unit.name for unit in find_victims(self._state, usage, chosen, (), placed, rules=self._rules)
         }
-        self.accept([each for each in self.victims if units[each].name in needed])
+        self.try_victims([each for each in self.victims if units[each].name in needed])
 
-    def _without(self, victims: Collection[int]) -> NodeUsage:
+    def _usage_without(self, victims: Collection[int]) -> NodeUsage:
         usage = self._new_usage()
         remove_units(
             self._state, usage, [self._costs.units[each] for each in sorted(victims)], rules=self._rules

@@ -1,4 +1,4 @@
-"""Which refused gangs contend for a hold, from when on, and in which turn. `holds` decides among them.
+"""Finds the refused gangs that contend for a hold, from when and in which order. `holds` decides.
 
 Of the entities with equal demands, only two contend: the first in the queue, and the one whose turn is next.
 But an entity stands for those behind it only if no setback makes it differ from them.
@@ -24,8 +24,8 @@ IsExcluded: TypeAlias = Callable[[Entity, DemandClass], bool]
 _NEEDS_NO_HOLD: Final = "needs no hold"
 
 
-def begin_of_hold(state: State, entity: Entity) -> int | None:
-    """From when on `entity` may hold nodes; None: never.
+def earliest_hold_time(state: State, entity: Entity) -> int | None:
+    """Return from when `entity` may hold nodes; None if never.
 
     A gang that Kueue has admitted need not wait: it has its quota, and `waitForPodsReady` would evict it.
     """
@@ -38,10 +38,10 @@ def begin_of_hold(state: State, entity: Entity) -> int | None:
 
 
 def may_hold(state: State, entity: Entity, now: int) -> bool:
-    return (begin := begin_of_hold(state, entity)) is not None and begin <= now
+    return (begin := earliest_hold_time(state, entity)) is not None and begin <= now
 
 
-def turn_to_hold(state: State, entity: Entity) -> tuple[int, bool, int, int, int]:
+def hold_order_key(state: State, entity: Entity) -> tuple[int, bool, int, int, int]:
     """The sort key for holding. A newly overdue gang comes last, so it never displaces a holder.
 
     Apart from holders, the entities of a `Part` have their turns in the order of the queue.
@@ -54,12 +54,12 @@ def turn_to_hold(state: State, entity: Entity) -> tuple[int, bool, int, int, int
     return -entity.priority, not entity.is_short, since, entity.timestamp, entity.arrival
 
 
-class Contenders:
-    """The contenders in `state` at `now`.
+class HoldContenders:
+    """The gangs that contend for a hold in `state` at `now`.
 
     Most are listed at once. A class with many demands is instead read from its oldest head on, and only as
-    far as the caller asks. Holders and paused gangs are always listed, since their age does not tell their
-    turn or their begin.
+    far as the caller asks. Holders and paused gangs are always listed, since their age does not determine
+    their turn or their begin.
     """
 
     def __init__(self, state: State, now: int, with_kept_room: Collection[str]) -> None:
@@ -75,26 +75,26 @@ class Contenders:
                 self._unlisted.append(each)
             else:
                 for demand in each.lines:
-                    names += self._first_with(each, demand)
-        for name in chain(sorted(with_kept_room), state.gpu.ahead):  # as heads, they would hide their lines
+                    names += self._contenders_with_demand(each, demand)
+        for name in chain(sorted(with_kept_room), state.gpu.ahead):  # as heads, they would hide their buckets
             its_class, its_demand = queue.classes.class_of(name), queue.refused.demand_of(name)
             if its_class and its_demand and its_demand not in self._firsts:
-                self._firsts[its_demand] = self._first_with(its_class, its_demand)
+                self._firsts[its_demand] = self._contenders_with_demand(its_class, its_demand)
                 names += self._firsts[its_demand]
         for name in state.gpu.setbacks.holds:
             of_class, demand_of_paused = queue.classes.class_of(name), queue.refused.demand_of(name)
-            if of_class and demand_of_paused and self._contends(of_class, name, demand_of_paused):
+            if of_class and demand_of_paused and self._is_contender(of_class, name, demand_of_paused):
                 names.append(name)
         self._listed = {name: queue.entities[name] for name in names}
 
     def overdue(self, is_excluded: IsExcluded) -> Iterator[Entity]:
         """The contenders that may hold now, in their turn. A holder is never excluded."""
-        state, turn = self._state, partial(turn_to_hold, self._state)
+        state, turn = self._state, partial(hold_order_key, self._state)
         listed = sorted(
             (each for each in self._listed.values() if may_hold(state, each, self._now)), key=turn
         )
         unlisted = [
-            self._overdue_among(each, heads, is_excluded)
+            self._overdue_heads(each, heads, is_excluded)
             for each in self._unlisted
             for heads in each.heads.values()
         ]
@@ -108,70 +108,72 @@ class Contenders:
         entities = list(self._listed.values())
         for each in self._unlisted:
             for heads in each.heads.values():
-                young = self._contending(each, heads, range(self._count_old(heads), len(heads)))
+                young = self._unlisted_contenders(
+                    each, heads, range(self._count_past_hold_after(heads), len(heads))
+                )
                 entities += young if each.rounded.is_admitted else islice(young, 1)
-        begins = (begin_of_hold(self._state, each) for each in entities)
+        begins = (earliest_hold_time(self._state, each) for each in entities)
         return min((at for at in begins if at is not None and at > self._now), default=None)
 
-    def _overdue_among(
+    def _overdue_heads(
         self, of_class: DemandClass, heads: list[Head], is_excluded: IsExcluded
     ) -> Iterator[Entity]:
-        count = len(heads) if of_class.rounded.is_admitted else self._count_old(heads)
-        for entity in self._contending(of_class, heads, range(count)):
+        count = len(heads) if of_class.rounded.is_admitted else self._count_past_hold_after(heads)
+        for entity in self._unlisted_contenders(of_class, heads, range(count)):
             if is_excluded(entity, of_class):
                 return
             if may_hold(self._state, entity, self._now):
                 yield entity
 
-    def _count_old(self, heads: list[Head]) -> int:
-        """How many of `heads` have waited `holdAfter`."""
+    def _count_past_hold_after(self, heads: list[Head]) -> int:
         if self._hold_after_us is None:
             return 0
         first_young = *heads[0][0][:TIMESTAMP], self._now - self._hold_after_us + 1
         return bisect_left(heads, (first_young,))
 
-    def _contending(self, of_class: DemandClass, heads: list[Head], indexes: range) -> Iterator[Entity]:
+    def _unlisted_contenders(
+        self, of_class: DemandClass, heads: list[Head], indexes: range
+    ) -> Iterator[Entity]:
         """The contenders among `heads` at `indexes`, without those that are listed."""
         for _, name, demand in map(heads.__getitem__, indexes):
-            if name not in self._listed and self._contends(of_class, name, demand):
+            if name not in self._listed and self._is_contender(of_class, name, demand):
                 yield self._state.queue.entities[name]
 
-    def _contends(self, of_class: DemandClass, name: str, demand: Demand) -> bool:
+    def _is_contender(self, of_class: DemandClass, name: str, demand: Demand) -> bool:
         if demand not in self._firsts:
-            self._firsts[demand] = self._first_with(of_class, demand)
+            self._firsts[demand] = self._contenders_with_demand(of_class, demand)
         return name in self._firsts[demand]
 
-    def _first_with(self, of_class: DemandClass, demand: Demand) -> list[str]:
-        """The names of the contenders with `demand`."""
+    def _contenders_with_demand(self, of_class: DemandClass, demand: Demand) -> list[str]:
         state, entities = self._state, self._state.queue.entities
-        line = state.queue.refused.lines[demand]
+        bucket = state.queue.refused.lines[demand]
         if state.gpu_claims.pods:
             firsts: dict[Hashable, str] = {}
-            for _, name in line:
-                firsts.setdefault((entities[name].namespace, _claimed_by(state, entities[name])), name)
+            for _, name in bucket:
+                firsts.setdefault((entities[name].namespace, _claim_specs_of(state, entities[name])), name)
             return list(firsts.values())
-        names = self._leading(line)
+        names = self._first_per_setback(bucket)
         if not state.gpu.turns or len(parts := of_class.lines[demand]) == 1:
             return names
         heads: dict[str, Entity] = {}
         for part in sorted(parts, reverse=True):
-            leading = self._leading(parts[part])
+            leading = self._first_per_setback(parts[part])
             if self._setbacks_of(leading[-1]) is None:
                 heads[part.namespace] = entities[leading.pop()]
             names += leading
-        return [*names, *(each.name for each in nsmallest(1, heads.values(), partial(turn_to_hold, state)))]
+        return [*names, *(each.name for each in nsmallest(1, heads.values(), partial(hold_order_key, state)))]
 
-    def _leading(self, line: EntityQueue) -> list[str]:
-        """The first entity of `line` that has no setback, and before it the first with each setback."""
+    def _first_per_setback(self, bucket: EntityQueue) -> list[str]:
+        """Return the first entity of `bucket` with no setback, and before it the first with each one."""
         firsts: dict[Hashable, str] = {}
-        for _, name in line:
+        for _, name in bucket:
             firsts.setdefault(self._setbacks_of(name), name)
             if None in firsts:
                 break
         return list(firsts.values())
 
     def _setbacks_of(self, name: str) -> Hashable:
-        """What the hold of the entity `name` depends on, beyond its demand and its wait; None if nothing."""
+        """Return what the hold of entity `name` depends on besides demand and wait; None if nothing."""
         state = self._state
         root = state.group_of(name)
         if name in self._with_kept_room or (root is not None and state.has_minimum(root)):
@@ -180,8 +182,8 @@ class Contenders:
         return (refusing, name in state.gpu.ahead) if refusing or name in state.gpu.ahead else None
 
 
-def _claimed_by(state: State, entity: Entity) -> Hashable:
-    """What each Pod of `entity` asks for in its ResourceClaims. A demand leaves that out."""
+def _claim_specs_of(state: State, entity: Entity) -> Hashable:
+    """Return the specs of the ResourceClaims of each Pod of `entity`. A demand leaves them out."""
     claims, counted = state.devices.claims, state.gpu_claims.pods
     keys = (sorted(counted[pod.key].claims) for pod in state.pending_of(entity) if pod.key in counted)
     return tuple(tuple(claims[key].spec if key in claims else None for key in of_pod) for of_pod in keys)

@@ -17,7 +17,7 @@ from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.state.state import State
 
 
-def could_take(usage: NodeUsage, shape: PodShape) -> Mask:
+def nodes_fitting_if_empty(usage: NodeUsage, shape: PodShape) -> Mask:
     """The nodes that could take a Pod of `shape` if they were empty."""
     ask = usage.ask(shape)
     mask: Mask = eligibility(usage, shape).allowed & (not ask.unknown)
@@ -30,15 +30,15 @@ def gpus_on_contested_nodes(state: State) -> Mapping[str, int]:
     """The GPUs that each namespace uses on the nodes that waiting Pods of several namespaces could use."""
     if not len(state.nodes):
         return state.gpu.in_use
-    waiting = set(_waiting(state))
+    waiting = set(_awaited_pools(state))
     stamp = state.nodes.arranged(), waiting
-    if not (nodes := state.cached(_uncontested, stamp, lambda: _uncontested(state, waiting))):
+    if not (nodes := state.cached(_uncontested_nodes, stamp, lambda: _uncontested_nodes(state, waiting))):
         return state.gpu.in_use
-    elsewhere = _gpus_on(state, nodes)
+    elsewhere = _gpus_by_namespace_on(state, nodes)
     return {namespace: gpus - elsewhere[namespace] for namespace, gpus in state.gpu.in_use.items()}
 
 
-def _waiting(state: State) -> Iterator[tuple[str, PodShape]]:
+def _awaited_pools(state: State) -> Iterator[tuple[str, PodShape]]:
     """The namespaces with the pools that they wait for. Of the entities not tried yet, the first counts."""
     named, claims = state.gpu_claims.named, bool(state.gpu_claims.pods)
     queue = state.queue
@@ -52,12 +52,12 @@ def _waiting(state: State) -> Iterator[tuple[str, PodShape]]:
         first = queue.entities[line[0][1]]
         shapes += {(namespace, pod.spec.shape) for pod in state.pending_of(first)}
     for namespace, shape in shapes:
-        if (pool := _pool_of(shape, named)).requests or claims:
+        if (pool := _pool_shape(shape, named)).requests or claims:
             yield namespace, pool
 
 
 @lru_cache(maxsize=4096)
-def _pool_of(shape: PodShape, named: tuple[str, ...]) -> PodShape:
+def _pool_shape(shape: PodShape, named: tuple[str, ...]) -> PodShape:
     """The parts of `shape` that choose its pool, which many shapes share."""
     return PodShape(
         requests=tuple((name, 1) for name, _ in shape.requests if is_gpu(name, named)),
@@ -67,26 +67,26 @@ def _pool_of(shape: PodShape, named: tuple[str, ...]) -> PodShape:
     )
 
 
-def _uncontested(state: State, waiting: set[tuple[str, PodShape]]) -> frozenset[str]:
+def _uncontested_nodes(state: State, waiting: set[tuple[str, PodShape]]) -> frozenset[str]:
     """The nodes with GPUs for which at most one namespace waits."""
     usage = state.nodes.for_cycle()
     wanted: dict[str, Mask] = {}
     for namespace, pool in waiting:
-        wanted[namespace] = could_take(usage, pool) | wanted.get(namespace, False)
+        wanted[namespace] = nodes_fitting_if_empty(usage, pool) | wanted.get(namespace, False)
     namespaces = sum(wanted.values(), np.zeros(len(usage), dtype=np.int64))
     return frozenset(usage.names[row] for row in np.flatnonzero((namespaces <= 1) & usage.columns.has_gpus))
 
 
-def _gpus_on(state: State, nodes: frozenset[str]) -> Counter[str]:
+def _gpus_by_namespace_on(state: State, nodes: frozenset[str]) -> Counter[str]:
     """The GPUs in use on `nodes`, by namespace. Only the nodes that have changed are counted again."""
-    known, changed = state.pods_by_node.cache_for(_gpus_on)
-    if known.get("nodes") != nodes:
-        known.update(nodes=nodes, by_node={}, total=Counter())
+    cache, changed = state.pods_by_node.cache_for(_gpus_by_namespace_on)
+    if cache.get("nodes") != nodes:
+        cache.update(nodes=nodes, by_node={}, total=Counter())
         changed |= nodes
-    total: Counter[str] = known["total"]
+    total: Counter[str] = cache["total"]
     for node in changed & nodes:
-        total.subtract(known["by_node"].get(node, ()))
-        here = known["by_node"][node] = Counter[str]()
+        total.subtract(cache["by_node"].get(node, ()))
+        here = cache["by_node"][node] = Counter[str]()
         for pod in map(state.pods.__getitem__, state.pods_by_node.pods_on(node)):
             here[pod.namespace] += state.gpus_of(pod)
         total.update(here)

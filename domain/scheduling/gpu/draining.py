@@ -1,4 +1,4 @@
-"""Which nodes will have capacity soonest for some Pods, if nothing new starts there.
+"""Finds the nodes that will have capacity soonest for some Pods, if nothing new starts there.
 
 The Pods of a node are removed in the order of their expected ends. Each time one more waiting Pod fits, the
 node has a place, which is ready when the last removed Pod ends. The Pods get the places that are ready first.
@@ -19,17 +19,17 @@ from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.greedy import Numbers
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.gpu.expected_ends import HAS_ROOM, NEVER, Ending, Forecast, cache_by_node
+from ganger.domain.scheduling.gpu.expected_ends import HAS_ROOM, NEVER, EndingPod, Forecast, cache_by_node
 from ganger.domain.scheduling.gpu.reservation import NodeReservation
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.scheduling.group_tree import Placed, forget_assumed, run_tree
+from ganger.domain.scheduling.group_tree import PlacedPod, forget_assumed, schedule_tree
 from ganger.domain.scheduling.reprieve import remove_units, restore_units
 from ganger.domain.scheduling.victims import DisruptionUnit, UnitKind
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 
 
-class Wanted(NamedTuple):
+class WantedPods(NamedTuple):
     """The entity `gang` has needed capacity for `pods` Pods of `shape` since `since_us`."""
 
     gang: str
@@ -38,41 +38,44 @@ class Wanted(NamedTuple):
     since_us: int
 
 
-def by_count(state: State, shape: PodShape) -> PodShape:
+def with_plain_gpu_request(state: State, shape: PodShape) -> PodShape:
     """`shape` with its claimed GPUs as a plain request: devices are free only once their claims are gone."""
     if GPU_DEVICES not in shape.from_devices or not state.nodes.gpu_devices:
         return shape
     return replace(shape, from_devices=tuple(name for name in shape.from_devices if name != GPU_DEVICES))
 
 
-def soonest_for_shape(
-    state: State, usage: NodeUsage, wanted: Wanted, domains: Iterable[Rows] | None = None
+def soonest_reservations(
+    state: State, usage: NodeUsage, wanted: WantedPods, domains: Iterable[Rows] | None = None
 ) -> list[NodeReservation]:
     """The capacity for the `wanted` Pods, all in one of `domains`; empty if there would never be enough."""
-    return shares_for_shape(Forecast(state, state.at, wanted.gang), usage, wanted, domains)[0]
+    return soonest_reservations_and_end(Forecast(state, state.at, wanted.gang), usage, wanted, domains)[0]
 
 
-def shares_for_shape(
+def soonest_reservations_and_end(
     forecast: Forecast,
     usage: NodeUsage,
-    wanted: Wanted,
+    wanted: WantedPods,
     domains: Iterable[Rows] | None,
     held: Mapping[str, int] | None = None,
 ) -> tuple[list[NodeReservation], int]:
-    """Like `soonest_for_shape`, with the expected end. Places beyond the `held` count only if ready now."""
-    shape = by_count(forecast.state, wanted.shape)
+    """Like `soonest_reservations`, with the expected end.
+
+    Places beyond the `held` count only if ready now.
+    """
+    shape = with_plain_gpu_request(forecast.state, wanted.shape)
     ask = usage.ask(shape)
     if ask.unknown or not len(usage):
         return [], NEVER
     # 1. Find when each place of each node is expected to be ready.
-    ready = _ready(forecast, usage, wanted._replace(shape=shape))
+    ready = _slot_ready_times(forecast, usage, wanted._replace(shape=shape))
     if held is not None:
         counts = np.zeros(len(usage), dtype=np.int64)
         for node in held.keys() & usage.columns.row.keys():
             counts[usage.columns.row[node]] = held[node]
         ready[(np.arange(len(ready))[:, np.newaxis] >= counts) & (ready != HAS_ROOM)] = NEVER
     usable = eligibility(usage, shape).allowed
-    # Pods without GPUs keep off the nodes that have some, as when they are placed.
+    # Pods without GPUs avoid the nodes that have some, as when they are placed.
     gpu_node_penalty = (usage.columns.has_gpus & (not ask.gpus)).astype(np.int64)
     free = sum((usage.free(column) for column, _ in ask.gpus), gpu_node_penalty)
     choices = []
@@ -87,7 +90,7 @@ def shares_for_shape(
         in_time = np.count_nonzero(places <= end, axis=0)
         chosen, pods = rows[in_time > 0], in_time[in_time > 0]
         if pods.sum() > wanted.pods:
-            just_taken = [_just_taken(forecast, usage.names[row], wanted) for row in chosen.tolist()]
+            just_taken = [_gpus_just_taken(forecast, usage.names[row], wanted) for row in chosen.tolist()]
             ranked = (free[chosen] + np.array(just_taken)).argsort(kind="stable")
             ranked = ranked[: pods[ranked].cumsum().searchsorted(wanted.pods) + 1]
             chosen, pods = chosen[ranked], pods[ranked]
@@ -99,100 +102,102 @@ def shares_for_shape(
     return [NodeReservation(usage.names[row], wanted.shape, number) for row, number in shares], end
 
 
-def _just_taken(forecast: Forecast, node: str, wanted: Wanted) -> int:
+def _gpus_just_taken(forecast: Forecast, node: str, wanted: WantedPods) -> int:
     """The GPUs of the Pods on `node` that were queued after the gang and have started within this second.
 
     They count as free. Otherwise each new Pod would draw the hold to its node, and so release an empty node
     for the next new Pod, until the gang had lost all its empty nodes at once.
     """
     moment = forecast.now - forecast.now % SECOND
-    new = (each.pod for each in forecast.of_node(node).endings if each.since_us >= moment)
+    new = (each.pod for each in forecast.node_forecast(node).endings if each.since_us >= moment)
     return sum(
         forecast.state.gpus_of(pod) for pod in new if not pod.deletion and pod.queued_us >= wanted.since_us
     )
 
 
-def _ready(forecast: Forecast, usage: NodeUsage, wanted: Wanted) -> Numbers:
+def _slot_ready_times(forecast: Forecast, usage: NodeUsage, wanted: WantedPods) -> Numbers:
     """When each place for the gang's Pods is expected to be ready, or NEVER: shape (places, N)."""
     state, now, columns = forecast.state, forecast.now, usage.columns
-    asked = [(columns.column[PODS], 1), *usage.ask(wanted.shape).columns]
-    named = tuple((columns.resources[column], amount) for column, amount in asked)
-    free = np.array([usage.free(column) for column, _ in asked])
+    requests = [(columns.column[PODS], 1), *usage.ask(wanted.shape).columns]
+    named = tuple((columns.resources[column], amount) for column, amount in requests)
+    free = np.array([usage.free(column) for column, _ in requests])
     # Gangs that differ only in their size mostly have the same shares, and so share a table.
-    most = min(int(usage.allocatable[column].max()) // amount for column, amount in asked)
+    most = min(int(usage.allocatable[column].max()) // amount for column, amount in requests)
     most = 1 if wanted.shape.host_ports else min(most, wanted.pods)
     root = state.group_of(wanted.gang)
     gang = wanted.gang if root is not None and state.has_bound_pods(root) else ""
-    known, changed = cache_by_node(state, (gang, named, most, forecast.evicts_below))
-    if "times" not in known:
+    cache, changed = cache_by_node(state, (gang, named, most, forecast.evicts_below))
+    if "times" not in cache:
         times, valid = (np.full(size, -NEVER) for size in ((2, most, len(usage)), (2, len(usage))))
-        known.update(free=free, times=times, valid=valid)
+        cache.update(free=free, times=times, valid=valid)
     # Only the nodes that are outdated are computed again.
-    (since, deadline), valid = known["times"], known["valid"]
-    outdated = (free != known["free"]).any(axis=0) | (now < valid[0]) | (valid[1] < now)
+    (since, deadline), valid = cache["times"], cache["valid"]
+    outdated = (free != cache["free"]).any(axis=0) | (now < valid[0]) | (valid[1] < now)
     outdated[[columns.row[node] for node in changed if node in columns.row]] = True
     for row in np.flatnonzero(outdated).tolist():
         node = columns.names[row]
-        places = _places(forecast.endings(node, gang), named, free[:, row].tolist(), most)
+        places = _node_slot_endings(forecast.ending_pods(node, gang), named, free[:, row].tolist(), most)
         since[:, row], deadline[:, row] = zip(*places, strict=True) if most else ((), ())
-        valid[:, row] = forecast.of_node(node)[1:3]
+        valid[:, row] = forecast.node_forecast(node)[1:3]
     changed.clear()
-    known["free"] = free
-    # This is `Ending.expected_end`, for the last blocking Pod of every place at once.
+    cache["free"] = free
+    # This is `EndingPod.expected_end`, for the last blocking Pod of every place at once.
     ready: Numbers = np.minimum(2 * now - since, deadline)
     return ready
 
 
-def _places(
-    endings: Sequence[Ending], asked: Sequence[tuple[str, int]], free: Sequence[int], most: int
+def _node_slot_endings(
+    endings: Sequence[EndingPod], asked: Sequence[tuple[str, int]], free: Sequence[int], most: int
 ) -> list[tuple[int, int]]:
     """For each of `most` places on a node, `since_us` and `deadline_us` of the last ending that it needs."""
 
-    def fitting(room: Sequence[int]) -> int:
-        return min(most, *(has // each for has, (_, each) in zip(room, asked, strict=True)))
+    def count_fitting_pods(available: Sequence[int]) -> int:
+        return min(most, *(has // each for has, (_, each) in zip(available, asked, strict=True)))
 
-    places = [(0, HAS_ROOM)] * fitting(free)
+    places = [(0, HAS_ROOM)] * count_fitting_pods(free)
     for each in endings:
         if len(places) == most:
             break
         free = [room + each.takes.get(name, 0) for room, (name, _) in zip(free, asked, strict=True)]
-        places += [(each.since_us, each.deadline_us)] * (fitting(free) - len(places))
+        places += [(each.since_us, each.deadline_us)] * (count_fitting_pods(free) - len(places))
     return places + [(-NEVER, NEVER)] * (most - len(places))
 
 
-def places_for_tree(
+def soonest_tree_placement(
     forecast: Forecast, usage: NodeUsage, gang: str, root: GroupToTry, among: Iterable[str], *, rules: bool
-) -> tuple[list[Placed], int]:
-    """Where any gang would fit first, and when. Only the Pods on the nodes `among` are expected to end.
+) -> tuple[list[PlacedPod], int]:
+    """Return where any gang would fit first, and when. Only Pods on the nodes `among` are expected to end.
 
     The gang is tried with the filters. The call changes `usage`, which is of no use afterwards.
     """
     state, now = forecast.state, forecast.now
     # 1. Sort the running Pods by their expected ends. Pods with the same end form one unit.
-    others = [(each.expected_end(now), each.pod) for node in among for each in forecast.endings(node, gang)]
+    others = [
+        (each.expected_end(now), each.pod) for node in among for each in forecast.ending_pods(node, gang)
+    ]
     others.sort(key=lambda each: (each[0], each[1].arrival))
     ends, ending, gone = [HAS_ROOM], [], 0
     for end, some in groupby(others, key=lambda each: each[0]):
         ends.append(end)
         ending.append(DisruptionUnit(UnitKind.POD, 0, tuple(pod for _, pod in some)))
 
-    def placed_without(count: int) -> list[Placed]:
+    def place_without_units(count: int) -> list[PlacedPod]:
         nonlocal gone
         change = remove_units if count > gone else restore_units
         change(state, usage, ending[min(gone, count) : max(gone, count)], rules=rules)
         gone = count
-        outcome = run_tree(root, usage)
+        outcome = schedule_tree(root, usage)
         forget_assumed(placed := outcome.placed if outcome.succeeded else [], usage)
         return placed
 
     # 2. If the gang fits without all units, find by bisection how many units must end.
-    if not placed_without(len(ending)):
+    if not place_without_units(len(ending)):
         return [], NEVER
-    fewest = bisect_left(range(len(ending)), True, key=lambda count: bool(placed_without(count)))
-    return placed_without(fewest), ends[fewest]
+    fewest = bisect_left(range(len(ending)), True, key=lambda count: bool(place_without_units(count)))
+    return place_without_units(fewest), ends[fewest]
 
 
-def in_the_way(state: State, gang: str, shares: Iterable[NodeReservation]) -> dict[str, list[Pod]]:
+def blocking_pods_by_node(state: State, gang: str, shares: Iterable[NodeReservation]) -> dict[str, list[Pod]]:
     """For each node of `shares`, the Pods that must end before the share is free; empty if it is free now."""
-    found = Forecast(state, state.at, gang).in_the_way(gang, shares)
+    found = Forecast(state, state.at, gang).blockers_by_node(gang, shares)
     return {node: [state.pods[each.pod.key] for each in endings] for node, endings in found.items()}

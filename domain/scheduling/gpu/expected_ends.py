@@ -1,4 +1,4 @@
-"""When running Pods are expected to end, and which of them are in the way of a gang.
+"""Estimates when running Pods end, and finds those that block a gang.
 
 Nobody knows when a job ends, but young jobs mostly end before old ones. So a Pod is expected to run as long
 again as it has run, but not past its deadline. That estimate moves with time, yet the order of the Pods on a
@@ -25,7 +25,7 @@ HAS_ROOM: Final = -NEVER
 """The expected end where no Pod is in the way."""
 
 
-class Ending(NamedTuple):
+class EndingPod(NamedTuple):
     """A `pod` that has run, or has been stopping, since `since_us`, and what it `takes` of its node."""
 
     pod: Pod
@@ -40,27 +40,27 @@ class Ending(NamedTuple):
 class NodeForecast(NamedTuple):
     """The Pods of a node that end by themselves, the soonest first. Valid from `from_us` to `until_us`."""
 
-    endings: list[Ending]
+    endings: list[EndingPod]
     from_us: int
     until_us: int
     free: dict[str, int]
-    drained: dict[Hashable, tuple[list[Ending], bool]]
-    """The answers of `Forecast._drain` for this node."""
+    drained: dict[Hashable, tuple[list[EndingPod], bool]]
+    """The answers of `Forecast._simulate_drain` for this node."""
 
 
-def ends_by_itself(pod: Pod) -> bool:
-    """Whether `pod` is expected to end. Pods of a DaemonSet or a Deployment, and static Pods, run on."""
+def is_expected_to_end(pod: Pod) -> bool:
+    """False for Pods that run on: those of a DaemonSet or a Deployment, and static Pods."""
     return pod.spec.ends or pod.run_us is not None or pod.deletion is not None
 
 
 def cache_by_node(state: State, about: Hashable) -> tuple[dict[str, Any], set[str]]:
     """`PodsByNode.cache_for`, emptied when the nodes change, or an object that may set a deadline."""
-    known, changed = state.pods_by_node.cache_for(about)
+    cache, changed = state.pods_by_node.cache_for(about)
     columns, revision = state.nodes.arranged(), (limits_revision(state), state.observed)
-    if known.get("columns") is not columns or known["revision"] != revision:
-        known.clear()
-        known.update(columns=columns, revision=revision)
-    return known, changed
+    if cache.get("columns") is not columns or cache["revision"] != revision:
+        cache.clear()
+        cache.update(columns=columns, revision=revision)
+    return cache, changed
 
 
 class Forecast:
@@ -68,39 +68,44 @@ class Forecast:
 
     def __init__(self, state: State, now: int, gang: str = "", *, priority: int | None = None) -> None:
         self.state, self.now = state, now
-        can_evict = priority is not None and _has_lower(state, priority)
-        self.evicts_below = priority if can_evict else _evicts_below(state, gang, now)
+        can_evict = priority is not None and _has_lower_priority_pods(state, priority)
+        self.evicts_below = priority if can_evict else _preemption_priority(state, gang, now)
         known, changed = cache_by_node(state, (Forecast, self.evicts_below))
         self._nodes: dict[str, NodeForecast] = known.setdefault("nodes", {})
         while changed:
             self._nodes.pop(changed.pop(), None)
 
-    def of_node(self, node: str) -> NodeForecast:
+    def node_forecast(self, node: str) -> NodeForecast:
         found = self._nodes.get(node)
         if found is None or not found.from_us <= self.now <= found.until_us:
-            found = self._nodes[node] = self._make(node)
+            found = self._nodes[node] = self._build_node_forecast(node)
         return found
 
-    def endings(self, node: str, gang: str) -> list[Ending]:
+    def ending_pods(self, node: str, gang: str) -> list[EndingPod]:
         """The endings on `node`, without the running members of the entity `gang`."""
-        name, endings = self.state.entity_name, self.of_node(node).endings
+        name, endings = self.state.entity_name, self.node_forecast(node).endings
         return [each for each in endings if not each.pod.group or each.pod.deletion or name(each.pod) != gang]
 
-    def in_the_way(self, gang: str, shares: Iterable[NodeReservation]) -> dict[str, list[Ending]]:
+    def blockers_by_node(self, gang: str, shares: Iterable[NodeReservation]) -> dict[str, list[EndingPod]]:
         """For each node of `shares`, the Pods that must end before the share is free; empty if it is now."""
-        return {node: self._drain(node, gang, asked)[0] for node, asked in _asked(shares).items()}
+        return {
+            node: self._simulate_drain(node, gang, asked)[0]
+            for node, asked in _requests_by_node(shares).items()
+        }
 
     def will_have_room(self, gang: str, shares: Iterable[NodeReservation]) -> bool:
-        return all(self._drain(node, gang, asked)[1] for node, asked in _asked(shares).items())
+        return all(
+            self._simulate_drain(node, gang, asked)[1] for node, asked in _requests_by_node(shares).items()
+        )
 
-    def _drain(self, node: str, gang: str, asked: dict[str, int]) -> tuple[list[Ending], bool]:
-        """The Pods that must end before `asked` is free on `node`, and whether their ends free enough."""
-        *_, free, drained = self.of_node(node)
-        if (key := (gang, *asked.items())) in drained:
+    def _simulate_drain(self, node: str, gang: str, requests: dict[str, int]) -> tuple[list[EndingPod], bool]:
+        """Return the Pods that must end before `requests` are free on `node`, and if that is enough."""
+        *_, free, drained = self.node_forecast(node)
+        if (key := (gang, *requests.items())) in drained:
             return drained[key]
-        missing = {name: amount - free[name] for name, amount in asked.items() if name in free}
+        missing = {name: amount - free[name] for name, amount in requests.items() if name in free}
         blockers = []
-        for each in self.endings(node, gang):
+        for each in self.ending_pods(node, gang):
             if any(amount > 0 and name in each.takes for name, amount in missing.items()):
                 blockers += [each] if each.deadline_us != HAS_ROOM else []
                 missing = {name: amount - each.takes.get(name, 0) for name, amount in missing.items()}
@@ -108,14 +113,14 @@ class Forecast:
         drained[key] = blockers, all(amount <= 0 for amount in missing.values())
         return drained[key]
 
-    def _make(self, node: str) -> NodeForecast:
+    def _build_node_forecast(self, node: str) -> NodeForecast:
         state, now, endings, until = self.state, self.now, [], NEVER
         stuck, below = state.gpu.setbacks.stuck, self.evicts_below
         for pod in (state.pods[key] for key in state.pods_by_node.pods_on(node) if key not in stuck):
-            since, deadline = _since(pod), deadline_of(state, pod, now)
+            since, deadline = _age_start_time(pod), deadline_of(state, pod, now)
             if below is not None and unit_priority(state, pod) < below and state.may_evict(pod):
                 since, deadline = 0, HAS_ROOM
-            elif not ends_by_itself(pod):
+            elif not is_expected_to_end(pod):
                 if deadline is None:
                     continue
                 since = -LATEST
@@ -123,7 +128,7 @@ class Forecast:
                 until = now  # its times still move with the clock
             takes = {name: int(amount) for name, amount in ((PODS, 1), *state.shape_of(pod).requests)}
             since = now if since is None else min(since, now)
-            endings.append(Ending(pod, since, NEVER if deadline is None else deadline, takes))
+            endings.append(EndingPod(pod, since, NEVER if deadline is None else deadline, takes))
         # The order is valid until a deadline passes, or until some Pod's estimate reaches a deadline.
         for deadline in {each.deadline_us for each in endings} - {NEVER, HAS_ROOM}:
             reached = ((deadline + each.since_us) // 2 for each in endings)
@@ -133,22 +138,22 @@ class Forecast:
         return NodeForecast(endings, now, until, state.nodes.free(node), {})
 
 
-def _evicts_below(state: State, gang: str, now: int) -> int | None:
+def _preemption_priority(state: State, gang: str, now: int) -> int | None:
     """The priority of the entity `gang` if it may preempt at `now`, and there are lower priorities."""
     if (entity := state.queue.entities.get(gang)) is None:
         return None
     if (pause := preemption_pause(state, entity)) is not None and now < pause.until_us:
         return None
-    if not _has_lower(state, entity.priority):
+    if not _has_lower_priority_pods(state, entity.priority):
         return None
     return None if never_preempts(state, entity, state.pending_of(entity)) else entity.priority
 
 
-def _has_lower(state: State, priority: int) -> bool:
+def _has_lower_priority_pods(state: State, priority: int) -> bool:
     return min((*state.bound_priorities, *state.group_priorities), default=priority) < priority
 
 
-def _asked(shares: Iterable[NodeReservation]) -> dict[str, dict[str, int]]:
+def _requests_by_node(shares: Iterable[NodeReservation]) -> dict[str, dict[str, int]]:
     by_node: dict[str, dict[str, int]] = {}
     for node, shape, pods in shares:
         asked = by_node.setdefault(node, {})
@@ -157,7 +162,7 @@ def _asked(shares: Iterable[NodeReservation]) -> dict[str, dict[str, int]]:
     return by_node
 
 
-def _since(pod: Pod) -> int | None:
+def _age_start_time(pod: Pod) -> int | None:
     """When the age of `pod` begins. A Pod that hangs in starting or stopping ages too, so holds expire."""
     if pod.deletion is not None:
         return pod.deletion.at

@@ -1,7 +1,7 @@
 """Followers: members that an operator creates only once their leader has a node, as for exclusive topology.
 
 The whole gang would never arrive. So each leader is tried with stand-ins for the Pods that follow, and the
-leaders are bound if all stand-ins fit. The capacity for the stand-ins is then reserved (`kept_room`).
+leaders are bound if all stand-ins fit. The capacity for the stand-ins is then reserved (`kept_capacity`).
 """
 
 from collections.abc import Sequence
@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.scheduling.pod_rules import shaped
+from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.state.gpu.minimum import followers_complete_minimum
 from ganger.domain.state.objects import Followers, Group, Pod, RarePodFields
 from ganger.domain.state.state import State
@@ -21,7 +21,7 @@ def leader_subgroups(state: State, group: Group, members: Sequence[Member]) -> t
     subgroups = []
     for leader, seen in members:
         followers = group.followers_of(leader) or Followers(leader.name, 0)
-        stand_ins = [_stand_in(leader, followers, number) for number in range(followers.count)]
+        stand_ins = [_make_stand_in(leader, followers, number) for number in range(followers.count)]
         shape = replace(stand_ins[0].spec.shape, peer=seen.peer) if stand_ins else seen
         subgroup = replace(group, min_count=1 + followers.count, topology_key=followers.topology_key)
         subgroups.append(
@@ -36,12 +36,12 @@ def with_stand_ins(state: State, group: Group | None, pending: Sequence[Pod]) ->
         return list(pending)
     return [
         pod
-        for subgroup in leader_subgroups(state, group, shaped(state, pending))
+        for subgroup in leader_subgroups(state, group, pods_with_shapes(state, pending))
         for pod, _ in subgroup.members
     ]
 
 
-def _stand_in(leader: Pod, followers: Followers, number: int) -> Pod:
+def _make_stand_in(leader: Pod, followers: Followers, number: int) -> Pod:
     """A follower with its leader's labels and rules about other Pods, no claims, and an unused key."""
     spec = leader.spec
     if followers.spec is not None:

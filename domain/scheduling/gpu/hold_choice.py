@@ -1,4 +1,4 @@
-"""Which capacity one gang would hold, and how a hold in the log becomes reservations on nodes."""
+"""Chooses the capacity that one gang would hold, and turns a logged hold into reservations on nodes."""
 
 from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -19,19 +19,19 @@ from ganger.domain.nodes.plugins.claims.dynamic_resources import DeviceCycle, Dy
 from ganger.domain.nodes.topology_counts import topology_counts
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.gpu import avoided_nodes
-from ganger.domain.scheduling.gpu.contested_nodes import could_take
+from ganger.domain.scheduling.gpu.contested_nodes import nodes_fitting_if_empty
 from ganger.domain.scheduling.gpu.draining import (
-    Wanted,
-    by_count,
-    places_for_tree,
-    shares_for_shape,
+    WantedPods,
+    soonest_reservations_and_end,
+    soonest_tree_placement,
+    with_plain_gpu_request,
 )
-from ganger.domain.scheduling.gpu.expected_ends import HAS_ROOM, NEVER, Ending, Forecast
-from ganger.domain.scheduling.gpu.preparing import prepared
-from ganger.domain.scheduling.gpu.reservation import NodeReservation, reserve
-from ganger.domain.scheduling.group_to_try import GroupToTry, branch_of, members_of
+from ganger.domain.scheduling.gpu.expected_ends import HAS_ROOM, NEVER, EndingPod, Forecast
+from ganger.domain.scheduling.gpu.group_preparation import prepare_group
+from ganger.domain.scheduling.gpu.reservation import NodeReservation, apply_reservations
+from ganger.domain.scheduling.group_to_try import GroupToTry, build_group_to_try, pods_to_try
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
-from ganger.domain.scheduling.pod_rules import pod_rules_apply, shaped
+from ganger.domain.scheduling.pod_rules import pod_rules_apply, pods_with_shapes
 from ganger.domain.state.objects import PREEMPT_LOWER, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused import Demand
@@ -49,28 +49,28 @@ class HoldChoice(NamedTuple):
 NO_ROOM: Final = HoldChoice((), NEVER)
 
 
-class Candidate:
+class HoldCandidate:
     """A refused `entity` that looks for nodes to hold. It may not use the capacity that is `kept`.
 
-    `eligible` are the nodes that could take one of its Pods if they were empty. It competes for those of them
-    that are `contested`: if some Pods have GPUs, only their nodes count. It holds no closed node, and none
-    that has refused it, unless it cannot do without that node and the time to skip the node is over.
+    `eligible_nodes` are the nodes that could take one of its Pods if they were empty. It competes for those
+    of them that are `contested`: if some Pods have GPUs, only their nodes count. It holds no closed node, and
+    none that has refused it, unless it cannot do without that node and the time to skip the node is over.
     """
 
     def __init__(self, forecast: Forecast, entity: Entity, kept: Sequence[NodeReservation] = ()) -> None:
         state = forecast.state
         self._forecast, self._entity, self._kept = forecast, entity, kept
         self._choices: dict[tuple[HeldRoom, ...] | None, HoldChoice] = {}
-        self._pods = members_of(state, entity) if len(state.nodes) else []
-        self._members = _by_count(state, self._pods)
+        self._pods = pods_to_try(state, entity) if len(state.nodes) else []
+        self._members = _members_with_plain_gpus(state, self._pods)
         self._shapes = {shape for _, shape in self._members}
         usage = state.nodes.for_cycle(state.profile_for(self._pods))
-        self._config = state.config if self._is_plain() else None
-        self._wrong_gpus = _with_wrong_gpus(state, usage, self._pods)
+        self._config = state.config if self._has_stable_shapes() else None
+        self._wrong_gpus = _nodes_with_unsuitable_gpus(state, usage, self._pods)
         self.eligible: Mask = np.zeros(len(usage), dtype=np.bool_)
         with_gpus = self.eligible.copy()
         for shape in {shape.without_claims for shape in self._shapes}:
-            mask = could_take(usage, shape)
+            mask = nodes_fitting_if_empty(usage, shape)
             mask = mask & ~self._wrong_gpus if shape.requested(GPU_DEVICES) else mask
             self.eligible |= mask
             with_gpus |= mask & bool(usage.ask(shape).gpus)
@@ -78,43 +78,43 @@ class Candidate:
         self._closed = avoided_nodes.closed_nodes(state, entity.namespace, forecast.now)
         refusals = avoided_nodes.refusals_of(state, entity)
         self._avoided = [each.node for each in refusals]
-        if refusals and not self._choose(None).room:
+        if refusals and not self._choose_capacity(None).room:
             self._avoided = [each.node for each in refusals if forecast.now < each.until_us]
 
-    def again(self, forecast: Forecast, kept: Sequence[NodeReservation]) -> "Candidate | None":
+    def with_forecast(self, forecast: Forecast, kept: Sequence[NodeReservation]) -> "HoldCandidate | None":
         """This candidate with a new forecast for the same nodes; None if its Pod shapes may have changed."""
-        if self._config is not forecast.state.config or not self._is_plain():
+        if self._config is not forecast.state.config or not self._has_stable_shapes():
             return None
         other = copy(self)
         other._forecast, other._kept, other._choices = forecast, kept, {}
         return other
 
-    def _is_plain(self) -> bool:
+    def _has_stable_shapes(self) -> bool:
         state = self._forecast.state
         if state.gpu.setbacks.has_refusing_nodes:
             return False
         return not (state.has_claims(self._pods) or pod_rules_apply(state, self._pods))
 
-    def soonest(self, held: tuple[HeldRoom, ...] | None = None) -> HoldChoice:
+    def soonest_choice(self, held: tuple[HeldRoom, ...] | None = None) -> HoldChoice:
         """The capacity expected to be free first. Capacity beyond what is `held` counts only if free now."""
         if held not in self._choices:
             nodes = None if held is None else Counter(each.node for each in held for _ in range(each.pods))
-            self._choices[held] = self._choose(nodes)
+            self._choices[held] = self._choose_capacity(nodes)
         return self._choices[held]
 
-    def _choose(self, held: Mapping[str, int] | None) -> HoldChoice:
+    def _choose_capacity(self, held: Mapping[str, int] | None) -> HoldChoice:
         forecast, entity, pods, state = self._forecast, self._entity, self._pods, self._forecast.state
-        if not self.eligible.any() or (not entity.is_pod and _will_lack_pods(state, entity, pods)):
+        if not self.eligible.any() or (
+            not entity.is_pod and _depends_on_terminating_pods(state, entity, pods)
+        ):
             return NO_ROOM
         # 1. Leave out nominated and kept capacity, avoided nodes, and GPUs that do not match the claims.
         usage = usage_with_nominated(state, entity.priority, pods)
-        reserve(usage, self._kept)
-        avoided_nodes.leave_out(usage, self._avoided)
-        avoided_nodes.leave_out_devices(usage, self._closed)
-        avoided_nodes.leave_out_claimed_gpus(
-            usage, map(usage.names.__getitem__, np.flatnonzero(self._wrong_gpus))
-        )
-        root = _to_try(state, entity, self._members)
+        apply_reservations(usage, self._kept)
+        avoided_nodes.exclude_nodes(usage, self._avoided)
+        avoided_nodes.exclude_node_devices(usage, self._closed)
+        avoided_nodes.exclude_dra_gpus(usage, map(usage.names.__getitem__, np.flatnonzero(self._wrong_gpus)))
+        root = _minimal_tree(state, entity, self._members)
         plain, key = {replace(shape, peer=None) for shape in self._shapes}, root.group.topology_key
         is_plain = root.is_leaf and len(plain) == 1 and not root.leader_subgroups and not (key and root.bound)
         # 2. Where resources alone decide, count the Pods that fit on each node. That is far faster.
@@ -123,17 +123,17 @@ class Candidate:
         ):
             domains = None if key is None else usage.columns.domains(key)
             rows = None if domains is None else map(domains.rows_of, range(len(domains)))
-            wanted = Wanted(entity.name, plain.pop(), root.group.min_count - root.bound, entity.timestamp)
-            shares, end = shares_for_shape(forecast, usage, wanted, rows, held)
+            wanted = WantedPods(entity.name, plain.pop(), root.group.min_count - root.bound, entity.timestamp)
+            shares, end = soonest_reservations_and_end(forecast, usage, wanted, rows, held)
             counts, like = sorted((each.node, each.pods) for each in shares), min(pod.key for pod in pods)
             return HoldChoice(tuple(HeldRoom(node=node, pod=like, pods=count) for node, count in counts), end)
         # 3. Otherwise, try the gang with the filters, without the Pods that are expected to end first.
-        if usage.claims is not None and any(_is_counted(state, pod) for pod in pods):
+        if usage.claims is not None and any(_claims_counted_gpus(state, pod) for pod in pods):
             usage.claims.ignore(DynamicResources.name)
         rules = pod_rules_apply(state, pods)
         among = usage.names if rules else [usage.names[row] for row in np.flatnonzero(self.eligible)]
         among = among if held is None else sorted(held)
-        placed, end = places_for_tree(forecast, usage, entity.name, root, among, rules=rules)
+        placed, end = soonest_tree_placement(forecast, usage, entity.name, root, among, rules=rules)
         # 4. Count the placed Pods by node and shape. The log names a shape by the first Pod that has it.
         first = {state.shape_of(pod): pod.key for pod in sorted(pods, key=lambda pod: pod.key, reverse=True)}
         # The stand-in for a follower has the key of its leader, and a number.
@@ -149,36 +149,36 @@ class Candidate:
         )
         return HoldChoice(tuple(room), end)
 
-    def is_as_good(self, held: Sequence[HeldRoom], choice: HoldChoice) -> bool:
+    def is_hold_as_good(self, held: Sequence[HeldRoom], choice: HoldChoice) -> bool:
         """Whether the `held` capacity serves as well as `choice`. If so, the hold does not move."""
         forecast, name, rows = self._forecast, self._entity.name, self._forecast.state.nodes.arranged().row
         return (
-            _totals(held) == _totals(choice.room)
+            _count_held_pods(held) == _count_held_pods(choice.room)
             and all(each.node in rows and self.eligible[rows[each.node]] for each in held)
             and all(
                 each.node not in (*self._avoided, *self._closed) for each in held if each not in choice.room
             )
-            and forecast.will_have_room(name, shares_of(forecast.state, held))
-            and end_of(forecast, name, held) <= choice.end_us
+            and forecast.will_have_room(name, hold_reservations(forecast.state, held))
+            and expected_free_time(forecast, name, held) <= choice.end_us
         )
 
 
-def _totals(room: Iterable[HeldRoom]) -> Counter[tuple[str, bool]]:
+def _count_held_pods(room: Iterable[HeldRoom]) -> Counter[tuple[str, bool]]:
     return Counter((each.pod, each.followers) for each in room for _ in range(each.pods))
 
 
-def endings_before(forecast: Forecast, gang: str, room: Iterable[HeldRoom]) -> list[Ending]:
+def pods_blocking_hold(forecast: Forecast, gang: str, room: Iterable[HeldRoom]) -> list[EndingPod]:
     """The Pods that must end before `room` is free."""
-    by_node = forecast.in_the_way(gang, shares_of(forecast.state, room))
+    by_node = forecast.blockers_by_node(gang, hold_reservations(forecast.state, room))
     return [each for endings in by_node.values() for each in endings]
 
 
-def end_of(forecast: Forecast, gang: str, room: Iterable[HeldRoom]) -> int:
-    ends = (each.expected_end(forecast.now) for each in endings_before(forecast, gang, room))
+def expected_free_time(forecast: Forecast, gang: str, room: Iterable[HeldRoom]) -> int:
+    ends = (each.expected_end(forecast.now) for each in pods_blocking_hold(forecast, gang, room))
     return max(ends, default=HAS_ROOM)
 
 
-def shares_of(state: State, room: Iterable[HeldRoom]) -> Iterator[NodeReservation]:
+def hold_reservations(state: State, room: Iterable[HeldRoom]) -> Iterator[NodeReservation]:
     """The reservations on nodes for a logged hold. Nodes and Pods that no longer exist are left out."""
     for each in room:
         if (pod := state.pods.get(each.pod)) is not None and each.node in state.nodes:
@@ -190,32 +190,36 @@ def shares_of(state: State, room: Iterable[HeldRoom]) -> Iterator[NodeReservatio
             )
 
 
-def _is_counted(state: State, pod: Pod) -> bool:
+def _claims_counted_gpus(state: State, pod: Pod) -> bool:
     return GPU_DEVICES in state.shape_of(pod).from_devices and bool(state.nodes.gpu_devices)
 
 
-def _by_count(state: State, pods: Sequence[Pod]) -> list[Member]:
+def _members_with_plain_gpus(state: State, pods: Sequence[Pod]) -> list[Member]:
     """`pods` with their shapes, in which claimed GPUs are plain requests. Claims stay only for volumes."""
     return [
         (
             pod,
-            by_count(state, shape if pod.spec.volumes else shape.without_claims)
-            if shape.claimant and _is_counted(state, pod)
+            with_plain_gpu_request(state, shape if pod.spec.volumes else shape.without_claims)
+            if shape.claimant and _claims_counted_gpus(state, pod)
             else shape,
         )
-        for pod, shape in shaped(state, pods)
+        for pod, shape in pods_with_shapes(state, pods)
     ]
 
 
-def _to_try(state: State, entity: Entity, members: Sequence[Member]) -> GroupToTry:
+def _minimal_tree(state: State, entity: Entity, members: Sequence[Member]) -> GroupToTry:
     """The tree of `entity`, limited to the minimum with which it starts. A single Pod is a gang of one."""
     if not entity.is_pod:
-        return branch_of(state, state.tree_of(entity), members, prepared).least()._replace(prefers=None)
+        return (
+            build_group_to_try(state, state.tree_of(entity), members, prepare_group)
+            .limited_to_minimum()
+            ._replace(prefers=None)
+        )
     alone = Group(entity.key, entity.uid, "gang", 1, entity.priority, PREEMPT_LOWER, None, None, 0, 0, 0, 0)
     return GroupToTry(alone, members=tuple(members))
 
 
-def _will_lack_pods(state: State, entity: Entity, pending: Sequence[Pod]) -> bool:
+def _depends_on_terminating_pods(state: State, entity: Entity, pending: Sequence[Pod]) -> bool:
     """Whether the gang is complete only with members that are being deleted."""
     root = state.tree_of(entity).group
     bound = state.bound_below(root.kind, root.key)
@@ -227,10 +231,10 @@ def _will_lack_pods(state: State, entity: Entity, pending: Sequence[Pod]) -> boo
     return not state.has_minimum(root, more)
 
 
-def _with_wrong_gpus(state: State, usage: NodeUsage, pods: Iterable[Pod]) -> Mask:
+def _nodes_with_unsuitable_gpus(state: State, usage: NodeUsage, pods: Iterable[Pod]) -> Mask:
     """The nodes whose GPU devices would serve none of the claiming `pods`, even if all were free.
 
-    A hold only counts devices, and their number does not tell whether they suit a claim.
+    A hold only counts devices, and their number does not show whether they suit a claim.
     """
     claiming = [pod for pod in pods if GPU_DEVICES in state.shape_of(pod).from_devices]
     wrong = usage.columns.mask(state.nodes.gpu_devices if claiming else ())
@@ -252,27 +256,27 @@ def _with_wrong_gpus(state: State, usage: NodeUsage, pods: Iterable[Pod]) -> Mas
 
 
 def has_hold_bounds(state: State) -> bool:
-    """Whether demands tell enough. They leave out devices, and what the filters of other packages allow."""
+    """Whether demands give valid bounds. They leave out devices, and the filters of other packages."""
     return not (state.devices.classes or state.gpu_claims.pods or state.config.added_plugins)
 
 
 class HoldBounds:
-    """For the gangs that ask for `least` or more, and may not use the capacity that is `kept`."""
+    """Bounds on the hold of any gang that asks for `least` or more, and may not use `kept` capacity."""
 
     def __init__(self, state: State, now: int, least: Demand, kept: Sequence[NodeReservation]) -> None:
         self._state, self._now, self._least = state, now, least
         self._usage = state.nodes.for_cycle(state.profile_of(least.scheduler))
-        reserve(self._usage, kept)
+        apply_reservations(self._usage, kept)
 
     @cached_property
-    def eligible(self) -> Mask:
-        """No other node could take a Pod of such a gang, even if it were empty."""
-        masks = [could_take(self._usage, shape) for shape, _ in self._least.counts]
+    def eligible_nodes(self) -> Mask:
+        """The only nodes that could take a Pod of such a gang, even if all were empty."""
+        masks = [nodes_fitting_if_empty(self._usage, shape) for shape, _ in self._least.counts]
         return np.asarray(np.any(masks, axis=0), dtype=np.bool_)
 
     @cached_property
     def earliest_end(self) -> int:
-        """No such gang can expect its capacity earlier. Each shape is counted as if it were the only one."""
+        """A lower bound on when such a gang's capacity is free. Each shape is counted on its own."""
         least, usage, end = self._least, self._usage, HAS_ROOM
         if not usage.profile.checks_resources:
             return end
@@ -281,7 +285,7 @@ class HoldBounds:
         spare = sum(count for _, count in least.counts) - least.needed
         for shape, count in least.counts:
             if count > spare:
-                wanted = Wanted("", replace(shape, host_ports=()), count - spare, self._now)
+                wanted = WantedPods("", replace(shape, host_ports=()), count - spare, self._now)
                 rows = None if domains is None else map(domains.rows_of, range(len(domains)))
-                end = max(end, shares_for_shape(forecast, usage, wanted, rows)[1])
+                end = max(end, soonest_reservations_and_end(forecast, usage, wanted, rows)[1])
         return end

@@ -1,7 +1,8 @@
 """Holds: the oldest gang that has waited `holdAfter` reserves the nodes that it needs, so that they drain.
 
 A hold is a logged decision. `State.gpu.holds` has what was decided, and all readers use it (`logged_holds`).
-`_Review` computes what should be held, and `change_of_hold` logs the first difference with an attempt.
+`_HoldReview` computes what should be held, and `next_hold_decision` logs the first difference with an
+attempt.
 
 A hold leaves capacity idle, so a gang must earn it by waiting. The time that a gang has waited is its credit.
 A hold is "in time" if the credit is at least `holdFactor` times the expected time until the nodes are free.
@@ -9,13 +10,14 @@ A hold is "in time" if the credit is at least `holdFactor` times the expected ti
 The review takes the gangs by priority and age. Under the order `fair`, namespaces take turns: a gang counts
 as overdue no longer than since the last holder of its namespace started. The first of these rules applies:
 
-1. The gang keeps its nodes, or trades them for nodes that are free now, if that hold is in time. Here the
+1. The gang retains its nodes, or trades them for nodes that are free now, if that hold is in time. Here the
    credit counts from when the gang could first hold, so that it cannot wait behind new jobs for ever.
 2. The gang chooses among all nodes, if that hold is in time by all of its credit.
 3. The gang holds nothing, and the next gang gets its turn.
 
 Two gangs hold at once only if they compete for no node. A hold that only higher priorities block, and that
-they keep passing, is futile. It pauses for as long as it has lasted, and that time doubles with each pause.
+they pass again and again, is futile. It pauses for as long as it has lasted, and that time doubles with each
+pause.
 
 Expected ends move with the clock, which alone must not cause a new hold in the log. So a review sees the
 State at the time of its last event, or at the last of the review's own timers that has passed since.
@@ -37,19 +39,24 @@ from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log.events import HoldPaused, NodesHeld
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.scheduling.decision import Decision
-from ganger.domain.scheduling.gpu.contenders import Contenders, begin_of_hold, may_hold, turn_to_hold
-from ganger.domain.scheduling.gpu.draining import in_the_way
-from ganger.domain.scheduling.gpu.expected_ends import HAS_ROOM, NEVER, Ending, Forecast, cache_by_node
-from ganger.domain.scheduling.gpu.hold_choice import (
-    Candidate,
-    HoldBounds,
-    HoldChoice,
-    endings_before,
-    has_hold_bounds,
-    shares_of,
+from ganger.domain.scheduling.gpu.contenders import (
+    HoldContenders,
+    earliest_hold_time,
+    hold_order_key,
+    may_hold,
 )
-from ganger.domain.scheduling.gpu.kept_room import ends_of_kept_room, kept_room
-from ganger.domain.scheduling.gpu.reservation import NodeReservation, Purpose, Reservation
+from ganger.domain.scheduling.gpu.draining import blocking_pods_by_node
+from ganger.domain.scheduling.gpu.expected_ends import HAS_ROOM, NEVER, EndingPod, Forecast, cache_by_node
+from ganger.domain.scheduling.gpu.hold_choice import (
+    HoldBounds,
+    HoldCandidate,
+    HoldChoice,
+    has_hold_bounds,
+    hold_reservations,
+    pods_blocking_hold,
+)
+from ganger.domain.scheduling.gpu.kept_capacity import kept_capacity_expiry_times, kept_capacity_reservations
+from ganger.domain.scheduling.gpu.reservation import NodeReservation, Reservation, ReservationPurpose
 from ganger.domain.scheduling.policy import Attempt
 from ganger.domain.scheduling.victims import unit_priority
 from ganger.domain.state.deadlines import latest_end
@@ -72,7 +79,7 @@ class NoHoldReason(enum.StrEnum):
 
 
 class NoHold(NamedTuple):
-    """Why a gang holds no nodes. It may hold from about `until_us`; with None, time alone does not help.
+    """The reason for which a gang holds no nodes. It may hold from about `until_us`, if that is set.
 
     `holder` is the entity that holds nodes instead. `expected_end_us` is the end of a hold that would take
     too long.
@@ -90,27 +97,29 @@ class NoHold(NamedTuple):
 def logged_holds(state: State) -> Iterator[Reservation]:
     """The holds in the log as reservations, by the priority and age of their gangs."""
     for entity in sorted(
-        (state.queue.entities[name] for name in state.gpu.holds), key=partial(turn_to_hold, state)
+        (state.queue.entities[name] for name in state.gpu.holds), key=partial(hold_order_key, state)
     ):
         held = state.gpu.holds[entity.name]
-        if shares := tuple(shares_of(state, held.room)):
-            blockers = Forecast(state, state.at, entity.name).in_the_way(entity.name, shares).values()
+        if shares := tuple(hold_reservations(state, held.room)):
+            blockers = Forecast(state, state.at, entity.name).blockers_by_node(entity.name, shares).values()
             end = max(
                 (each.expected_end(state.at) for on_node in blockers for each in on_node), default=state.at
             )
-            hold = Reservation(entity.name, entity.priority, Purpose.LONG_WAIT, shares, entity.timestamp)
+            hold = Reservation(
+                entity.name, entity.priority, ReservationPurpose.LONG_WAIT, shares, entity.timestamp
+            )
             yield hold._replace(held_since_us=held.since_us, expected_end_us=end)
 
 
-def is_exempt(state: State, entity: Entity, hold: Reservation, now: int) -> bool:
+def is_exempt_from_hold(state: State, entity: Entity, hold: Reservation, now: int) -> bool:
     """Whether `entity` may start on the nodes of `hold`, although it has no higher priority."""
     # It never takes the hold of another gang.
     returns = is_in_return_window(state.gpu.jobs.get(entity.name), now)
-    is_ahead = turn_to_hold(state, entity) < turn_to_hold(state, state.queue.entities[hold.entity])
+    is_ahead = hold_order_key(state, entity) < hold_order_key(state, state.queue.entities[hold.entity])
     if is_ahead and (entity.is_short or (may_hold(state, entity, now) and not returns)):
         return True  # the entity has only let the holder go first
     pods = [pod for pod in state.pending_of(entity) if pod.deletion is None]
-    return may_backfill(state, pods, hold, now) or _serve_the_way(state, pods, hold)
+    return may_backfill(state, pods, hold, now) or _are_owned_by_blockers(state, pods, hold)
 
 
 def may_backfill(state: State, pods: Iterable[Pod], reservation: Reservation, now: int) -> bool:
@@ -120,23 +129,27 @@ def may_backfill(state: State, pods: Iterable[Pod], reservation: Reservation, no
     return end <= reservation.expected_end_us
 
 
-def _serve_the_way(state: State, pods: Sequence[Pod], hold: Reservation) -> bool:
+def _are_owned_by_blockers(state: State, pods: Sequence[Pod], hold: Reservation) -> bool:
     """Whether all `pods` are owned by Pods that block `hold`. A driver cannot end without its executors."""
     if not pods or any(pod.owner is None for pod in pods):
         return False
-    owners = {pod.uid for on_node in in_the_way(state, hold.entity, hold.shares).values() for pod in on_node}
+    owners = {
+        pod.uid
+        for on_node in blocking_pods_by_node(state, hold.entity, hold.shares).values()
+        for pod in on_node
+    }
     return all(pod.owner in owners for pod in pods)
 
 
 # What should be held
 
 
-def change_of_hold(state: State, now: int, attempt: Attempt) -> Decision | None:
+def next_hold_decision(state: State, now: int, attempt: Attempt) -> Decision | None:
     """The decision that brings one hold up to date; None if all holds are. It may start the gang instead."""
     if not (state.queue.refused.lines or state.gpu.holds):
         return None
     review = _review_at(state, now)
-    for name, choice in review.changes():
+    for name, choice in review.hold_changes():
         # 1. Try the gang first. If it starts, preempts or has an error, that attempt is the decision.
         decision = attempt(state.queue.entities[name])
         if decision.attempt.outcome != "unschedulable":
@@ -155,17 +168,17 @@ def change_of_hold(state: State, now: int, attempt: Attempt) -> Decision | None:
     return None
 
 
-def next_review(state: State, now: int) -> int | None:
+def next_review_time(state: State, now: int) -> int | None:
     """The first time after `now` at which a hold may begin or expire without an event."""
-    return _review_at(state, now).timer
+    return _review_at(state, now).next_change_time
 
 
-def why_no_hold(state: State, entity: Entity, now: int, like: Entity | None = None) -> NoHold | None:
-    """Why the refused `entity` holds no nodes; None if it holds some, is about to, or needs no hold.
+def explain_no_hold(state: State, entity: Entity, now: int, like: Entity | None = None) -> NoHold | None:
+    """Return why the refused `entity` holds no nodes; None if it holds some, soon will, or needs none.
 
     `like` is an entity that could hold the same nodes. Its search for them is used again.
     """
-    if (begin := begin_of_hold(state, entity)) is None:
+    if (begin := earliest_hold_time(state, entity)) is None:
         return NoHold(NoHoldReason.OFF)
     review = _review_at(state, now)
     if entity.name in state.gpu.holds or not review.needs_hold(entity):
@@ -175,15 +188,15 @@ def why_no_hold(state: State, entity: Entity, now: int, like: Entity | None = No
     if now < begin:
         is_paused = entity.name in state.gpu.setbacks.holds
         return NoHold(NoHoldReason.PASSED if is_paused else NoHoldReason.TOO_YOUNG, begin)
-    found = review.outcome_for(entity, like or entity)
-    if isinstance(found, HoldChoice):  # the pause of an equal gang before it is its pause, too
+    outcome = review.outcome_for(entity, like or entity)
+    if isinstance(outcome, HoldChoice):  # the pause of an equal gang before it is its pause, too
         demand = state.queue.refused.demand_of(entity.name)
         pause = demand and state.gpu.setbacks.holds.get(state.queue.refused.lines[demand][0][1])
         return NoHold(NoHoldReason.PASSED, pause.until_us) if pause and now < pause.until_us else None
-    if found.expected_end_us is None:
-        return found
-    return found._replace(
-        until_us=review.next_chance(entity, found.expected_end_us, on_nodes_of=like or entity)
+    if outcome.expected_end_us is None:
+        return outcome
+    return outcome._replace(
+        until_us=review.earliest_time_with_credit(entity, outcome.expected_end_us, on_nodes_of=like or entity)
     )
 
 
@@ -191,21 +204,23 @@ def fits_when_others_end(state: State, entity: Entity) -> bool:
     """Whether there are nodes that `entity` could hold if no other gang had a reservation."""
     known = state.cached(fits_when_others_end, state.position, dict[str, bool])
     if entity.name not in known:
-        known[entity.name] = bool(Candidate(Forecast(state, state.at, entity.name), entity).soonest().room)
+        known[entity.name] = bool(
+            HoldCandidate(Forecast(state, state.at, entity.name), entity).soonest_choice().room
+        )
     return known[entity.name]
 
 
-def _review_at(state: State, now: int) -> "_Review":
+def _review_at(state: State, now: int) -> "_HoldReview":
     """The review that is valid at `now`: as of the last event, or of the last timer that has passed since."""
     stamp = state.position, state.queue.newest_version
-    reviews = state.cached(_review_at, stamp, lambda: [_Review(state, state.at)])
-    while reviews[-1].now < now and (timer := reviews[-1].timer) is not None and timer <= now:
-        reviews.append(_Review(state, timer))
+    reviews = state.cached(_review_at, stamp, lambda: [_HoldReview(state, state.at)])
+    while reviews[-1].now < now and (timer := reviews[-1].next_change_time) is not None and timer <= now:
+        reviews.append(_HoldReview(state, timer))
     return next((each for each in reversed(reviews) if each.now <= now), reviews[0])
 
 
-class _Review:
-    """What each gang should hold at `now`.
+class _HoldReview:
+    """Computes what each gang should hold at `now`.
 
     The gangs are reviewed only as far as an answer needs it. When a node becomes free, many gangs have room,
     but the first of them starts, and a new review begins.
@@ -214,7 +229,9 @@ class _Review:
     def __init__(self, state: State, now: int) -> None:
         assert state.policy is not None
         self._state, self._policy, self.now = state, state.policy, now
-        self._contenders = Contenders(state, now, {name for each in self._kept for name in each.entities})
+        self._contenders = HoldContenders(
+            state, now, {name for each in self._kept_reservations for name in each.entities}
+        )
         self._deadlines: dict[str | None, list[int]] = {}
         self._outcomes: dict[str, HoldChoice | NoHold] = {}
         self._holders: list[tuple[Entity, Mask]] = []
@@ -223,60 +240,60 @@ class _Review:
         self._first_chance: int | None = None
         """The first later time at which one of the holds that take too long could be in time."""
         self._with_room: list[tuple[str, HoldChoice]] = []
-        self._overdue = self._contenders.overdue(self._is_excluded)
+        self._overdue = self._contenders.overdue(self._can_skip_class)
         self._next = next(self._overdue, None)
 
-    def _review_next(self) -> bool:
+    def _review_next_gang(self) -> bool:
         """Review one more gang; False if none was left."""
         if (entity := self._next) is None:
             return False
         is_last = False
         if self.needs_hold(entity):
-            candidate = self._candidate(entity)
-            found = self._outcomes[entity.name] = self._decide(entity, candidate)
-            if isinstance(found, NoHold):
-                if found.expected_end_us is not None:
-                    chance = self.next_chance(entity, found.expected_end_us)
-                    self._first_chance = self._first_of((self._first_chance, chance))
-            elif found.end_us == HAS_ROOM:
-                self._with_room.append((entity.name, found))
+            candidate = self._cached_candidate(entity)
+            outcome = self._outcomes[entity.name] = self._decide_hold(entity, candidate)
+            if isinstance(outcome, NoHold):
+                if outcome.expected_end_us is not None:
+                    chance = self.earliest_time_with_credit(entity, outcome.expected_end_us)
+                    self._first_chance = self._earliest_future_time((self._first_chance, chance))
+            elif outcome.end_us == HAS_ROOM:
+                self._with_room.append((entity.name, outcome))
             else:
                 self._holders.append((entity, candidate.contested))
-                is_last = bool(self._contested().all())  # then no later gang can hold
+                is_last = bool(self._holders_contested_nodes().all())  # then no later gang can hold
         self._next = None if is_last else next(self._overdue, None)
         return True
 
-    def _finish(self) -> None:
-        while self._review_next():
+    def _review_remaining_gangs(self) -> None:
+        while self._review_next_gang():
             pass
 
-    def _contested(self) -> Mask:
+    def _holders_contested_nodes(self) -> Mask:
         return reduce(or_, (nodes for _, nodes in self._holders))
 
-    def _is_excluded(self, entity: Entity, of_class: DemandClass) -> bool:
+    def _can_skip_class(self, entity: Entity, of_class: DemandClass) -> bool:
         """Whether `entity` would neither hold nodes nor move the timer, and no younger gang of its class."""
         if not self._outcomes or len(of_class.lines) == 1 or not has_hold_bounds(self._state):
             return False
         if (bounds := self._bounds.get(of_class)) is None:
-            bounds = HoldBounds(self._state, self.now, of_class.rounded, self._kept_against(entity))
+            bounds = HoldBounds(self._state, self.now, of_class.rounded, self._kept_shares_blocking(entity))
             self._bounds[of_class] = bounds
-        if self._holders and not (bounds.eligible & ~self._contested()).any():
+        if self._holders and not (bounds.eligible_nodes & ~self._holders_contested_nodes()).any():
             return True
         if (end := bounds.earliest_end) == NEVER:
             return True
-        if of_class.rounded.is_admitted or self._is_in_time(end, entity.timestamp):
+        if of_class.rounded.is_admitted or self._has_enough_credit(end, entity.timestamp):
             return False
-        chance = self.next_chance(entity, end)
+        chance = self.earliest_time_with_credit(entity, end)
         return chance is None or (self._first_chance is not None and self._first_chance <= chance)
 
     @cached_property
-    def _kept(self) -> list[Reservation]:
-        return kept_room(self._state, self._policy, self.now)
+    def _kept_reservations(self) -> list[Reservation]:
+        return kept_capacity_reservations(self._state, self._policy, self.now)
 
-    def _kept_against(self, entity: Entity) -> list[NodeReservation]:
+    def _kept_shares_blocking(self, entity: Entity) -> list[NodeReservation]:
         return [
             share
-            for each in self._kept
+            for each in self._kept_reservations
             for share in each.shares
             if each.priority >= entity.priority or share.node not in each.yielding
         ]
@@ -286,22 +303,22 @@ class _Review:
         state = self._state
         if entity.verdict is not LastOutcome.REJECTED or entity.gate is not None:
             return False
-        if any(entity.name in each.entities for each in self._kept):
+        if any(entity.name in each.entities for each in self._kept_reservations):
             return False
         return entity.is_pod or not state.has_minimum(state.tree_of(entity).group)
 
     def outcome_for(self, entity: Entity, like: Entity) -> HoldChoice | NoHold:
         """The nodes that `entity` should hold, or why none. This also works for a gang that was skipped."""
-        self._finish()
-        return self._outcomes.get(entity.name) or self._decide(entity, self._candidate(like))
+        self._review_remaining_gangs()
+        return self._outcomes.get(entity.name) or self._decide_hold(entity, self._cached_candidate(like))
 
-    def changes(self) -> Iterator[tuple[str, HoldChoice | NoHold]]:
+    def hold_changes(self) -> Iterator[tuple[str, HoldChoice | NoHold]]:
         """Gangs that can start, then holds that end, then holds that begin or move. So no holds overlap."""
-        told = 0
-        while told < len(self._with_room) or self._review_next():
-            if told < len(self._with_room):
-                yield self._with_room[told]
-                told += 1
+        yielded = 0
+        while yielded < len(self._with_room) or self._review_next_gang():
+            if yielded < len(self._with_room):
+                yield self._with_room[yielded]
+                yielded += 1
         holds = self._state.gpu.holds
         chosen = {name: each for name, each in self._outcomes.items() if isinstance(each, HoldChoice)}
         ended = sorted(holds.keys() - chosen.keys())
@@ -310,55 +327,59 @@ class _Review:
             if each.end_us != HAS_ROOM and (name not in holds or holds[name].room != each.room):
                 yield name, each
 
-    def _candidate(self, entity: Entity) -> Candidate:
+    def _cached_candidate(self, entity: Entity) -> HoldCandidate:
         """The Candidate of `entity`, reused while only other waiting gangs change (half of all events)."""
         state = self._state
-        known, changed = cache_by_node(state, Candidate)
+        cache, changed = cache_by_node(state, HoldCandidate)
         nominated = [(key, state.pods[key].revision) for key in state.nominated]
         last_changes = tuple(state.queue.last_changes)
-        stamp = self.now, self._kept, nominated, last_changes, len(state.listed), state.observed
+        stamp = self.now, self._kept_reservations, nominated, last_changes, len(state.listed), state.observed
         setbacks = state.gpu.setbacks.copy()
-        if changed or known.get("stamp") != (stamp, setbacks):
-            known.update(stamp=(stamp, setbacks), earlier=known.get("candidates", {}), candidates={})
+        if changed or cache.get("stamp") != (stamp, setbacks):
+            cache.update(stamp=(stamp, setbacks), earlier=cache.get("candidates", {}), candidates={})
             changed.clear()
-        candidates: dict[tuple[str, int], Candidate] = known["candidates"]
+        candidates: dict[tuple[str, int], HoldCandidate] = cache["candidates"]
         if (key := (entity.name, entity.changed)) not in candidates:
-            forecast, earlier = Forecast(state, self.now, entity.name), known["earlier"].get(key)
-            kept = self._kept_against(entity)
-            candidates[key] = (earlier and earlier.again(forecast, kept)) or Candidate(forecast, entity, kept)
+            forecast, earlier = Forecast(state, self.now, entity.name), cache["earlier"].get(key)
+            kept = self._kept_shares_blocking(entity)
+            candidates[key] = (earlier and earlier.with_forecast(forecast, kept)) or HoldCandidate(
+                forecast, entity, kept
+            )
         return candidates[key]
 
-    def _decide(self, entity: Entity, candidate: Candidate) -> HoldChoice | NoHold:
+    def _decide_hold(self, entity: Entity, candidate: HoldCandidate) -> HoldChoice | NoHold:
         # An earlier holder excludes every gang that competes with it for a node.
         state = self._state
         for holder, nodes in self._holders:
             if (
-                turn_to_hold(state, holder) < turn_to_hold(state, entity)
+                hold_order_key(state, holder) < hold_order_key(state, entity)
                 and (nodes & candidate.contested).any()
             ):
                 return NoHold(NoHoldReason.OTHER_HOLDS, holder=holder.name)
-        # Rule 1 of the module: keep the held nodes, or trade them for free nodes.
+        # Rule 1 of the module: retain the held nodes, or trade them for free nodes.
         if (held := state.gpu.holds.get(entity.name)) is not None:
-            choice = candidate.soonest(held.room)
-            if choice.end_us != HAS_ROOM and (until := self._end_of_pause(entity, held)) is not None:
+            choice = candidate.soonest_choice(held.room)
+            if choice.end_us != HAS_ROOM and (until := self._pause_end_if_futile(entity, held)) is not None:
                 return NoHold(NoHoldReason.PASSED, until)
-            if choice.room and self._is_in_time(choice.end_us, self._stays_since(entity)):
-                stays = choice.room == held.room or candidate.is_as_good(held.room, choice)
+            if choice.room and self._has_enough_credit(choice.end_us, self._credit_start_time(entity)):
+                stays = choice.room == held.room or candidate.is_hold_as_good(held.room, choice)
                 return choice._replace(room=held.room) if stays else choice
         # Rule 2: choose among all nodes. If that hold would take too long, rule 3 applies.
-        choice = candidate.soonest()
+        choice = candidate.soonest_choice()
         if not choice.room:
             return NoHold(NoHoldReason.NEVER_FITS)
-        if self.now < self._unlimited_until(entity) or self._is_in_time(choice.end_us, entity.timestamp):
+        if self.now < self._hold_factor_waiver_end(entity) or self._has_enough_credit(
+            choice.end_us, entity.timestamp
+        ):
             return choice
         return NoHold(NoHoldReason.TOO_LONG, expected_end_us=choice.end_us)
 
-    def _end_of_pause(self, entity: Entity, held: HeldNodes) -> int | None:
-        """Until when the hold must pause; None if it is not futile."""
+    def _pause_end_if_futile(self, entity: Entity, held: HeldNodes) -> int | None:
+        """Return until when the hold must pause; None if it is not futile."""
         state = self._state
         if len(held.passed_by) < held.FUTILE_AFTER:
             return None
-        way = endings_before(Forecast(state, self.now, entity.name), entity.name, held.room)
+        way = pods_blocking_hold(Forecast(state, self.now, entity.name), entity.name, held.room)
         if not way or any(unit_priority(state, each.pod) <= entity.priority for each in way):
             return None
         pause = state.gpu.setbacks.holds.get(entity.name)
@@ -366,15 +387,15 @@ class _Review:
             max(self.now - held.since_us, SECOND), 0 if pause is None else pause.times
         )
 
-    def _is_in_time(self, end: int, since: int) -> bool:
+    def _has_enough_credit(self, end: int, since: int) -> bool:
         """Whether the credit from `since` until now is at least `holdFactor` times the wait until `end`."""
         return self._policy.hold_factor_millionths * (end - self.now) <= MILLION * max(self.now - since, 0)
 
-    def _stays_since(self, entity: Entity) -> int:
-        """When the credit for rule 1 begins. Evictions by Kueue do not reset it, as they keep `timestamp`."""
+    def _credit_start_time(self, entity: Entity) -> int:
+        """Return when the credit for rule 1 begins. Evictions by Kueue do not reset `timestamp`."""
         return entity.timestamp + (0 if entity.admitted_us is not None else self._policy.hold_after_us or 0)
 
-    def _unlimited_until(self, entity: Entity) -> int:
+    def _hold_factor_waiver_end(self, entity: Entity) -> int:
         """Until when `holdFactor` does not limit the gang: for `holdAfter` from its admission by Kueue."""
         return (
             -NEVER if entity.admitted_us is None else entity.admitted_us + (self._policy.hold_after_us or 0)
@@ -383,26 +404,30 @@ class _Review:
     # Timers
 
     @cached_property
-    def timer(self) -> int | None:
+    def next_change_time(self) -> int | None:
         """The first later time at which a review may have another result without an event."""
-        self._finish()
+        self._review_remaining_gangs()
         times = [self._contenders.next_begin(), self._first_chance]
-        if self._outcomes or self._kept:
-            times += ends_of_kept_room(self._state, self._policy)
+        if self._outcomes or self._kept_reservations:
+            times += kept_capacity_expiry_times(self._state, self._policy)
             times += self._state.gpu.setbacks.expiry_times()
         for name, found in self._outcomes.items():
             if isinstance(found, HoldChoice):
                 entity = self._state.queue.entities[name]
-                way = endings_before(Forecast(self._state, self.now, name), name, found.room)
-                times.append(self._unlimited_until(entity))
-                for since in (self._stays_since(entity), entity.timestamp):
-                    times += (_runs_out(each, since, self._policy.hold_factor_millionths) for each in way)
-        return self._first_of(times)
+                way = pods_blocking_hold(Forecast(self._state, self.now, name), name, found.room)
+                times.append(self._hold_factor_waiver_end(entity))
+                for since in (self._credit_start_time(entity), entity.timestamp):
+                    times += (
+                        _credit_runs_out_at(each, since, self._policy.hold_factor_millionths) for each in way
+                    )
+        return self._earliest_future_time(times)
 
-    def _first_of(self, times: Iterable[int | None]) -> int | None:
+    def _earliest_future_time(self, times: Iterable[int | None]) -> int | None:
         return min((at for at in times if at is not None and self.now < at <= LATEST), default=None)
 
-    def next_chance(self, entity: Entity, end: int, on_nodes_of: Entity | None = None) -> int | None:
+    def earliest_time_with_credit(
+        self, entity: Entity, end: int, on_nodes_of: Entity | None = None
+    ) -> int | None:
         """The earliest time at which a hold that is now expected to take until `end` could be in time.
 
         The expected wait grows as the blocking Pods age. Unless `holdFactor` is below 1, the credit can catch
@@ -412,7 +437,7 @@ class _Review:
         factor, since, deadlines = (
             self._policy.hold_factor,
             entity.timestamp,
-            self._deadlines_for(on_nodes_of),
+            self._sorted_pod_deadlines(on_nodes_of),
         )
         index = bisect_left(deadlines, end)
         deadline = deadlines[index] if index < len(deadlines) else None
@@ -423,20 +448,20 @@ class _Review:
             times.append((since - factor * (2 * self.now - end)) / (1 - factor))
         return ceil(min(times)) if times else None
 
-    def _deadlines_for(self, entity: Entity | None) -> list[int]:
-        """Those of the running Pods on the nodes that `entity` could hold, or on all, in ascending order."""
+    def _sorted_pod_deadlines(self, entity: Entity | None) -> list[int]:
+        """Return the deadlines of the Pods on the nodes that `entity` could hold, or on all nodes."""
         if (name := None if entity is None else entity.name) not in self._deadlines:
             state, forecast = self._state, Forecast(self._state, self.now)
             nodes: Iterable[str] = state.node_records
             if entity is not None:
-                nodes = compress(state.nodes.arranged().names, self._candidate(entity).eligible)
-            endings = (each for node in nodes for each in forecast.of_node(node).endings)
+                nodes = compress(state.nodes.arranged().names, self._cached_candidate(entity).eligible)
+            endings = (each for node in nodes for each in forecast.node_forecast(node).endings)
             self._deadlines[name] = sorted(each.deadline_us for each in endings if each.deadline_us < NEVER)
         return self._deadlines[name]
 
 
-def _runs_out(ending: Ending, since: int, millionths: int) -> int:
-    """When a gang whose credit began at `since` stops waiting for `ending`. `millionths` is `holdFactor`."""
+def _credit_runs_out_at(ending: EndingPod, since: int, millionths: int) -> int:
+    """Return when a gang with credit from `since` stops waiting for `ending`. `millionths`: `holdFactor`."""
     outlived = ending.deadline_us + 1
     if millionths <= MILLION:
         return outlived

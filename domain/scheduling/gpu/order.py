@@ -17,22 +17,22 @@ from typing import NamedTuple, TypeAlias
 
 from ganger.domain.kube.policy import FAIR
 from ganger.domain.scheduling.gpu.contested_nodes import gpus_on_contested_nodes
-from ganger.domain.scheduling.gpu.reservation import Purpose
-from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
+from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused import NAMESPACE, TIMESTAMP, SortKey
 from ganger.domain.state.state import State
 
-_EXPECTED, _SHORT, _HOLDS, _WITHOUT_ROOM = range(4)
+_EXPECTED, _SHORT, _HOLDS, _UNRESERVED = range(4)
 
 _Age = tuple[int, bool, int, int]
 """Priority and shortness as in a SortKey, so that only equals are compared; then timestamp and arrival."""
 
-LazyLine: TypeAlias = tuple[SortKey, Iterator[tuple[SortKey, str]]]
+LazyBucket: TypeAlias = tuple[SortKey, Iterator[tuple[SortKey, str]]]
 """Entities of one namespace in their order, and a key that none of them goes before."""
 
 
-class Turn(NamedTuple):
+class GpuSortKey(NamedTuple):
     """The sort key of an entity. `gpus_in_use` and `age` differ only where namespaces compete."""
 
     minus_priority: int
@@ -50,56 +50,62 @@ def namespaces_compete(state: State) -> bool:
 
 
 class GpuOrder:
-    """Gives the Turn of an entity in `state` at `now`."""
+    """The queue order of the policy `gpu` in `state` at `now`. Calling it gives an entity's sort key."""
 
     def __init__(self, state: State, now: int) -> None:
         self._state = state
         self._gpus = gpus_on_contested_nodes(state) if namespaces_compete(state) else None
         self._ages: dict[tuple[str, tuple[object, ...]], list[_Age]] = {}
         self._rooms = {
-            name: _HOLDS if each.purpose is Purpose.LONG_WAIT else _EXPECTED
-            for each in reservations(state, now)
+            name: _HOLDS if each.purpose is ReservationPurpose.LONG_WAIT else _EXPECTED
+            for each in active_reservations(state, now)
             for name in each.entities
         }
 
-    def __call__(self, entity: Entity) -> Turn:
-        return self._turn(entity.sort_key(), self._rooms.get(entity.name, _WITHOUT_ROOM))
+    def __call__(self, entity: Entity) -> GpuSortKey:
+        return self._sort_key(entity.sort_key(), self._rooms.get(entity.name, _UNRESERVED))
 
     def goes_before_overdue(self, entity: Entity, overdue: Entity) -> bool:
-        """Whether `entity` keeps its lead over the gang `overdue`, which otherwise counts as a holder."""
+        """Whether `entity` stays ahead of the gang `overdue`, which otherwise counts as a holder."""
         own = self(overdue)
         return self(entity)[:2] < (own.minus_priority, min(own.room, _HOLDS))
 
-    def merged(self, lines: Iterable[LazyLine]) -> Iterator[Entity]:
-        """The entities of `lines`, in the order that they have without reservations.
+    def merge_buckets(self, buckets: Iterable[LazyBucket]) -> Iterator[Entity]:
+        """Yield the entities of `buckets`, in the order that they have without reservations.
 
-        A line is read only when its head may be next, so most namespaces cost one comparison.
+        A bucket is read only when its head may be next, so most namespaces cost one comparison.
         """
-        later = sorted(((self._earliest(key), line) for key, line in lines), key=itemgetter(0), reverse=True)
-        heap: list[tuple[Turn, str, Iterator[tuple[SortKey, str]]]] = []
+        later = sorted(
+            ((self._sort_key_lower_bound(key), line) for key, line in buckets),
+            key=itemgetter(0),
+            reverse=True,
+        )
+        heap: list[tuple[GpuSortKey, str, Iterator[tuple[SortKey, str]]]] = []
         while later or heap:
             if later and (not heap or later[-1][0] <= heap[0][0]):
-                line = later.pop()[1]
+                bucket = later.pop()[1]
             else:
-                _, name, line = heappop(heap)
+                _, name, bucket = heappop(heap)
                 yield self._state.queue.entities[name]
-            if (entry := next(line, None)) is not None:
-                heappush(heap, (self._turn(entry[0], _WITHOUT_ROOM), entry[1], line))
+            if (entry := next(bucket, None)) is not None:
+                heappush(heap, (self._sort_key(entry[0], _UNRESERVED), entry[1], bucket))
 
-    def _earliest(self, key: SortKey) -> tuple[int, int, bool, int, _Age | tuple[()], SortKey]:
-        """A lower bound for `_turn`, which needs no look at other entities."""
-        room = _WITHOUT_ROOM if key[1] else _SHORT
+    def _sort_key_lower_bound(self, key: SortKey) -> tuple[int, int, bool, int, _Age | tuple[()], SortKey]:
+        """A lower bound for `_sort_key`, which needs no look at other entities."""
+        room = _UNRESERVED if key[1] else _SHORT
         if self._gpus is None:
             return key[0], room, key[1], 0, (), key
-        return key[0], room, key[1], self._gpus.get(key[NAMESPACE], 0), _age(key), key
+        return key[0], room, key[1], self._gpus.get(key[NAMESPACE], 0), _age_key(key), key
 
-    def _turn(self, key: SortKey, room: int) -> Turn:
-        room = room if key[1] else min(room, _SHORT)
+    def _sort_key(self, key: SortKey, tier: int) -> GpuSortKey:
+        tier = tier if key[1] else min(tier, _SHORT)
         if self._gpus is None:
-            return Turn(key[0], room, key[1], 0, (), key)
-        return Turn(key[0], room, key[1], self._gpus.get(key[NAMESPACE], 0), self._youngest_up_to(key), key)
+            return GpuSortKey(key[0], tier, key[1], 0, (), key)
+        return GpuSortKey(
+            key[0], tier, key[1], self._gpus.get(key[NAMESPACE], 0), self._youngest_age_up_to(key), key
+        )
 
-    def _youngest_up_to(self, key: SortKey) -> _Age:
+    def _youngest_age_up_to(self, key: SortKey) -> _Age:
         """The latest age of the entity with `key` and of the entities before it in its namespace."""
         namespace, rank = key[NAMESPACE], key[:TIMESTAMP]
         if (ages := self._ages.get((namespace, rank))) is None:
@@ -108,10 +114,10 @@ class GpuOrder:
             line = self._state.queue.ungated.lines.get(namespace, [])
             end = bisect_left(line, (rank,))
             while end and (last := line[end - 1][0])[:2] == rank[:2]:
-                ages.append(_age(last))
+                ages.append(_age_key(last))
                 end = bisect_left(line, (last[:TIMESTAMP],))
-        return max([*ages, _age(key)])
+        return max([*ages, _age_key(key)])
 
 
-def _age(key: SortKey) -> _Age:
+def _age_key(key: SortKey) -> _Age:
     return key[0], key[1], key[3], key[4]

@@ -5,26 +5,30 @@ from collections.abc import Sequence
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gang import Member
-from ganger.domain.scheduling.gpu.avoided_nodes import leave_out, refusals_of, tried_last
-from ganger.domain.scheduling.gpu.cheapest_victims import nodes_for_pod, victims_for_group
-from ganger.domain.scheduling.gpu.holds import change_of_hold, next_review
-from ganger.domain.scheduling.gpu.kept_room import nodes_to_return_to
+from ganger.domain.scheduling.gpu.avoided_nodes import exclude_nodes, last_resort_nodes, refusals_of
+from ganger.domain.scheduling.gpu.cheapest_victims import preemption_nodes_for_pod, victims_for_group
+from ganger.domain.scheduling.gpu.group_preparation import prepare_group
+from ganger.domain.scheduling.gpu.holds import next_hold_decision, next_review_time
+from ganger.domain.scheduling.gpu.kept_capacity import nodes_to_return_to
 from ganger.domain.scheduling.gpu.order import GpuOrder
-from ganger.domain.scheduling.gpu.paying_evictions import unless_paused
-from ganger.domain.scheduling.gpu.preparing import prepared
+from ganger.domain.scheduling.gpu.preemption_pauses import apply_preemption_pause
 from ganger.domain.scheduling.gpu.release import is_released
 from ganger.domain.scheduling.gpu.reservation import Reservation
-from ganger.domain.scheduling.gpu.reservations import next_timer, reservations, room_for
+from ganger.domain.scheduling.gpu.reservations import (
+    active_reservations,
+    next_timed_change,
+    node_usage_for_attempt,
+)
 from ganger.domain.scheduling.gpu.retry import next_decision
 from ganger.domain.scheduling.gpu.whole_gangs import evictable_units
-from ganger.domain.scheduling.group_to_try import GroupToTry, branch_of
-from ganger.domain.scheduling.placements import Running
+from ganger.domain.scheduling.group_to_try import GroupToTry, build_group_to_try
+from ganger.domain.scheduling.placements import RunningMember
 from ganger.domain.scheduling.policy import (
     Attempt,
-    Candidates,
     ClearedGroup,
     Order,
     Policy,
+    PreemptionCandidates,
     PreemptionResult,
     Units,
     VictimChoice,
@@ -44,51 +48,56 @@ class GpuRules(Policy):
     def __init__(self, state: State, avoided: Sequence[str] = (), *, is_worth_victims: bool = True) -> None:
         self.state, self._avoided, self.is_worth_victims = state, avoided, is_worth_victims
 
-    def order(self, now: int) -> Order:
+    def queue_order(self, now: int) -> Order:
         return GpuOrder(self.state, now)
 
     def next_decision(self, now: int, attempt: Attempt) -> Decision | None:
-        decision = change_of_hold(self.state, now, attempt)
+        decision = next_hold_decision(self.state, now, attempt)
         if decision is None:
             decision = next_decision(self.state, now, attempt)
         elif decision.bindings or decision.victims:  # an overdue gang must not overtake those ahead of it
             overdue = self.state.queue.entities[decision.attempt.entity]
             decision = next_decision(self.state, now, attempt, ahead_of=overdue) or decision
         if decision is None:
-            self._idle_moments()[:] = [now]
+            self._last_idle_time()[:] = [now]
         return decision
 
-    def next_due(self, now: int, attempt: Attempt) -> int | None:
+    def next_decision_time(self, now: int, attempt: Attempt) -> int | None:
         due = self.state.queue.next_due_time()
         if not self.state.queue.refused.lines or (due is not None and due <= now):
             return due
-        if now not in self._idle_moments() and self.next_decision(now, attempt) is not None:
+        if now not in self._last_idle_time() and self.next_decision(now, attempt) is not None:
             return 0
-        timers = due, next_timer(self.state, now), next_review(self.state, now)
+        timers = due, next_timed_change(self.state, now), next_review_time(self.state, now)
         return min((at for at in timers if at is not None), default=None)
 
-    def _idle_moments(self) -> list[int]:
-        """The last time at which this State had no decision. A worker calls `next_due` with the same time."""
+    def _last_idle_time(self) -> list[int]:
+        """The last time at which this State had no decision.
+
+        A worker calls `next_decision_time` with the same time.
+        """
         return self.state.cached(GpuRules, self.state.position, list)
 
-    def to_try(self, tree: Tree, members: Sequence[Member]) -> GroupToTry:
-        return _in_nominated_domains(self.state, branch_of(self.state, tree, members, prepared))
+    def prepare_tree(self, tree: Tree, members: Sequence[Member]) -> GroupToTry:
+        return _pin_while_victims_end(
+            self.state, build_group_to_try(self.state, tree, members, prepare_group)
+        )
 
     def reservations(self, now: int) -> Sequence[Reservation]:
-        return reservations(self.state, now)
+        return active_reservations(self.state, now)
 
-    def room_for(self, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
-        usage = room_for(self.state, entity, own, now)
+    def node_usage_for(self, entity: Entity, own: Sequence[Pod], now: int) -> NodeUsage:
+        usage = node_usage_for_attempt(self.state, entity, own, now)
         if self._avoided:
-            leave_out(usage, self._avoided)
+            exclude_nodes(usage, self._avoided)
         return usage
 
-    def preferences(self, entity: Entity) -> Sequence[Policy]:
+    def preferred_variants(self, entity: Entity) -> Sequence[Policy]:
         state, setbacks = self.state, self.state.gpu.setbacks
         own = nodes_to_return_to(state, entity)
         if not (own or setbacks.refusals or preemption_pause(state, entity)):
             return ()
-        last = tried_last(state, entity)
+        last = last_resort_nodes(state, entity)
         avoided = [last[best:] for best in range(len(last))]
         is_nominated = any(pod.nominated for pod in state.pending_of(entity))  # it has chosen its nodes
         if not is_nominated and (own := own.difference(last)):
@@ -96,17 +105,19 @@ class GpuRules(Policy):
         blames_nodes = not may_refuse_any_binding(refusals_of(state, entity))
         return [GpuRules(state, nodes, is_worth_victims=blames_nodes) for nodes in avoided]
 
-    def unless_paused(self, entity: Entity, found: PreemptionResult, now: int) -> PreemptionResult:
-        return unless_paused(self.state, entity, found, now)
+    def apply_preemption_pause(self, entity: Entity, found: PreemptionResult, now: int) -> PreemptionResult:
+        return apply_preemption_pause(self.state, entity, found, now)
 
-    def evictable(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
+    def evictable_units(self, entity: Entity, now: int, *, may_preempt: bool = True) -> Units:
         return evictable_units(self.state, entity.name, entity.priority, now, may_preempt=may_preempt)
 
     def victims_for_group(self, group: ClearedGroup, now: int) -> VictimChoice:
         return victims_for_group(self, group, now)
 
-    def nodes_for_pod(self, entity: Entity, units: Units, nodes: frozenset[str], now: int) -> Candidates:
-        return nodes_for_pod(self, entity, units, nodes, now)
+    def preemption_nodes_for_pod(
+        self, entity: Entity, units: Units, nodes: frozenset[str], now: int
+    ) -> PreemptionCandidates:
+        return preemption_nodes_for_pod(self, entity, units, nodes, now)
 
     def is_released(self, victim: Pod, now: int) -> bool:
         return is_released(self.state, victim, now)
@@ -118,20 +129,22 @@ class GpuRules(Policy):
 # domain is cleared first. The group that this domain was cleared for would then have to evict again.
 
 
-def _in_nominated_domains(state: State, root: GroupToTry) -> GroupToTry:
-    if all(each.group.min_count >= len(each.children) for each in root.each() if each.children):
+def _pin_while_victims_end(state: State, root: GroupToTry) -> GroupToTry:
+    if all(each.group.min_count >= len(each.children) for each in root.walk_groups() if each.children):
         return root
     nominated = {pod.nominated for pod, _ in root.all_members() if pod.nominated is not None}
     if nominated and any(pod.deletion is not None and pod.node in nominated for pod in state.pods.values()):
-        return _pinned(state, root)
+        return _pin_to_nominated_domain(state, root)
     return root
 
 
-def _pinned(state: State, group: GroupToTry) -> GroupToTry:
-    """A nominated member counts as running, which decides the domain."""
+def _pin_to_nominated_domain(state: State, group: GroupToTry) -> GroupToTry:
+    """Count a nominated member of each PodGroup as running, which fixes the group's domain."""
     if group.children or group.running:
-        return group._replace(children=tuple(_pinned(state, child) for child in group.children))
+        return group._replace(
+            children=tuple(_pin_to_nominated_domain(state, child) for child in group.children)
+        )
     for pod, _ in group.members:
         if pod.nominated is not None and pod.nominated in state.node_records:
-            return group._replace(running=(Running(pod.name, state.nodes.facts(pod.nominated).labels),))
+            return group._replace(running=(RunningMember(pod.name, state.nodes.facts(pod.nominated).labels),))
     return group

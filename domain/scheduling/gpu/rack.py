@@ -1,4 +1,4 @@
-"""One rack: a gang is kept in one domain of a node label, or in as few as can be."""
+"""One rack: a gang is placed in one domain of a node label, or in as few as can be."""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -13,8 +13,8 @@ from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.state.objects import Group, Rack
 from ganger.domain.state.state import State
 
-_OF_KUEUE: Final = "Topology.kueue.x-k8s.io"
-_OF_KAI: Final = "Topology.kai.scheduler"
+_KUEUE_TOPOLOGY: Final = "Topology.kueue.x-k8s.io"
+_KAI_TOPOLOGY: Final = "Topology.kai.scheduler"
 
 
 class _Level(msgspec.Struct, rename="camel"):
@@ -30,7 +30,7 @@ class _Topology(msgspec.Struct):
     spec: _TopologySpec
 
 
-def with_rack(state: State, branch: GroupToTry) -> GroupToTry:
+def with_topology_constraints(state: State, branch: GroupToTry) -> GroupToTry:
     """`branch` with the topology that its pending Pods require, and the levels of the one that it prefers.
 
     The group of an observed cluster has what is required already, unless Kueue has chosen the domain.
@@ -40,16 +40,16 @@ def with_rack(state: State, branch: GroupToTry) -> GroupToTry:
     required = next((rack.key for rack in racks if rack.is_required), None)
     if required and group.topology_key is None and state.observed is None:
         group = replace(group, topology_key=required)
-    if group.topology_key is None and branch.is_leaf and (key := key_of_affinity(state, group)):
+    if group.topology_key is None and branch.is_leaf and (key := affinity_topology_key(state, group)):
         group = replace(group, topology_key=key)
     preference = group.preference or next((rack.preference for rack in racks if rack.preference), None)
-    levels = None if preference is None else levels_of(state, preference)
+    levels = None if preference is None else topology_levels(state, preference)
     return branch._replace(
         group=group, prefers=None if levels and levels[-1] == group.topology_key else levels
     )
 
 
-def key_of_affinity(state: State, group: Group) -> str | None:
+def affinity_topology_key(state: State, group: Group) -> str | None:
     """The node label of which the required Pod affinity among the members of a PodGroup asks for one value.
 
     That is so if one term joins all members: each has the term, except for the one member that it selects.
@@ -71,18 +71,18 @@ def key_of_affinity(state: State, group: Group) -> str | None:
     return None
 
 
-def levels_of(state: State, preference: Rack) -> tuple[str, ...]:
+def topology_levels(state: State, preference: Rack) -> tuple[str, ...]:
     """The node labels from the widest level down to the preferred one, by the first Topology that has it."""
-    for levels in _topologies(state, preference.topology):
+    for levels in _levels_of_topologies(state, preference.topology):
         for at, level in enumerate(levels):
             if preference.key in (level.node_label, level.alias):
                 return tuple(each.node_label for each in levels[: at + 1])
     return (preference.key,)
 
 
-def _topologies(state: State, name: str) -> Iterator[list[_Level]]:
+def _levels_of_topologies(state: State, name: str) -> Iterator[list[_Level]]:
     """The levels of KAI's Topology `name`. Without a name, those of all Topologies, Kueue's first."""
-    for kind in (_OF_KAI,) if name else (_OF_KUEUE, _OF_KAI):
+    for kind in (_KAI_TOPOLOGY,) if name else (_KUEUE_TOPOLOGY, _KAI_TOPOLOGY):
         for key, found in sorted(state.read_objects.get(kind, {}).items()):
             if name in ("", key):
                 try:

@@ -7,25 +7,25 @@ only for a gang of the same or a higher priority. Of gangs that block each other
 from collections.abc import Iterator
 
 from ganger.domain.kube.policy import GpuPolicy
-from ganger.domain.scheduling.victims import DisruptionUnit, whole_unit
+from ganger.domain.scheduling.victims import DisruptionUnit, whole_group_unit
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 
 
-def begins_of_releases(state: State, policy: GpuPolicy) -> Iterator[int]:
-    return (at for _, at in _short(state, policy))
+def release_times(state: State, policy: GpuPolicy) -> Iterator[int]:
+    return (at for _, at in _gangs_below_minimum(state, policy))
 
 
-def releasable(state: State, now: int) -> list[Group]:
+def releasable_gangs(state: State, now: int) -> list[Group]:
     """The roots of the gangs that have been below their minimum for long enough, oldest first."""
     policy = state.policy
-    found = () if policy is None else (root for root, at in _short(state, policy) if at <= now)
+    found = () if policy is None else (root for root, at in _gangs_below_minimum(state, policy) if at <= now)
     return sorted(found, key=lambda root: root.arrival)
 
 
-def released_for(state: State, name: str, priority: int, now: int) -> list[DisruptionUnit]:
+def releasable_units_for(state: State, name: str, priority: int, now: int) -> list[DisruptionUnit]:
     """The gangs that may be released for the entity `name` of `priority`."""
-    roots = releasable(state, now)
+    roots = releasable_gangs(state, now)
     own = state.group_of(name) if roots and name in state.gpu.vacancies else None
     # At equal priority, a preemptor that is below its minimum itself may release only younger gangs.
     rank = (
@@ -34,7 +34,9 @@ def released_for(state: State, name: str, priority: int, now: int) -> list[Disru
         else (priority, -own.arrival)
     )
     units = (
-        whole_unit(state, root, root.priority) for root in roots if (root.priority, -root.arrival) < rank
+        whole_group_unit(state, root, root.priority)
+        for root in roots
+        if (root.priority, -root.arrival) < rank
     )
     return [unit for unit in units if unit.pods and all(map(state.may_evict, unit.pods))]
 
@@ -42,11 +44,11 @@ def released_for(state: State, name: str, priority: int, now: int) -> list[Disru
 def is_released(state: State, victim: Pod, now: int) -> bool:
     """Whether `victim` is evicted because its gang is below its minimum, and not for its priority alone."""
     return victim.group is not None and any(
-        root.subject == state.entity_name(victim) for root in releasable(state, now)
+        root.subject == state.entity_name(victim) for root in releasable_gangs(state, now)
     )
 
 
-def _short(state: State, policy: GpuPolicy) -> Iterator[tuple[Group, int]]:
+def _gangs_below_minimum(state: State, policy: GpuPolicy) -> Iterator[tuple[Group, int]]:
     """The gangs below their minimum, each with the time from which it may be released."""
     if policy.release_short_gang_after_us is not None:
         for name, vacancies in state.gpu.vacancies.items():

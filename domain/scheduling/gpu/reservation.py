@@ -16,7 +16,7 @@ class NodeReservation(NamedTuple):
     pods: int
 
 
-class Purpose(enum.StrEnum):
+class ReservationPurpose(enum.StrEnum):
     LONG_WAIT = "longWait"
     LOST_MEMBER = "lostMember"
     FOLLOWERS = "followers"
@@ -27,12 +27,12 @@ class Reservation(NamedTuple):
 
     The gang has waited, or has expected its members, since `since_us`. The reservation ends at `until_us`;
     with None, only when the gang starts or is gone. If `entity` is a service, its pending Pods are the
-    entities `successors`. `holds.is_exempt` has the exceptions for a hold.
+    entities `successors`. `holds.is_exempt_from_hold` has the exceptions for a hold.
     """
 
     entity: str
     priority: int
-    purpose: Purpose
+    purpose: ReservationPurpose
     shares: tuple[NodeReservation, ...]
     since_us: int
     until_us: int | None = None
@@ -60,7 +60,7 @@ class Reservation(NamedTuple):
         return tuple(sorted({share.node for share in self.shares}))
 
 
-def reserve(usage: NodeUsage, shares: Iterable[NodeReservation]) -> None:
+def apply_reservations(usage: NodeUsage, shares: Iterable[NodeReservation]) -> None:
     rows: dict[PodShape, dict[int, int]] = {}
     for node, shape, pods in shares:
         counts, row = rows.setdefault(shape, {}), usage.columns.row[node]

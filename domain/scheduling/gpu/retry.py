@@ -6,7 +6,7 @@ not logged.
 
 To try every refused entity after every event would be slow. Two shortcuts do not change the result:
 
-- A refused entity is skipped if the nodes cannot take enough of its Pods (`candidates`).
+- A refused entity is skipped if the nodes cannot take enough of its Pods (`attempt_candidates`).
 - If the capacity is there but a filter refuses the Pods, the attempt is not repeated until something changes.
 """
 
@@ -15,9 +15,9 @@ from collections.abc import Hashable
 from ganger.domain.log.events import PreemptionPaused
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
-from ganger.domain.scheduling.gpu.candidates import candidates, timed_rules
+from ganger.domain.scheduling.gpu.candidates import attempt_candidates, time_dependent_inputs
 from ganger.domain.scheduling.gpu.order import GpuOrder, namespaces_compete
-from ganger.domain.scheduling.gpu.reservations import for_others, reservations
+from ganger.domain.scheduling.gpu.reservations import active_reservations, reservations_for_others
 from ganger.domain.scheduling.policy import Attempt
 from ganger.domain.state.gpu.pauses import preemption_pause
 from ganger.domain.state.queue import Entity, Lane, LastOutcome
@@ -31,12 +31,12 @@ def next_decision(
     queue = state.queue
     due = queue.first_due(now)
     # 1. If nothing is refused or reserved, and no namespaces compete, the head of the queue is next.
-    if not (queue.refused.lines or reservations(state, now) or namespaces_compete(state)):
+    if not (queue.refused.lines or active_reservations(state, now) or namespaces_compete(state)):
         return None if due is None else attempt(due)
-    refused_again: set[Hashable] = state.cached(next_decision, _last_change(state, now), set)
+    refused_again: set[Hashable] = state.cached(next_decision, _change_stamp(state, now), set)
     # 2. Go through the entities that may fit, in their order.
     order = GpuOrder(state, now)
-    for entity in candidates(state, now, order, due):
+    for entity in attempt_candidates(state, now, order, due):
         if ahead_of is not None and not order.goes_before_overdue(entity, ahead_of):
             break
         # 3. The attempt of a new or changed entity is logged, whatever it finds.
@@ -49,14 +49,14 @@ def next_decision(
             continue
         decision = attempt(entity)
         # 5. Its attempt is logged only if it has an effect.
-        if has_effect(state, entity, decision):
+        if attempt_has_effect(state, entity, decision):
             return decision
         if len(decision.payloads) == 1 and decision.attempt.outcome != "waitingOnPreemption":
             refused_again.add(key)
     return None
 
 
-def has_effect(state: State, entity: Entity, decision: Decision) -> bool:
+def attempt_has_effect(state: State, entity: Entity, decision: Decision) -> bool:
     """Whether the new attempt of a refused `entity` changes enough to be logged."""
     if decision.bindings or decision.victims or isinstance(decision.payloads[-1], PreemptionPaused):
         return True
@@ -66,12 +66,12 @@ def has_effect(state: State, entity: Entity, decision: Decision) -> bool:
     return len(decision.payloads) > 1 and entity.verdict is LastOutcome.REJECTED and has_changed
 
 
-def _last_change(state: State, now: int) -> object:
+def _change_stamp(state: State, now: int) -> object:
     """A value that differs after each change that an attempt can notice."""
-    return tuple(state.queue.last_changes), len(state.listed), state.observed, _exemptions(state, now)
+    return tuple(state.queue.last_changes), len(state.listed), state.observed, _exemption_stamp(state, now)
 
 
-def _exemptions(state: State, now: int) -> object:
+def _exemption_stamp(state: State, now: int) -> object:
     """A value that differs whenever an unchanged entity may have become exempt from a reservation."""
     deadlines = state.position if state.gpu.holds and state.read_objects else None  # of Jobs and Workloads
     # A gang that Kueue has admitted holds early, so an older gang can become exempt by time alone.
@@ -81,7 +81,7 @@ def _exemptions(state: State, now: int) -> object:
     setbacks = state.gpu.setbacks
     ends = setbacks.expiry_times()
     avoided = ends and (dict(setbacks.device_errors), sorted(at for at in ends if at > now))
-    return timed_rules(state, now), state.policy, deadlines, moment, avoided
+    return time_dependent_inputs(state, now), state.policy, deadlines, moment, avoided
 
 
 def _attempt_key(state: State, entity: Entity, now: int) -> Hashable:
@@ -89,7 +89,11 @@ def _attempt_key(state: State, entity: Entity, now: int) -> Hashable:
     # Equal single Pods share a key, unless they have setbacks, a nomination, claims, or reserved capacity.
     if entity.is_pod and not (preemption_pause(state, entity) or refusals_of(state, entity)):
         pod = state.pods[entity.key]
-        applicable = [each for each in reservations(state, now) if each.priority >= entity.priority]
-        if not pod.nominated and not state.has_claims([pod]) and for_others(state, entity, now) == applicable:
+        applicable = [each for each in active_reservations(state, now) if each.priority >= entity.priority]
+        if (
+            not pod.nominated
+            and not state.has_claims([pod])
+            and reservations_for_others(state, entity, now) == applicable
+        ):
             return pod.spec
     return entity.name, entity.changed

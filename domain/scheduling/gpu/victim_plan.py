@@ -1,4 +1,4 @@
-"""What victims cost and free, and a greedy choice by resources. `cheapest_victims` checks it with filters.
+"""The costs of victims, and a greedy choice by resources. `cheapest_victims` checks it with filters.
 
 Free capacity is used first. Each node then offers the cheapest victims that let one more Pod fit. The offer
 with the fewest GPUs for each Pod gained is taken, until all Pods fit. A victim with Pods on several nodes
@@ -22,14 +22,14 @@ from ganger.domain.nodes.filter import feasible
 from ganger.domain.nodes.node_columns import Whole, whole_numbers
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.scheduling.group_tree import Placed
-from ganger.domain.scheduling.placements import candidates
-from ganger.domain.scheduling.victims import DisruptionUnit, allowances, charged_budgets
+from ganger.domain.scheduling.group_tree import PlacedPod
+from ganger.domain.scheduling.placements import candidate_domains
+from ganger.domain.scheduling.victims import DisruptionUnit, budget_allowances, charged_budgets
 from ganger.domain.state.gpu.minimum import irreplaceable_members
 from ganger.domain.state.objects import Group, SchedulingSpec
 from ganger.domain.state.state import State
 
-Tally: TypeAlias = Counter[tuple[str, str]]
+EvictionTally: TypeAlias = Counter[tuple[str, str]]
 """How many Pods are evicted, by `("budget", key)` and `("group", key)`. `("needed", root)` counts the members
 without which a gang cannot go on."""
 
@@ -43,11 +43,11 @@ _PRECISION = 2**20
 #
 # Costs do not simply add up. A Pod violates a PodDisruptionBudget only after other Pods have used it up. A
 # member above the minimum of its gang goes alone, but the next member takes the whole gang with it. So a cost
-# is always counted on top of a `Tally` of the victims that were chosen before.
+# is always counted on top of a `EvictionTally` of the victims that were chosen before.
 
 
-class Cost(NamedTuple):
-    """The smallest cost is the best. `violations` and `run_us` are sums over the victims' Pods."""
+class EvictionCost(NamedTuple):
+    """The cost of victims; the smallest is best. `violations` and `run_us` are sums over their Pods."""
 
     violations: int
     highest_priority: int
@@ -91,14 +91,14 @@ class VictimCosts:
         self.gpus = [0] * len(self.terminating) + [row[0] for row in rows[len(self.terminating) :]]
         self.run_us = [row[1] for row in rows]
         self._priorities = [row[2] for row in rows]
-        self._allowed = {budget.key: allowed for budget, allowed in allowances(state)}
+        self._allowed = {budget.key: allowed for budget, allowed in budget_allowances(state)}
         self._budgets = list(state.budgets.values())
         self._needed: set[str] = set()
         """The members of elastic gangs without which their gangs cannot go on."""
         self._gangs = self._elastic_gangs()
 
     def _elastic_gangs(self) -> dict[int, ElasticGang]:
-        """The gang of each unit that is one member of a foreign gang. Native groups keep `disruptionMode`."""
+        """Map each unit that is one member of another system's gang to it. Native groups are left out."""
         state, by_leaf = self.state, dict[str, list[int]]()
         for number in range(len(self.terminating), len(self.units)):
             if len(pods := self.units[number].pods) == 1 and pods[0].group is not None:
@@ -118,22 +118,22 @@ class VictimCosts:
             for member in gang.members
         }
 
-    def pools(self) -> Iterable[list[int]]:
+    def pools_by_priority(self) -> Iterable[list[int]]:
         """For each priority, from the lowest, the units that have at most this priority."""
         for ceiling in sorted(set(self._priorities)):
             yield [number for number, priority in enumerate(self._priorities) if priority <= ceiling]
 
-    def cost(self, victims: Collection[int], before: Tally | None = None) -> Cost:
+    def cost(self, victims: Collection[int], before: EvictionTally | None = None) -> EvictionCost:
         tally = Counter(before) if self._allowed else None
-        return Cost(
-            0 if tally is None else sum(self.charge(each, tally) for each in sorted(victims)),
+        return EvictionCost(
+            0 if tally is None else sum(self.add_to_tally(each, tally) for each in sorted(victims)),
             max(map(self._priorities.__getitem__, victims), default=_LOWEST),
             sum(map(self.gpus.__getitem__, victims)),
             sum(map(self.run_us.__getitem__, victims)),
             sum([len(self.units[each].pods) for each in victims]),
         )
 
-    def charge(self, victim: int, tally: Tally) -> int:
+    def add_to_tally(self, victim: int, tally: EvictionTally) -> int:
         """Add `victim` to `tally`, and return how many of its Pods violate a budget."""
         if (gang := self._gangs.get(victim)) is not None:
             (member,) = self.units[victim].pods
@@ -146,7 +146,7 @@ class VictimCosts:
             violations += any(tally["budget", key] > self._allowed[key] for key in keys)
         return violations
 
-    def most_costly_first(self, victims: Iterable[int], before: Tally | None = None) -> list[int]:
+    def most_costly_first(self, victims: Iterable[int], before: EvictionTally | None = None) -> list[int]:
         """The order in which to spare `victims`.
 
         The cheapest victims use up the allowed disruptions, and a gang's members above its minimum.
@@ -155,57 +155,59 @@ class VictimCosts:
             return sorted(victims, reverse=True)
         tally, keys = Counter(before), []
         for victim in sorted(victims, key=lambda each: (self.units[each].name in self._needed, each)):
-            violations, gang = self.charge(victim, tally), self._gangs.get(victim)
-            lost = gang.members if gang is not None and self._falls(gang, tally) else [victim]
+            violations, gang = self.add_to_tally(victim, tally), self._gangs.get(victim)
+            lost = gang.members if gang is not None and self._falls_below_minimum(gang, tally) else [victim]
             keys.append((violations, sum(map(self.gpus.__getitem__, lost)), len(lost) > 1, victim))
         return [key[-1] for key in sorted(keys, reverse=True)]
 
-    def gangs_below_minimum(self, victims: Iterable[int], before: Tally | None = None) -> list[list[int]]:
+    def gangs_below_minimum(
+        self, victims: Iterable[int], before: EvictionTally | None = None
+    ) -> list[list[int]]:
         """The members of each gang that `victims` leave below its minimum."""
         if not self._gangs:
             return []
         tally, hit = Counter(before), {}
         for victim in sorted(self._gangs.keys() & victims):
-            self.charge(victim, tally)
+            self.add_to_tally(victim, tally)
             hit[self._gangs[victim].root.subject] = self._gangs[victim]
-        return [gang.members for gang in hit.values() if self._falls(gang, tally)]
+        return [gang.members for gang in hit.values() if self._falls_below_minimum(gang, tally)]
 
-    def with_whole_gangs(self, victims: Collection[int], before: Tally | None = None) -> set[int]:
+    def with_whole_gangs(self, victims: Collection[int], before: EvictionTally | None = None) -> set[int]:
         return set(victims).union(*self.gangs_below_minimum(victims, before))
 
-    def _falls(self, gang: ElasticGang, tally: Tally) -> bool:
+    def _falls_below_minimum(self, gang: ElasticGang, tally: EvictionTally) -> bool:
         lost = {leaf: -tally["group", leaf] - count for leaf, count in gang.terminating.items()}
         return tally["needed", gang.root.subject] > 0 or not self.state.has_minimum(gang.root, lost)
 
-    def by_importance(self, victims: Iterable[int]) -> list[DisruptionUnit]:
-        return sorted(map(self.units.__getitem__, victims), key=DisruptionUnit.importance)
+    def units_by_importance(self, victims: Iterable[int]) -> list[DisruptionUnit]:
+        return sorted(map(self.units.__getitem__, victims), key=DisruptionUnit.importance_key)
 
 
-Amounts: TypeAlias = Sequence[int]
-"""Of each resource that the preemptor requests."""
-Free: TypeAlias = dict[int, Amounts]
-"""What is free, by row, on the nodes that have changed."""
+ResourceAmounts: TypeAlias = Sequence[int]
+"""An amount for each resource that the preemptor requests."""
+FreeByRow: TypeAlias = dict[int, ResourceAmounts]
+"""The free amounts on the nodes that have changed, by row."""
 
 
 class PodDemand(NamedTuple):
     """So many `pods` of one shape. Each takes `amounts`, and may go to one of `rows`."""
 
     pods: int
-    amounts: Amounts
+    amounts: ResourceAmounts
     rows: frozenset[int]
 
-    def room(self, free: Amounts) -> int:
-        """How many of the Pods fit on a node with so much `free`."""
+    def count_fitting(self, free: ResourceAmounts) -> int:
+        """Count the Pods that fit on a node with so much `free`."""
         return max(min([left // each for left, each in zip(free, self.amounts, strict=True) if each]), 0)
 
-    def rooms(self, free: Whole) -> Whole:
-        """`room` for each line of `free`."""
+    def count_fitting_by_row(self, free: Whole) -> Whole:
+        """Count the Pods that fit for each row of `free`."""
         fitting: Whole = np.min([free[:, at] // each for at, each in enumerate(self.amounts) if each], axis=0)
         return np.maximum(fitting, 0)
 
 
-class Resources:
-    """What is free in `usage` for the Pods that are `wanted`, and what each unit would give back."""
+class FreeResources:
+    """The free resources in `usage` for the `wanted` Pods, and those that each unit would free."""
 
     def __init__(self, usage: NodeUsage, costs: VictimCosts, wanted: Mapping[PodShape, int]) -> None:
         asked = {shape: {usage.columns.column[PODS]: 1, **dict(usage.ask(shape).columns)} for shape in wanted}
@@ -218,7 +220,7 @@ class Resources:
             )
             for shape, pods in wanted.items()
         }
-        # The arrays have a line for each Pod of each unit. Pods of missing nodes get an extra row.
+        # The arrays have an entry for each Pod of each unit. Pods of missing nodes get an extra row.
         pods = [pod for unit in costs.units for pod in unit.pods]
         sizes = [len(unit.pods) for unit in costs.units]
         examples = {pod.spec: pod for pod in pods}
@@ -231,11 +233,11 @@ class Resources:
         self._first_pod = [0, *accumulate(sizes)]
         self._shares = [(whole_numbers(each) // sizes)[self._unit] for each in (costs.gpus, costs.run_us)]
         self._free: Whole = np.array([np.append(usage.free(column), 0) for column in columns]).T
-        self.free: list[Amounts] = self._free.tolist()
-        self._given_back: dict[int, Free] = {}
+        self.free: list[ResourceAmounts] = self._free.tolist()
+        self._given_back: dict[int, FreeByRow] = {}
         self._units_on: dict[int, list[int]] = {}
 
-    def given_back(self, unit: int) -> Free:
+    def freed_by_unit(self, unit: int) -> FreeByRow:
         if (back := self._given_back.get(unit)) is None:
             back = self._given_back[unit] = {}
             pods = slice(*self._first_pod[unit : unit + 2])
@@ -248,30 +250,32 @@ class Resources:
             self._units_on[row] = list(dict.fromkeys(self._unit[self._row == row].tolist()))
         return self._units_on[row]
 
-    def room_now(self, demand: PodDemand) -> dict[int, int]:
+    def fitting_without_victims(self, demand: PodDemand) -> dict[int, int]:
         """How many Pods of `demand` fit without victims, on each row where some do."""
-        rooms = demand.rooms(self._free)
+        rooms = demand.count_fitting_by_row(self._free)
         return {row: int(rooms[row]) for row in demand.rows.intersection(np.flatnonzero(rooms).tolist())}
 
-    def after(self, free: Free, units: Iterable[int], *, evicted: bool = True) -> Free:
-        """What is free on the nodes of `units` once they are evicted, or else once they are back."""
-        changed: Free = {}
+    def free_after_eviction(
+        self, free: FreeByRow, units: Iterable[int], *, evicted: bool = True
+    ) -> FreeByRow:
+        """Return what is free on the nodes of `units` once they are evicted, or else are back."""
+        changed: FreeByRow = {}
         for unit in units:
-            for row, amounts in self.given_back(unit).items():
+            for row, amounts in self.freed_by_unit(unit).items():
                 before = changed.get(row) or free.get(row) or self.free[row]
                 changed[row] = list(map(add if evicted else sub, before, amounts))
         return changed
 
-    def gain(self, demand: PodDemand, free: Free, changed: Free) -> int:
-        """How many more Pods of `demand` fit after the change."""
+    def count_gained_pods(self, demand: PodDemand, free: FreeByRow, changed: FreeByRow) -> int:
+        """Count how many more Pods of `demand` fit after the change."""
         return sum(
-            demand.room(after) - demand.room(free.get(row) or self.free[row])
+            demand.count_fitting(after) - demand.count_fitting(free.get(row) or self.free[row])
             for row, after in changed.items()
             if row in demand.rows
         )
 
-    def estimates(
-        self, demand: PodDemand, free: Free, pool: frozenset[int], gone: set[int]
+    def eviction_estimates(
+        self, demand: PodDemand, free: FreeByRow, pool: frozenset[int], gone: set[int]
     ) -> Iterable[tuple[int, ...]]:
         """One tuple for each node on which a Pod fits without the units of `pool` that are not `gone` yet.
 
@@ -287,26 +291,26 @@ class Resources:
             cleared[row] = free[row]
         np.add.at(cleared, on, back)
         if_it_stays: Whole = cleared[on] - back
-        must_go = pods[demand.rooms(if_it_stays) == 0]
+        must_go = pods[demand.count_fitting_by_row(if_it_stays) == 0]
         sums = [np.zeros(len(cleared), dtype=shares.dtype) for shares in self._shares]
         for total, shares in zip(sums, self._shares, strict=True):
             np.add.at(total, self._row[must_go], shares[must_go])
         dearest = np.full(len(cleared), -1)
         np.maximum.at(dearest, self._row[must_go], self._unit[must_go])
-        rooms = demand.rooms(cleared)
+        rooms = demand.count_fitting_by_row(cleared)
         rows = rows[rooms[rows] > 0]
         return zip(rows.tolist(), *(each[rows].tolist() for each in (rooms, *sums, dearest)), strict=True)
 
 
-class Plan(NamedTuple):
+class VictimPlan(NamedTuple):
     """The victims so far, and what is free without them and with the Pods that are planned."""
 
     victims: set[int]
-    tally: Tally
-    free: Free
+    tally: EvictionTally
+    free: FreeByRow
 
 
-class Offer(NamedTuple):
+class VictimOffer(NamedTuple):
     """The `victims` for one more Pod on `row`. `price` is budgets, GPUs and time per Pod gained."""
 
     price: tuple[int, int, int]
@@ -314,11 +318,11 @@ class Offer(NamedTuple):
     victims: set[int]
 
 
-class Planner:
+class VictimPlanner:
     """Plans for the Pods that are `placed` in `cleared`, a usage without any of the units."""
 
     def __init__(
-        self, costs: VictimCosts, resources: Resources, cleared: NodeUsage, placed: Sequence[Placed]
+        self, costs: VictimCosts, resources: FreeResources, cleared: NodeUsage, placed: Sequence[PlacedPod]
     ) -> None:
         self._costs, self._resources, self._cleared = costs, resources, cleared
         self._wanted = {each.pod.key for each in placed}
@@ -334,24 +338,24 @@ class Planner:
             if shape.host_ports or shape.peer is not None:
                 self._most[shape] = count
 
-    def victims(self, root: GroupToTry, pool: Sequence[int]) -> set[int] | None:
+    def choose_victims(self, root: GroupToTry, pool: Sequence[int]) -> set[int] | None:
         """Victims out of `pool` that make room for `root`; None if this search finds none."""
         ending = self._costs.terminating
-        start = Plan(set(ending), Counter(), self._resources.after({}, ending))
-        plan = self._plan(root, frozenset(range(len(self._cleared))), start, frozenset(pool))
+        start = VictimPlan(set(ending), Counter(), self._resources.free_after_eviction({}, ending))
+        plan = self._plan_group(root, frozenset(range(len(self._cleared))), start, frozenset(pool))
         return None if plan is None else plan.victims
 
-    def _plan(
-        self, group: GroupToTry, rows: frozenset[int], start: Plan, pool: frozenset[int]
-    ) -> Plan | None:
-        below = [each for each in group.leader_subgroups or group.children if self._is_wanted(each)]
+    def _plan_group(
+        self, group: GroupToTry, rows: frozenset[int], start: VictimPlan, pool: frozenset[int]
+    ) -> VictimPlan | None:
+        below = [each for each in group.leader_subgroups or group.children if self._has_pods_to_place(each)]
         members = () if below else group.members
         shapes = Counter(shape.without_claims for pod, shape in members if pod.key in self._wanted)
 
-        def within(part: frozenset[int]) -> Plan | None:
-            plan = Plan(start.victims.copy(), start.tally.copy(), start.free.copy())
+        def plan_on_rows(part: frozenset[int]) -> VictimPlan | None:
+            plan = VictimPlan(start.victims.copy(), start.tally.copy(), start.free.copy())
             for child in below:
-                if (further := self._plan(child, part, plan, pool)) is None:
+                if (further := self._plan_group(child, part, plan, pool)) is None:
                     return None
                 plan = further
             for shape, count in shapes.items():
@@ -363,39 +367,47 @@ class Planner:
             return plan
 
         if (key := group.group.topology_key) is None:
-            return within(rows)
+            return plan_on_rows(rows)
         columns = self._cleared.columns
-        domains = map(columns.domains(key).rows_of, candidates(columns, key, group.all_running()))
-        plans = (within(part) for domain in domains if (part := rows.intersection(domain.tolist())))
+        domains = map(columns.domains(key).rows_of, candidate_domains(columns, key, group.all_running()))
+        plans = (plan_on_rows(part) for domain in domains if (part := rows.intersection(domain.tolist())))
         return min(filter(None, plans), key=lambda plan: self._costs.cost(plan.victims), default=None)
 
-    def _is_wanted(self, group: GroupToTry) -> bool:
+    def _has_pods_to_place(self, group: GroupToTry) -> bool:
         return any(pod.key in self._wanted for pod, _ in group.all_members())
 
-    def _make_room(self, plan: Plan, demand: PodDemand, shape: PodShape, pool: frozenset[int]) -> bool:
+    def _make_room(self, plan: VictimPlan, demand: PodDemand, shape: PodShape, pool: frozenset[int]) -> bool:
         """Add victims and the Pods of `demand` to `plan`; return whether all Pods fit."""
         costs, resources, most = self._costs, self._resources, self._most[shape]
         lacking, planned = demand.pods, Counter[int]()
 
-        def fill(rows: Iterable[int]) -> None:
+        def fill_free_capacity(rows: Iterable[int]) -> None:
             nonlocal lacking
             for row in sorted(rows):
                 free = plan.free.get(row) or resources.free[row]
-                if count := min(demand.room(free), most - planned[row], lacking):
+                if count := min(demand.count_fitting(free), most - planned[row], lacking):
                     plan.free[row] = [
                         left - count * each for left, each in zip(free, demand.amounts, strict=True)
                     ]
                     planned[row] += count
                     lacking -= count
 
-        def offer(row: int) -> Offer | None:
-            return self._offer(plan, demand, row, pool, lacking) if lacking and planned[row] < most else None
+        def offer_for_row(row: int) -> VictimOffer | None:
+            return (
+                self._cheapest_offer(plan, demand, row, pool, lacking)
+                if lacking and planned[row] < most
+                else None
+            )
 
         # 1. Use the capacity that is free already.
-        fill(demand.rows.intersection(plan.free).union(resources.room_now(demand)))
+        fill_free_capacity(
+            demand.rows.intersection(plan.free).union(resources.fitting_without_victims(demand))
+        )
         # 2. Offers are costly to compute. So each node enters the heap with a low estimate of its price.
-        estimates = list(resources.estimates(demand, plan.free, pool, plan.victims) if lacking else ())
-        offers = [(_price(0, gpus, run_us, room), row) for row, room, gpus, run_us, _ in estimates]
+        estimates = list(
+            resources.eviction_estimates(demand, plan.free, pool, plan.victims) if lacking else ()
+        )
+        offers = [(_price_per_pod(0, gpus, run_us, room), row) for row, room, gpus, run_us, _ in estimates]
         dearest = {row: unit for row, *_, unit in estimates if unit >= 0}
         heapq.heapify(offers)
         # 3. Take the cheapest node. If its real price is higher than its entry, put it back with that price.
@@ -403,11 +415,11 @@ class Planner:
             old_price, row = heapq.heappop(offers)
             # A large victim costs more for each Pod when only a few Pods are still lacking.
             if (unit := dearest.get(row)) is not None and unit not in plan.victims:
-                least = _price(0, costs.gpus[unit], costs.run_us[unit], lacking)
+                least = _price_per_pod(0, costs.gpus[unit], costs.run_us[unit], lacking)
                 if least > old_price:
                     heapq.heappush(offers, (least, row))
                     continue
-            if (made := offer(row)) is None:
+            if (made := offer_for_row(row)) is None:
                 continue
             price, _, victims = made
             if price > old_price:
@@ -415,22 +427,22 @@ class Planner:
                 continue
             # 4. Accept the offer, fill the nodes that it frees, and renew their offers.
             for victim in victims:
-                costs.charge(victim, plan.tally)
-            changed = resources.after(plan.free, victims)
+                costs.add_to_tally(victim, plan.tally)
+            changed = resources.free_after_eviction(plan.free, victims)
             plan.victims.update(victims)
             plan.free.update(changed)
-            fill(touched := demand.rows.intersection(changed))
-            for each in filter(None, map(offer, touched)):
+            fill_free_capacity(touched := demand.rows.intersection(changed))
+            for each in filter(None, map(offer_for_row, touched)):
                 heapq.heappush(offers, each[:2])
         return not lacking
 
-    def _offer(
-        self, plan: Plan, demand: PodDemand, row: int, pool: frozenset[int], lacking: int
-    ) -> Offer | None:
+    def _cheapest_offer(
+        self, plan: VictimPlan, demand: PodDemand, row: int, pool: frozenset[int], lacking: int
+    ) -> VictimOffer | None:
         """The victims that let one more Pod fit on `row`; None if `pool` has no such victims."""
         costs, resources = self._costs, self._resources
         units = [unit for unit in resources.units_on(row) if unit in pool and unit not in plan.victims]
-        back = [resources.given_back(unit)[row] for unit in units]
+        back = [resources.freed_by_unit(unit)[row] for unit in units]
         all_free = map(sum, zip(plan.free.get(row) or resources.free[row], *back, strict=True))
         slack = list(map(sub, all_free, demand.amounts))
         if not units or min(compress(slack, demand.amounts)) < 0:
@@ -438,19 +450,21 @@ class Planner:
         # Start with all units evicted, and spare each unit that the slack allows, the most costly first.
         needed = []
         for unit in costs.most_costly_first(units, plan.tally):
-            left = list(map(sub, slack, resources.given_back(unit)[row]))
+            left = list(map(sub, slack, resources.freed_by_unit(unit)[row]))
             if min(compress(left, demand.amounts)) < 0:
                 needed.append(unit)
             else:
                 slack = left
         victims = costs.with_whole_gangs(needed, plan.tally) - plan.victims
-        if any(len(resources.given_back(unit)) > 1 for unit in victims):
-            gain = resources.gain(demand, plan.free, resources.after(plan.free, victims))
+        if any(len(resources.freed_by_unit(unit)) > 1 for unit in victims):
+            gain = resources.count_gained_pods(
+                demand, plan.free, resources.free_after_eviction(plan.free, victims)
+            )
         else:
-            gain = 1 + demand.room(slack)
+            gain = 1 + demand.count_fitting(slack)
         violations, _, gpus, run_us, _ = costs.cost(victims, plan.tally)
-        return Offer(_price(violations, gpus, run_us, min(gain, lacking)), row, victims)
+        return VictimOffer(_price_per_pod(violations, gpus, run_us, min(gain, lacking)), row, victims)
 
 
-def _price(violations: int, gpus: int, run_us: int, gain: int) -> tuple[int, int, int]:
+def _price_per_pod(violations: int, gpus: int, run_us: int, gain: int) -> tuple[int, int, int]:
     return violations * _PRECISION // gain, gpus * _PRECISION // gain, run_us // gain

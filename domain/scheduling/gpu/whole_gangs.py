@@ -1,14 +1,15 @@
 """Whole gangs as victims: members above the minimum are evicted singly, and then the gang as a whole.
 
-Below the minimum, the remaining members could do no work. A native PodGroup keeps its `disruptionMode`. Here,
-a gang with members above its minimum stays in single units; `VictimCosts` knows when all of them must go.
+Below the minimum, the remaining members could do no work. A native PodGroup follows its `disruptionMode`.
+Here, a gang with members above its minimum stays in single units; `VictimCosts` knows when all of them must
+go.
 """
 
 from collections import Counter
 from collections.abc import Iterable, Sequence
 
-from ganger.domain.scheduling.gpu.release import released_for
-from ganger.domain.scheduling.victims import DisruptionUnit, units_below, whole_unit
+from ganger.domain.scheduling.gpu.release import releasable_units_for
+from ganger.domain.scheduling.victims import DisruptionUnit, units_below_priority, whole_group_unit
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 
@@ -16,14 +17,18 @@ from ganger.domain.state.state import State
 def evictable_units(
     state: State, name: str, priority: int, now: int, *, may_preempt: bool = True
 ) -> list[DisruptionUnit]:
-    """What the entity `name` of `priority` may evict, in any order."""
-    units = units_below(state, priority) if may_preempt else []
-    released = released_for(state, name, priority, now) if state.gpu.vacancies else []
-    found = with_whole(state, without_spare_members(state, units), released) if units or released else []
-    return without_stuck(state, found)
+    """Return the units that the entity `name` of `priority` may evict, in any order."""
+    units = units_below_priority(state, priority) if may_preempt else []
+    released = releasable_units_for(state, name, priority, now) if state.gpu.vacancies else []
+    found = (
+        replace_with_whole_units(state, merge_gangs_at_minimum(state, units), released)
+        if units or released
+        else []
+    )
+    return without_stuck_pods(state, found)
 
 
-def without_stuck(state: State, units: list[DisruptionUnit]) -> list[DisruptionUnit]:
+def without_stuck_pods(state: State, units: list[DisruptionUnit]) -> list[DisruptionUnit]:
     """`units` without the stuck Pods, which free nothing."""
     if not (stuck := state.gpu.setbacks.stuck):
         return units
@@ -31,18 +36,20 @@ def without_stuck(state: State, units: list[DisruptionUnit]) -> list[DisruptionU
     return [unit for unit in left if unit.pods]
 
 
-def without_spare_members(state: State, units: Sequence[DisruptionUnit]) -> list[DisruptionUnit]:
+def merge_gangs_at_minimum(state: State, units: Sequence[DisruptionUnit]) -> list[DisruptionUnit]:
     """`units`, in which each gang that can lose no member has become one unit."""
-    gangs = _by_gang(state, (unit.pods[0] for unit in units if len(unit.pods) == 1))
+    gangs = _count_pods_by_gang(state, (unit.pods[0] for unit in units if len(unit.pods) == 1))
     whole = [
         root
         for root, members in gangs.values()
         if not any(state.has_minimum(root, {leaf: -1}) for leaf in members)
     ]
-    return with_whole(state, units, [whole_unit(state, root, root.priority) for root in whole])
+    return replace_with_whole_units(
+        state, units, [whole_group_unit(state, root, root.priority) for root in whole]
+    )
 
 
-def with_whole(
+def replace_with_whole_units(
     state: State, units: Sequence[DisruptionUnit], whole: Iterable[DisruptionUnit]
 ) -> list[DisruptionUnit]:
     """`units`, in which each evictable unit of `whole` replaces the units of its Pods."""
@@ -53,7 +60,7 @@ def with_whole(
     return [*(unit for unit in units if unit.name not in parts), *allowed]
 
 
-def _by_gang(state: State, pods: Iterable[Pod]) -> dict[str, tuple[Group, Counter[str]]]:
+def _count_pods_by_gang(state: State, pods: Iterable[Pod]) -> dict[str, tuple[Group, Counter[str]]]:
     """The roots of gangs of other systems, each with how many of `pods` are in each of its PodGroups."""
     gangs: dict[str, tuple[Group, Counter[str]]] = {}
     for leaf, count in Counter(pod.group for pod in pods if pod.group is not None).items():

@@ -14,8 +14,8 @@ from ganger.advising.scheduler_verdicts import HasManifests, is_labelled
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.log.events import GroupAttempted
 from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
-from ganger.domain.scheduling.gpu.reservations import for_others, reservations
-from ganger.domain.scheduling.group_to_try import members_of
+from ganger.domain.scheduling.gpu.reservations import active_reservations, reservations_for_others
+from ganger.domain.scheduling.group_to_try import pods_to_try
 from ganger.domain.state.conditions import was_binding_refused
 from ganger.domain.state.gpu.job_records import job_subject_of_entity
 from ganger.domain.state.objects import Group, Pod, StatusCondition
@@ -41,7 +41,7 @@ def pods_in_turn(case: Case) -> list[Pod]:
     """The waiting Pods in the order of an attempt. Those of equal jobs match by their place in it."""
     if (unit := case.unit) is None or unit.entity is None:
         return []
-    return members_of(case.state, unit.entity) if unit.pods[1:] else list(unit.pods)
+    return pods_to_try(case.state, unit.entity) if unit.pods[1:] else list(unit.pods)
 
 
 def may_have_equals(case: Case) -> bool:
@@ -178,9 +178,9 @@ def _as_queued(case: Case, entity: Entity) -> Hashable:
         return None
     if job_subject_of_entity(state, entity) in state.gpu.jobs:
         return None
-    if any(name in each.entities for each in reservations(state, case.now)):
+    if any(name in each.entities for each in active_reservations(state, case.now)):
         return None
-    kept_off = tuple(each.entity for each in for_others(state, entity, case.now))
+    kept_off = tuple(each.entity for each in reservations_for_others(state, entity, case.now))
     return entity.namespace, entity.priority, kept_off
 
 

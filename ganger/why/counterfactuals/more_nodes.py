@@ -18,7 +18,7 @@ from ganger.domain.kube.resources import PODS, quantity_of
 from ganger.domain.kube.wording import named, plural, so_many
 from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.topology_counts import HOSTNAME
-from ganger.domain.scheduling.gpu.expected_ends import ends_by_itself
+from ganger.domain.scheduling.gpu.expected_ends import is_expected_to_end
 from ganger.domain.state.asks import count_missing_pods
 from ganger.domain.state.state import State
 from ganger.domain.volumes.topology import ZONE
@@ -208,7 +208,7 @@ def _add(context: SearchContext, models: Sequence[str], number: int, zone: str =
 
 def _beside_daemon_sets(context: SearchContext, model: str) -> dict[str, str]:
     """Return what the DaemonSet Pods of `model` leave of the resources that they request."""
-    pods = (pod for pod in context.pods_by_node.get(model, ()) if not ends_by_itself(pod))
+    pods = (pod for pod in context.pods_by_node.get(model, ()) if not is_expected_to_end(pod))
     taken = Counter[str]()
     for pod in (each for each in pods if is_on_every_node(context.workload_of(each))):
         taken.update({PODS: 1} | {name: int(amount) for name, amount in pod.spec.shape.requests})

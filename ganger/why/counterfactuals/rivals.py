@@ -109,7 +109,7 @@ class Rivalry:
             rival
             for rival in rivals
             if any(
-                (self._capacity.by_node(shape, rival) * self._allowed)[nodes].any()
+                (self._capacity.max_pods_by_node(shape, rival) * self._allowed)[nodes].any()
                 for shape, _ in rival.counts
             )
         ]
@@ -179,7 +179,7 @@ class Rivalry:
             if new is None:
                 return self._capacity.may_fit(rival)
             return rival.needed <= sum(
-                min(count, self._capacity.total(shape, rival) + number * _places_on(new, shape))
+                min(count, self._capacity.max_pods(shape, rival) + number * _places_on(new, shape))
                 for shape, count in rival.counts
             )
 
@@ -206,7 +206,7 @@ class Rivalry:
 
         def count_in(rival: Demand, times: int) -> None:
             for other, count in rival.counts:
-                fitting = np.flatnonzero(self._capacity.by_node(other, rival)[rows]).tolist()
+                fitting = np.flatnonzero(self._capacity.max_pods_by_node(other, rival)[rows]).tolist()
                 targets = [on_rows[index] for index in fitting]
                 targets += [on_new] if new is not None and _places_on(new, other) else []
                 if targets:

@@ -20,7 +20,7 @@ from ganger.domain.errors import Refused
 from ganger.domain.kube.kinds import NAMESPACE
 from ganger.domain.log.events import Advised, Event
 from ganger.domain.nodes.topology_counts import topology_counts
-from ganger.domain.scheduling.pod_rules import shaped
+from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
@@ -134,6 +134,6 @@ class _Example:
 def _counted_by_rules(state: State, waiting: Sequence[Pod], bound: Sequence[Pod]) -> set[str]:
     """The keys of those of `bound` that affinity or spread rules count for one of `waiting`."""
     usage = state.nodes.for_cycle(state.profile_for(waiting))
-    shapes = {shape for _, shape in shaped(state, waiting)}
+    shapes = {shape for _, shape in pods_with_shapes(state, waiting)}
     rules = [counts for shape in shapes if (counts := topology_counts(usage, shape)) is not None]
     return {pod.key for counts in rules for pod in bound if counts.is_affected_by(state.peer_of(pod))}

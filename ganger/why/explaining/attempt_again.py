@@ -11,13 +11,13 @@ from ganger.domain.describing.turns import TriedPod, turns_placed, turns_refused
 from ganger.domain.log.events import GroupAttempted, Payload, ShapeFinding
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
-from ganger.domain.scheduling.cycle import as_made_by, decide, shape_findings
-from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose
-from ganger.domain.scheduling.group_to_try import members_of
-from ganger.domain.scheduling.group_tree import GroupOutcome, run_tree, try_tree
+from ganger.domain.scheduling.cycle import decide, shape_findings, with_scheduler_version
+from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose_unschedulable
+from ganger.domain.scheduling.group_to_try import pods_to_try
+from ganger.domain.scheduling.group_tree import GroupOutcome, schedule_tree, try_tree
 from ganger.domain.scheduling.nominated_nodes import nominated_row
-from ganger.domain.scheduling.pod_rules import shaped
-from ganger.domain.scheduling.policies import branch_for, policy_of
+from ganger.domain.scheduling.pod_rules import pods_with_shapes
+from ganger.domain.scheduling.policies import group_to_try_for, policy_of
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -46,7 +46,9 @@ class RepeatedAttempt(NamedTuple):
     def gives(self, batch: Sequence[Payload]) -> bool:
         """Whether the rules of this program decide `batch`, the attempt and the events that follow it."""
         decision = decide(self.state, self.attempt.at)
-        return decision is not None and as_made_by(self.attempt.scheduler, decision.payloads) == tuple(batch)
+        return decision is not None and with_scheduler_version(
+            self.attempt.scheduler, decision.payloads
+        ) == tuple(batch)
 
     def turns(self) -> Iterator[TriedPod]:
         """All Pods in the order in which they were tried.
@@ -68,13 +70,13 @@ class RepeatedAttempt(NamedTuple):
 
     def starts_lean(self) -> bool:
         """Whether the tree would have started with `siblings: lean`."""
-        outcome = run_tree(branch_for(self.state, self.entity), self._usage(), lean=True)
+        outcome = schedule_tree(group_to_try_for(self.state, self.entity), self._usage(), lean=True)
         return outcome.succeeded and outcome.lean
 
     def diagnosis(self) -> Diagnosis:
         """The reasons why a single Pod did not fit on any node."""
         turn = self._turn_of_pod()
-        return diagnose(turn.usage, turn.shape)
+        return diagnose_unschedulable(turn.usage, turn.shape)
 
     def single_pod(self) -> Pod:
         """The Pod of an attempt for a single Pod."""
@@ -82,7 +84,7 @@ class RepeatedAttempt(NamedTuple):
 
     def _turn_of_pod(self) -> TriedPod:
         pod = self.single_pod()
-        ((_, shape),) = shaped(self.state, [pod])
+        ((_, shape),) = pods_with_shapes(self.state, [pod])
         usage = self._usage()
         row = nominated_row(usage, pod, shape)
         if row is None:
@@ -95,11 +97,11 @@ class RepeatedAttempt(NamedTuple):
     def _outcome(self) -> GroupOutcome:
         """The result of each group."""
         lean = self.state.config.siblings == "lean"
-        return try_tree(branch_for(self.state, self.entity), self._usage(), lean=lean)
+        return try_tree(group_to_try_for(self.state, self.entity), self._usage(), lean=lean)
 
     def _usage(self) -> NodeUsage:
-        return policy_of(self.state).room_for(
-            self.entity, members_of(self.state, self.entity), self.attempt.at
+        return policy_of(self.state).node_usage_for(
+            self.entity, pods_to_try(self.state, self.entity), self.attempt.at
         )
 
 

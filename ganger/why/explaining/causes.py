@@ -11,7 +11,7 @@ from ganger.domain.kube.messages import NEEDED_MEMBER
 from ganger.domain.kube.readable_amounts import readable
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.log.events import GroupFinding, ShapeFinding
-from ganger.domain.scheduling.gpu.rack import key_of_affinity
+from ganger.domain.scheduling.gpu.rack import affinity_topology_key
 from ganger.domain.state.group_forest import Chain, Tree
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.state import State
@@ -174,7 +174,7 @@ def _by_affinity(state: State, held: GroupFinding | None) -> list[Phrase]:
     group = None if held is None or state.policy is None else state.group_of(held.group)
     if held is None or group is None or group.kind != POD_GROUP or group.topology_key is not None:
         return []
-    if (key := key_of_affinity(state, group)) is None or key != held.topology_key:
+    if (key := affinity_topology_key(state, group)) is None or key != held.topology_key:
         return []
     return [(f"the required Pod affinity among its members keeps them in one {kind_of_domain(key)}",)]
 

@@ -37,7 +37,7 @@ from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.scheduling.policy import NodeWithVictims as Node
 from ganger.domain.scheduling.preemption import units_by_node
 from ganger.domain.scheduling.victims import DisruptionUnit as Evicted
-from ganger.domain.scheduling.victims import allowances, subject_of, violating
+from ganger.domain.scheduling.victims import budget_allowances, count_budget_violations, subject_of
 from ganger.domain.state.objects import Pod
 from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.attempt_again import (
@@ -297,17 +297,19 @@ def _in_detail(again: RepeatedAttempt, preemption: Preemption) -> Preemption:
     awaited = answered is not None and answered.answer == PreemptionAnswer.ONGOING.value
     entity, at = again.entity, again.attempt.at
     policy = policy_of(state)
-    units = sorted(policy.evictable(entity, at), key=Evicted.importance)
+    units = sorted(policy.evictable_units(entity, at), key=Evicted.importance_key)
     candidates: tuple[PreemptionCandidate, ...] = ()
     cleared = [] if awaited or not victims else units
     if again.entity.is_pod and not awaited:
         nodes = again.diagnosis().resolvable
-        ranked = sorted(policy.nodes_for_pod(entity, units, nodes, at)[0], key=lambda each: each.order())
+        ranked = sorted(
+            policy.preemption_nodes_for_pod(entity, units, nodes, at)[0], key=lambda each: each.sort_key()
+        )
         candidates = tuple(_candidates(ranked))
         cleared = units_by_node(units, nodes).get(ranked[0].node, []) if ranked else []
     if not policy.reprieves:
         cleared = [unit for unit in cleared if any(pod.key in victims for pod in unit.pods)]
-    broken = violating(allowances(state), cleared)
+    broken = count_budget_violations(budget_allowances(state), cleared)
     evictable = tuple(
         EvictedUnit(
             unit=subject_of(state, unit),
@@ -352,5 +354,5 @@ def _candidates(ranked: Sequence[Node]) -> Iterator[PreemptionCandidate]:
 
 
 def _worse_by(better: Node, worse: Node) -> str:
-    pairs = zip(better.compared, better.order(), worse.order(), strict=True)
+    pairs = zip(better.compared, better.sort_key(), worse.sort_key(), strict=True)
     return next(text for text, first, second in pairs if first != second)

@@ -19,9 +19,9 @@ from ganger.domain.nodes.place import place
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
 from ganger.domain.nodes.topology_counts import topology_counts
-from ganger.domain.scheduling.gpu.reservations import for_others, reservations
+from ganger.domain.scheduling.gpu.reservations import active_reservations, reservations_for_others
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
-from ganger.domain.scheduling.pod_rules import shaped
+from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP, Group, Pod, PodStage
 from ganger.domain.state.state import State
@@ -112,8 +112,8 @@ def _room_on_nodes(state: State, needed: NeededPods, now: int) -> dict[str, Room
     entity = state.entity_of(needed.pod)
     assert entity is not None, "the Pod waits"
     own = list(state.pending_of(entity))
-    room = _room_in(state, needed, policy_of(state).room_for(entity, own, now))
-    if held := {node for each in for_others(state, entity, now) for node in each.nodes}:
+    room = _room_in(state, needed, policy_of(state).node_usage_for(entity, own, now))
+    if held := {node for each in reservations_for_others(state, entity, now) for node in each.nodes}:
         otherwise = _room_in(state, needed, usage_with_nominated(state, entity.priority, own))
         for name, each in otherwise.items():
             if name in held and each.takes and not room[name].takes:
@@ -125,7 +125,9 @@ def _room_on_nodes(state: State, needed: NeededPods, now: int) -> dict[str, Room
 
 
 def _room_in(state: State, needed: NeededPods, usage: NodeUsage) -> dict[str, RoomOnNode]:
-    shapes = {pod.key: shape for pod, shape in shaped(state, sorted(needed.pods, key=lambda p: p.arrival))}
+    shapes = {
+        pod.key: shape for pod, shape in pods_with_shapes(state, sorted(needed.pods, key=lambda p: p.arrival))
+    }
     counts, shape = Counter(shapes.values()), shapes[needed.pod.key]
     key = None if needed.group is None else needed.group.topology_key
     if key is None:
@@ -276,7 +278,7 @@ def _nodes(
     nominated = Counter(pod.nominated for pod in own if pod.node is None)
     holders = _holders(state, state.entity_name(own[0]), room, resource)
     held_for: dict[str, tuple[str, ...]] = {}
-    for reservation in reservations(state, now):
+    for reservation in active_reservations(state, now):
         held_for |= {node: (*held_for.get(node, ()), reservation.entity) for node in reservation.nodes}
     return [
         MappedNode(

@@ -7,8 +7,13 @@ from collections.abc import Sequence
 
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.kube.wording import number_of, pods_named
-from ganger.domain.scheduling.group_to_try import pending_in
-from ganger.domain.scheduling.homogeneity import LEVELS, Rule, bound_in_order, disagreement
+from ganger.domain.scheduling.group_to_try import sorted_pending_pods
+from ganger.domain.scheduling.homogeneity import (
+    MAX_TREE_LEVELS,
+    TreeRule,
+    bound_members_in_order,
+    find_tree_fault,
+)
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
@@ -17,17 +22,17 @@ from ganger.why.explaining.analysis import RootCause
 from ganger.why.explaining.topology_domains import kind_of_domain
 
 
-def cause_of_error(state: State, entity: Entity, broken: Rule) -> RootCause | None:
+def cause_of_error(state: State, entity: Entity, broken: TreeRule) -> RootCause | None:
     """What must change so that `entity`, which has groups, no longer breaks the rule `broken`.
 
     None if it no longer breaks the rule.
     """
     tree = state.tree_of(entity)
-    members = [pod for leaf in tree.leaves() for pod in pending_in(state, leaf)]
+    members = [pod for leaf in tree.leaves() for pod in sorted_pending_pods(state, leaf)]
     if not members:
         return None
-    if broken not in (Rule.NO_DOMAIN, Rule.SEVERAL_DOMAINS):
-        fault = disagreement(state, tree, members)
+    if broken not in (TreeRule.NO_DOMAIN, TreeRule.SEVERAL_DOMAINS):
+        fault = find_tree_fault(state, tree, members)
         if fault is None or fault.rule is not broken:
             return None
         odd = _too_deep(tree) or _differing_groups(state, tree.group)
@@ -39,8 +44,8 @@ def cause_of_error(state: State, entity: Entity, broken: Rule) -> RootCause | No
 def cause_of_difference(state: State, entity: Entity) -> RootCause | None:
     """How members of `entity`, which has groups, differ although they must not; None if they do not."""
     tree = state.tree_of(entity)
-    members = [pod for leaf in tree.leaves() for pod in pending_in(state, leaf)]
-    fault = disagreement(state, tree, members) if members else None
+    members = [pod for leaf in tree.leaves() for pod in sorted_pending_pods(state, leaf)]
+    fault = find_tree_fault(state, tree, members) if members else None
     return None if fault is None else cause_of_error(state, entity, fault.rule)
 
 
@@ -72,13 +77,13 @@ def _rank(pod: Pod) -> tuple[str, int, str]:
 
 def _too_deep(tree: Tree) -> RootCause | None:
     """The path to the first of the deepest groups, if the tree has too many levels."""
-    if tree.levels <= LEVELS:
+    if tree.levels <= MAX_TREE_LEVELS:
         return None
     path = [tree]
     while path[-1].children:
         path.append(max(path[-1].children, key=lambda child: child.levels))
     last = path[-1].group
-    where = f"is {len(path)} levels deep, the limit is {LEVELS}"
+    where = f"is {len(path)} levels deep, the limit is {MAX_TREE_LEVELS}"
     return RootCause(
         kind=CauseKind.MEMBERS,
         path=tuple(each.group.subject for each in path),
@@ -127,16 +132,16 @@ def _differing_pods(state: State, root: Group, members: Sequence[Pod]) -> RootCa
     )
 
 
-def _scattered(state: State, group: Group, broken: Rule) -> RootCause | None:
+def _scattered(state: State, group: Group, broken: TreeRule) -> RootCause | None:
     """The error that members of `group` run in more than one domain, or on a node without a domain."""
     if group.topology_key is None:
         return None
     places = places_of(state, group)
     lost = places.pop(None, [])
-    if broken is Rule.NO_DOMAIN and lost:
-        first = next(pod for pod in bound_in_order(state, state.forest.tree(group)) if pod in lost)
+    if broken is TreeRule.NO_DOMAIN and lost:
+        first = next(pod for pod in bound_members_in_order(state, state.forest.tree(group)) if pod in lost)
         text = f"{pods_named([first])} runs on {first.node}, which has no label {group.topology_key}"
-    elif broken is Rule.SEVERAL_DOMAINS and len(places) > 1:
+    elif broken is TreeRule.SEVERAL_DOMAINS and len(places) > 1:
         apart = ", ".join(f"{pods_named(pods)} in {domain}" for domain, pods in places.items())
         text = f"all members must run in one {kind_of_domain(group.topology_key)}, but there are {apart}"
     else:

@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from ganger.domain.describing.figures import Placement, TreeNode, VerdictKind
 from ganger.domain.log.events import GroupFinding
-from ganger.domain.scheduling.homogeneity import Rule
+from ganger.domain.scheduling.homogeneity import TreeRule
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.queue import LastOutcome
@@ -46,9 +46,9 @@ def _cause_of_error(question: Question, analysis: Analysis) -> RootCause | None:
     if entity is None or question.attempt is None or entity.verdict is not LastOutcome.ERROR:
         return None
     fault = question.attempt.findings.fault
-    if fault == Rule.FILTER.value:
+    if fault == TreeRule.FILTER.value:
         return cause_of_failed_filter(question.state, question.attempt.findings.shapes[-1], question.now)
-    return None if fault is None else cause_of_error(question.state, entity, Rule(fault))
+    return None if fault is None else cause_of_error(question.state, entity, TreeRule(fault))
 
 
 def _placements(found: FindingsByGroup, group: Group) -> tuple[Placement, ...]:

@@ -11,7 +11,7 @@ from ganger.domain.findings.edits import DeleteObject, Edit
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.log.events import PodDeleted
-from ganger.domain.scheduling.gpu.holds import change_of_hold
+from ganger.domain.scheduling.gpu.holds import next_hold_decision
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.workloads.jobs.owners import owner_of
@@ -230,7 +230,7 @@ def _under_published_policy(given: Trial, goal: Entity) -> Trial:
     for entity in sorted(ready, key=lambda each: (-each.priority, each.timestamp, each.arrival))[:_OLDEST]:
         attempt = trial.decide(trial.state.queue.entities[entity.name]).attempt
         if attempt.outcome == "unschedulable":
-            held = change_of_hold(trial.assume([attempt]).state, trial.now, trial.decide)
+            held = next_hold_decision(trial.assume([attempt]).state, trial.now, trial.decide)
             if held is not None and held.attempt.outcome == "unschedulable":
                 trial.assume(held.payloads)
     return trial

@@ -16,7 +16,7 @@ from ganger.domain.nodes.filter import feasible
 from ganger.domain.nodes.node_table import NodeTable
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import Ranking, place
-from ganger.domain.scheduling.placement_score import UseOfDomains
+from ganger.domain.scheduling.placement_score import DomainUsage
 from ganger.domain.scheduling.survey_domains import PodCapacity
 from ganger.domain.state.stored_manifests import node_facts
 from ganger.testing.profiles import profiles
@@ -202,7 +202,7 @@ def looks(usage: NodeUsage, shape: PodShape) -> list[Any]:
     """What is known of the nodes and domains of `usage` at once."""
     if not len(usage.columns.domains(ZONE)):
         return []
-    found: list[Any] = [usage.cached(UseOfDomains, ZONE).used.tolist()]
+    found: list[Any] = [usage.cached(DomainUsage, ZONE).used.tolist()]
     if shape.peer is None and not shape.host_ports:
         pod_capacity = usage.cached(PodCapacity, (shape, ZONE))
         ranking = usage.cached(Ranking, shape)

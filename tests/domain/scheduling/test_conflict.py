@@ -9,7 +9,7 @@ from msgspec import Raw
 
 from ganger.domain.log import events as ev
 from ganger.domain.log.events import Event
-from ganger.domain.scheduling.commit_check import still_holds
+from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.objects import POD_GROUP
@@ -123,7 +123,7 @@ def test_a_gang_survives(event: Callable[[], ev.Payload], expected: bool) -> Non
     assert decision is not None
     assert decision.nodes == {CHOSEN}
     assert decision.pods == {"default/g-0", "default/g-1"}
-    assert still_holds(decision, Event(99, 0, event()), state) is expected
+    assert is_still_valid(decision, Event(99, 0, event()), state) is expected
 
 
 ALONE = {
@@ -146,7 +146,7 @@ def test_a_single_pod_survives(event: Callable[[], ev.Payload], expected: bool) 
     decision = decide(state, 0)
     assert decision is not None
     assert (decision.pods, decision.nodes, decision.groups) == ({"default/alone"}, {CHOSEN}, frozenset())
-    assert still_holds(decision, Event(99, 0, event()), state) is expected
+    assert is_still_valid(decision, Event(99, 0, event()), state) is expected
 
 
 def test_a_refusal_chose_no_node_and_survives_whatever_happens_to_nodes() -> None:
@@ -154,7 +154,7 @@ def test_a_refusal_chose_no_node_and_survives_whatever_happens_to_nodes() -> Non
     decision = decide(state, 0)
     assert decision is not None
     for event in (fact(node(CHOSEN, cpu="4"), "Updated"), fact(node(OTHER)), fact(pod("new", node=CHOSEN))):
-        assert still_holds(decision, Event(99, 0, event), state)
+        assert is_still_valid(decision, Event(99, 0, event), state)
 
 
 def assert_sound(state: State, decision: Decision) -> None:
@@ -192,7 +192,7 @@ def test_a_decision_that_survives_is_sound_where_it_lands(
     before = copy_state(book.state)
     for action in meanwhile:
         perform(action, book)
-    if not all(still_holds(decision, event, before) for event in book.events[before.position :]):
+    if not all(is_still_valid(decision, event, before) for event in book.events[before.position :]):
         decision = decide(book.state, book.now)
         if decision is None:
             return

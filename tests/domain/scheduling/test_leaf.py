@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.scheduling.gang import LeafResult, run_leaf
-from ganger.domain.scheduling.quorum import QuorumCheck, quorum
+from ganger.domain.scheduling.gang import LeafResult, try_pod_group
+from ganger.domain.scheduling.quorum import QuorumCheck, check_quorum
 from ganger.domain.state.state import State
 from support.objects.build import MemoryLog, group, node, pod
 
@@ -26,14 +26,14 @@ from support.objects.build import MemoryLog, group, node, pod
     ],
 )
 def test_quorum(minimum: int, scheduled: int, remaining: int, expected: QuorumCheck) -> None:
-    assert quorum(minimum, scheduled, remaining) is expected
+    assert check_quorum(minimum, scheduled, remaining) is expected
 
 
 def run(state: State, *, minimum: int, bound: int = 0) -> tuple[LeafResult, list[int]]:
     """The leaf of all Pods that wait, in order of arrival, and how full each node is afterwards."""
     usage = state.nodes.for_cycle()
     waiting = [each for each in state.pods.values() if each.node is None]
-    result = run_leaf(usage, [(each, each.spec.shape) for each in waiting], minimum=minimum, bound=bound)
+    result = try_pod_group(usage, [(each, each.spec.shape) for each in waiting], minimum=minimum, bound=bound)
     slots = usage.columns.column["pods"]
     return result, usage.used[slots].tolist()
 

@@ -14,7 +14,7 @@ from ganger.domain.kube.pod_shape import shape_of
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile, ScoredResource, Weights
 from ganger.domain.nodes.node_columns import Whole
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.placement_score import best_domain, percent_used
+from ganger.domain.scheduling.placement_score import best_domain, domain_utilization
 from ganger.testing.profiles import profiles
 from reference.placements import fullness
 from support.comparing.placing import hosts_of
@@ -66,7 +66,7 @@ BY_GPU = Profile(resources=(ScoredResource("cpu", 3), ScoredResource(GPU, 1)))
 )
 def test_percent_used(nodes: list[Manifest], placed: list[Manifest], percent: int) -> None:
     usage = Cluster(nodes, [("full", SILENT)] * 4).table().for_cycle()
-    assert percent_used(usage, "rack", [0], taken_by(usage, placed)).tolist() == [percent]
+    assert domain_utilization(usage, "rack", [0], taken_by(usage, placed)).tolist() == [percent]
 
 
 @pytest.mark.parametrize(
@@ -83,7 +83,7 @@ def test_resources_are_those_of_the_profile(profile: Profile, gpus: int | None, 
     """The strategy is always MostAllocated, whatever that of the profile is."""
     usage = Cluster([node("n1", cpu="4", gpu=8, labels={"rack": "r"})], []).table().for_cycle(profile)
     placed = taken_by(usage, [pod("a", cpu="1", gpu=gpus)])
-    assert percent_used(usage, "rack", [0], placed).tolist() == [percent]
+    assert domain_utilization(usage, "rack", [0], placed).tolist() == [percent]
 
 
 @pytest.mark.parametrize(
@@ -120,5 +120,5 @@ def test_percent_used_follows_the_rules(huge: bool, profile: Profile, data: st.D
     for number, zone in enumerate(usage.columns.domains(ZONE).names):
         placed = data.draw(some, f"placed in {zone}")
         there = [host for host in hosts if host.labels.get(ZONE) == zone]
-        (found,) = percent_used(usage, ZONE, [number], taken_by(usage, placed)).tolist()
+        (found,) = domain_utilization(usage, ZONE, [number], taken_by(usage, placed)).tolist()
         assert found == fullness(there, placed, resources)

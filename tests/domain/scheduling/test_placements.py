@@ -15,7 +15,7 @@ from ganger.domain.nodes.plugins.registry import FILTERS
 from ganger.domain.scheduling import group_tree as tree
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.group_to_try import GroupToTry
-from ganger.domain.scheduling.placements import Running, UndeterminedDomain, candidates
+from ganger.domain.scheduling.placements import RunningMember, UndeterminedDomain, candidate_domains
 from ganger.domain.scheduling.survey_domains import can_fill_domains, can_survey
 from ganger.domain.state.objects import Pod
 from support.objects.build import Manifest, MemoryLog, composite, node, pod
@@ -41,48 +41,52 @@ def room_of(*nodes: Manifest) -> NodeUsage:
     ("running", "names"),
     [
         pytest.param([], ["", "r1", "r2"], id="by name, the empty one too"),
-        pytest.param([Running("a", {"rack": "r2"})], ["r2"], id="held by a member"),
-        pytest.param([Running("a", {"rack": ""})], [""], id="held by one without a name"),
-        pytest.param([Running("a", {"rack": "r9"})], [], id="held outside"),
-        pytest.param([Running("a", {"rack": "r1"})] * 2, ["r1"], id="two in one domain"),
+        pytest.param([RunningMember("a", {"rack": "r2"})], ["r2"], id="held by a member"),
+        pytest.param([RunningMember("a", {"rack": ""})], [""], id="held by one without a name"),
+        pytest.param([RunningMember("a", {"rack": "r9"})], [], id="held outside"),
+        pytest.param([RunningMember("a", {"rack": "r1"})] * 2, ["r1"], id="two in one domain"),
     ],
 )
-def test_candidates(running: list[Running], names: list[str]) -> None:
+def test_candidates(running: list[RunningMember], names: list[str]) -> None:
     columns = room_of(*in_racks(n4="r2 1", n3="1", n2="r1 1", n1="r2 1", n0=" 1")).columns
     domains = columns.domains("rack")
-    assert [domains.names[number] for number in candidates(columns, "rack", running)] == names
+    assert [domains.names[number] for number in candidate_domains(columns, "rack", running)] == names
     assert {
         name: [columns.names[row] for row in domains.rows_of(number)]
         for number, name in enumerate(domains.names)
     } == {"": ["n0"], "r1": ["n2"], "r2": ["n1", "n4"]}
-    assert candidates(columns, "zone", ()) == []
+    assert candidate_domains(columns, "zone", ()) == []
 
 
 @pytest.mark.parametrize(
     ("running", "text"),
     [
         pytest.param(
-            [Running("a", {"rack": "r2"}), Running("b", {"rack": "r1"})],
+            [RunningMember("a", {"rack": "r2"}), RunningMember("b", {"rack": "r1"})],
             "cannot determine domain for already scheduled pods: "
             "more than 1 domain found for pod group: r1, r2",
             id="two domains",
         ),
         pytest.param(
-            [Running("a", {"rack": "r3"}), Running("b", {"rack": "r2"}), Running("c", {"rack": "r1"})],
+            [
+                RunningMember("a", {"rack": "r3"}),
+                RunningMember("b", {"rack": "r2"}),
+                RunningMember("c", {"rack": "r1"}),
+            ],
             "cannot determine domain for already scheduled pods: "
             "more than 1 domain found for pod group: r1, r2",
             id="three domains, two are named",
         ),
         pytest.param(
-            [Running("a", {"rack": "r2"}), Running("b", {})],
+            [RunningMember("a", {"rack": "r2"}), RunningMember("b", {})],
             "cannot determine domain for already scheduled pods: no topology domain found for pod b",
             id="no domain",
         ),
     ],
 )
-def test_members_that_do_not_tell_a_domain(running: list[Running], text: str) -> None:
+def test_members_that_do_not_tell_a_domain(running: list[RunningMember], text: str) -> None:
     with pytest.raises(UndeterminedDomain) as fault:
-        candidates(room_of(*in_racks(n1="r1 1", n2="r2 1")).columns, "rack", running)
+        candidate_domains(room_of(*in_racks(n1="r1 1", n2="r2 1")).columns, "rack", running)
     assert str(fault.value) == text
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.commit_check import still_holds
+from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.queue import LastOutcome
@@ -749,4 +749,4 @@ def test_which_changes_a_decision_with_victims_survives(change: Any, still: bool
     book, decision = _with_victim()
     change(book)
     later = book.events[decision.snapshot :]
-    assert all(still_holds(decision, event, book.state) for event in later) is still
+    assert all(is_still_valid(decision, event, book.state) for event in later) is still

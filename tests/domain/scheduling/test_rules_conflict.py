@@ -3,7 +3,7 @@
 import pytest
 
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.commit_check import still_holds
+from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.scheduling.cycle import decide
 from support.objects.build import Manifest, MemoryLog, fact, node, pod
 
@@ -53,5 +53,6 @@ def test_stands(world: list[Manifest], payload: ev.Payload, expected: bool) -> N
     assert decision is not None
     assert decision.nodes == {"n1"}
     assert (
-        still_holds(decision, ev.Event(story.state.position + 1, story.now, payload), story.state) is expected
+        is_still_valid(decision, ev.Event(story.state.position + 1, story.now, payload), story.state)
+        is expected
     )

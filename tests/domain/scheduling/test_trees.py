@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.commit_check import still_holds
+from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.scheduling.cycle import decide
 from support.objects.books import missed_retries
 from support.objects.build import Manifest, MemoryLog, composite, fact, group, node, pod
@@ -357,7 +357,7 @@ def test_a_group_of_the_tree_that_changes_undoes_a_decision() -> None:
     changed = ev.Event(after, story.now, ev.CompositePodGroupUpdated(key="default/mid-a"))
     other = ev.Event(after, story.now, ev.CompositePodGroupUpdated(key="default/other"))
     child = ev.Event(after, story.now, fact(group("z", 1, parentCompositePodGroupName="top")))
-    assert [still_holds(decision, event, story.state) for event in (changed, other, child)] == [
+    assert [is_still_valid(decision, event, story.state) for event in (changed, other, child)] == [
         False,
         True,
         True,
@@ -380,7 +380,7 @@ def test_a_node_that_holds_a_group_to_its_domain_undoes_a_decision() -> None:
         ev.Event(after, story.now, fact(node(name, labels={"rack": "r2"}), "Updated"))
         for name in ("n1", "n3")
     ]
-    assert [still_holds(decision, event, story.state) for event in relabelled] == [False, True]
+    assert [is_still_valid(decision, event, story.state) for event in relabelled] == [False, True]
 
 
 @pytest.mark.parametrize(
@@ -409,7 +409,7 @@ def test_a_pod_that_runs_in_a_new_group_of_the_tree_undoes_a_decision(
     if known:
         story.add(*leaf("late", 1, [], parent=parent))
     put = ev.Event(story.state.position + 1, story.now, fact(pod("late-0", group="late", node="n2")))
-    assert still_holds(decision, put, story.state) is stood
+    assert is_still_valid(decision, put, story.state) is stood
 
 
 def siblings(division: str, *objects: Manifest) -> tuple[bool, dict[str, int]]:

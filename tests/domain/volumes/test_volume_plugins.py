@@ -9,7 +9,7 @@ from ganger.domain.kube.node_facts import node_facts
 from ganger.domain.kube.node_selectors import Requirement, Term
 from ganger.domain.nodes.node_columns import NodeColumns
 from ganger.domain.nodes.plugins.claims.volume_binding import reaching_any
-from ganger.domain.scheduling.nominated_nodes import usage_for
+from ganger.domain.scheduling.nominated_nodes import node_usage_for
 from ganger.domain.volumes.facts import claim_facts
 from ganger.domain.volumes.supply import DelayedClaim, VolumeSource, capacity_score
 from ganger.domain.volumes.topology import HOSTNAME, REGION, ZONE, Reach, ReachIndex, reaches
@@ -71,7 +71,7 @@ def test_kept_and_bulk_answers_equal_those_for_one_node(
     cluster.apply([local_class(), storage_class("only-b", zones="b"), *(claim(name, of) for name in "xyz")])
     cluster.apply([volume(f"v{number}", of, at=at) for number, at in enumerate(free)])
     cluster.settle().apply([user(f"p{number}", "own", name) for number, name in enumerate(claims)])
-    usage = usage_for(cluster.state, list(cluster.state.pods.values())).claims
+    usage = node_usage_for(cluster.state, list(cluster.state.pods.values())).claims
     assert usage is not None
     for key in cluster.state.pods:
         answers = usage.pre_filter(key)

@@ -2,8 +2,8 @@
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.cycle import next_due
-from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.scheduling.cycle import next_decision_time
+from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.gpu.stuck_pods import next_stuck_time
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.stored_manifests import RUN_SECONDS, SYSTEM_ANNOTATION
@@ -48,7 +48,7 @@ class GpuCluster(MemoryCluster):
             self.let_nodes_act().decide()
             moments = (
                 self.kubelet.next_due(self.state),
-                next_due(self.state, self.now),
+                next_decision_time(self.state, self.now),
                 next_stuck_time(self.state),
             )
             due = min((each for each in moments if each is not None), default=None)
@@ -58,7 +58,7 @@ class GpuCluster(MemoryCluster):
         self.now = end
         assert missed_retries(self.state, self.now) == []
         restored = decode_state(encode_state(self.state))
-        assert reservations(restored, self.now) == reservations(self.state, self.now)
+        assert active_reservations(restored, self.now) == active_reservations(self.state, self.now)
         assert_policy_holds(self.events)
         return self
 
@@ -75,7 +75,9 @@ class GpuCluster(MemoryCluster):
         return sorted(str(pod.node) for pod in self.state.bound_below("PodGroup", f"default/{name}"))
 
     def held(self):
-        return {each.entity.rpartition("/")[2]: each.nodes for each in reservations(self.state, self.now)}
+        return {
+            each.entity.rpartition("/")[2]: each.nodes for each in active_reservations(self.state, self.now)
+        }
 
     def told(self, kind):
         return [event.payload for event in self.events if isinstance(event.payload, kind)]

@@ -2,7 +2,7 @@
 
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling import commit_check, gang, group_tree
-from ganger.domain.scheduling.quorum import quorum
+from ganger.domain.scheduling.quorum import check_quorum
 from ganger.domain.state import reducer, requeueing
 from ganger.domain.state.gating import BELOW_MINIMUM
 from ganger.domain.state.queue import Entity
@@ -12,15 +12,15 @@ from ganger.worker import atomic_commit
 
 
 def _one_less(minimum, scheduled, remaining):
-    return quorum(max(minimum - 1, 1), scheduled, remaining)
+    return check_quorum(max(minimum - 1, 1), scheduled, remaining)
 
 
 def gang_bound_below_its_minimum(patch):
-    patch.setattr(gang, "quorum", _one_less)
+    patch.setattr(gang, "check_quorum", _one_less)
 
 
 def composite_bound_below_its_minimum(patch):
-    patch.setattr(group_tree, "quorum", _one_less)
+    patch.setattr(group_tree, "check_quorum", _one_less)
 
 
 def gang_stays_gated(patch):
@@ -60,7 +60,7 @@ def commit_check_says_yes(patch):
 
 def commit_check_misses_new_pods(patch):
     def check(decision, event, state):
-        return isinstance(event.payload, ev.PodAdded) or commit_check.still_holds(decision, event, state)
+        return isinstance(event.payload, ev.PodAdded) or commit_check.is_still_valid(decision, event, state)
 
     _commit_check(patch, check)
 

@@ -3,7 +3,7 @@
 from itertools import count
 
 from ganger.domain.kube.times import SECOND
-from ganger.domain.scheduling.cycle import decide, next_due
+from ganger.domain.scheduling.cycle import decide, next_decision_time
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.gpu.stuck_pods import new_stuck_events, next_stuck_time
 from ganger.record.writer import RecordWriter
@@ -148,7 +148,7 @@ class BindingWorld:
 
     def next_due(self):
         """When the scheduler next decides without a change in the cluster; None: never."""
-        return earliest(next_due(self.state, self.clock.now()), next_stuck_time(self.state))
+        return earliest(next_decision_time(self.state, self.clock.now()), next_stuck_time(self.state))
 
     def has_open_work(self):
         """Whether a binding or an eviction is not finished, so that an actuator may repeat a request."""

@@ -11,7 +11,7 @@ from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log import events as ev
-from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.stored_manifests import FOLLOWERS
 from ganger.schedule.status_reporter import NewReservations
@@ -206,7 +206,7 @@ def test_any_answer_agrees_with_the_reservations(new_log, steps):
             memory.end(f"j{number}-0")
         memory.run(seconds)
     cluster = in_log(memory, new_log())
-    holders = {each.entity for each in reservations(memory.state, memory.now)}
+    holders = {each.entity for each in active_reservations(memory.state, memory.now)}
     for name in {*memory.state.queue.entities, *holders}:
         kind, key = name.split("/", 1)
         told = why(cluster, kind_named(kind), key, level=3)

@@ -10,7 +10,7 @@ from ganger.domain.findings.codes import BEFORE_NODES_CODES, Code
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.domain.scheduling.gpu.expected_ends import ends_by_itself
+from ganger.domain.scheduling.gpu.expected_ends import is_expected_to_end
 from ganger.domain.state.asks import demand_of
 from ganger.domain.state.deadlines import max_run_seconds
 from ganger.domain.state.objects import POD_GROUP, Pod
@@ -58,7 +58,7 @@ class Waiting(enum.Enum):
 def pod_ends(case: Case, pod: Pod) -> bool:
     """Return True if `pod` ends some day: by the kind of its job, its restartPolicy or a deadline."""
     by_kind = case.once_for_all(_ends_by_kind).get(pod.key)
-    ends = ends_by_itself(pod) if by_kind is None else by_kind or pod.deletion is not None
+    ends = is_expected_to_end(pod) if by_kind is None else by_kind or pod.deletion is not None
     return ends or max_run_seconds(case.state, pod) is not None
 
 

@@ -15,7 +15,7 @@ from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.node_columns import Whole
 from ganger.domain.nodes.pods_that_fit import pods_that_fit_each
-from ganger.domain.scheduling.gpu.rack import key_of_affinity
+from ganger.domain.scheduling.gpu.rack import affinity_topology_key
 from ganger.domain.state.asks import count_missing_pods, demand_of
 from ganger.domain.state.gpu.minimum import irreplaceable_members
 from ganger.domain.state.group_forest import Tree
@@ -129,7 +129,7 @@ def never_fits(state: State, pods: Sequence[Pod], group: Group | None) -> bool:
     bound = [state.pods[key] for key in state.members_of(group.key).bound]
     key = group.topology_key
     if state.policy is not None:
-        key = key or key_of_affinity(state, group)
+        key = key or affinity_topology_key(state, group)
         needed = irreplaceable_members(state, group)
         own = [pod for pod in pods if pod.key in needed]
         if _lacks_places(state, own, len(own), bound):

@@ -12,7 +12,7 @@ from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.wording import compressed, named, number_of
 from ganger.domain.log.events import BINDING_REFUSED
-from ganger.domain.scheduling.group_to_try import members_of
+from ganger.domain.scheduling.group_to_try import pods_to_try
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.state.conditions import was_binding_refused
 from ganger.domain.state.gpu.job_records import job_subject_of
@@ -74,7 +74,7 @@ def waits_for_avoided_nodes(case: Case) -> bool:
     if decision.bindings or (decision.attempt.victims and not is_paused(case)):
         return True
     # Reservations are in its way too, but their end would not be enough.
-    free = usage_with_nominated(state, entity.priority, members_of(state, entity))
+    free = usage_with_nominated(state, entity.priority, pods_to_try(state, entity))
     return fits_in(state, entity, free) and not fits_in(
         state, entity, usage_without_reservations(case, entity)
     )

@@ -14,13 +14,13 @@ from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.place import place
 from ganger.domain.scheduling.gpu.followers import with_stand_ins
-from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
-from ganger.domain.scheduling.gpu.reservations import for_others
-from ganger.domain.scheduling.group_to_try import members_of
-from ganger.domain.scheduling.group_tree import run_tree
+from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
+from ganger.domain.scheduling.gpu.reservations import reservations_for_others
+from ganger.domain.scheduling.group_to_try import pods_to_try
+from ganger.domain.scheduling.group_tree import schedule_tree
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
-from ganger.domain.scheduling.pod_rules import shaped
-from ganger.domain.scheduling.policies import branch_for, policy_of
+from ganger.domain.scheduling.pod_rules import pods_with_shapes
+from ganger.domain.scheduling.policies import group_to_try_for, policy_of
 from ganger.domain.state.gpu.part import DeviceErrors, NodeRefusal
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
@@ -84,7 +84,7 @@ def _in_an_earlier_log(case: Case) -> Iterator[Finding]:
     state, entity = case.state, refused_entity(case)
     if entity is None or not has_unlogged_holds(case):
         return
-    if fits_in(state, entity, usage_with_nominated(state, entity.priority, members_of(state, entity))):
+    if fits_in(state, entity, usage_with_nominated(state, entity.priority, pods_to_try(state, entity))):
         yield Finding(
             code=KeptOff.codes[0],
             status=Effect.UNKNOWN,
@@ -126,9 +126,9 @@ def is_kept_off(case: Case) -> bool:
     state, entity = case.state, refused_entity(case)
     if entity is None or not case.once(_taken):
         return False
-    pods = members_of(state, entity)
+    pods = pods_to_try(state, entity)
     return fits_in(state, entity, usage_without_reservations(case, entity)) and not fits_in(
-        state, entity, policy_of(state).room_for(entity, pods, case.now)
+        state, entity, policy_of(state).node_usage_for(entity, pods, case.now)
     )
 
 
@@ -142,27 +142,27 @@ def avoided_by(case: Case) -> dict[str, NodeRefusal | DeviceErrors]:
 
 def usage_without_reservations(case: Case, entity: Entity) -> NodeUsage:
     """The node usage for `entity` if nothing were reserved. Avoided nodes still count as full."""
-    usage = usage_with_nominated(case.state, entity.priority, members_of(case.state, entity))
+    usage = usage_with_nominated(case.state, entity.priority, pods_to_try(case.state, entity))
     leave_out_avoided(usage, case.once(avoided_by))
     return usage
 
 
 def fits_in(state: State, entity: Entity, usage: NodeUsage) -> bool:
     if entity.is_pod:
-        return all(place(usage, shape, 1) for _, shape in shaped(state, members_of(state, entity)))
-    outcome = run_tree(branch_for(state, entity), usage, lean=state.config.siblings == "lean")
+        return all(place(usage, shape, 1) for _, shape in pods_with_shapes(state, pods_to_try(state, entity)))
+    outcome = schedule_tree(group_to_try_for(state, entity), usage, lean=state.config.siblings == "lean")
     return outcome.succeeded and bool(outcome.placed)
 
 
 def _taken(case: Case) -> list[tuple[Reservation, list[str]]]:
     """The reservations of others, each with the nodes on which it leaves fewer places to the job."""
     state, entity = case.state, refused_entity(case)
-    if entity is None or not (others := for_others(state, entity, case.now)):
+    if entity is None or not (others := reservations_for_others(state, entity, case.now)):
         return []
-    pods = members_of(state, entity)
+    pods = pods_to_try(state, entity)
     without, beside = (
         usage_without_reservations(case, entity),
-        policy_of(state).room_for(entity, pods, case.now),
+        policy_of(state).node_usage_for(entity, pods, case.now),
     )
     fewer: set[str] = set()
     for shape in {pod.spec.shape for pod in with_stand_ins(state, state.group_of(entity.name), pods)}:
@@ -175,7 +175,7 @@ def _taken(case: Case) -> list[tuple[Reservation, list[str]]]:
 
 def _clause(case: Case, held: Reservation, nodes: list[str]) -> Phrase:
     state, where = case.state, named(compressed(nodes))
-    if held.purpose is Purpose.LONG_WAIT:
+    if held.purpose is ReservationPurpose.LONG_WAIT:
         job = waiting_job(case, held.entity)
         verb, waited = number_of(len(nodes), "is", "are"), duration(case.now - held.since_us)
         return (f"{where} {verb} reserved for ", job, f", which has waited {waited}")
@@ -190,7 +190,7 @@ def _clause(case: Case, held: Reservation, nodes: list[str]) -> Phrase:
 
 
 def expected(kept: Reservation) -> str:
-    if kept.purpose is Purpose.FOLLOWERS:
+    if kept.purpose is ReservationPurpose.FOLLOWERS:
         return "the Pods that follow the leader"
     return number_of(kept.expected_pods, "a lost member", f"{kept.expected_pods} lost members")
 

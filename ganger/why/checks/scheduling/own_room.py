@@ -11,12 +11,12 @@ from ganger.domain.findings.phrase import Listed, Phrase, Ref, few_of
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import compressed, named, number_of, so_many
-from ganger.domain.scheduling.gpu.draining import in_the_way
+from ganger.domain.scheduling.gpu.draining import blocking_pods_by_node
 from ganger.domain.scheduling.gpu.expected_ends import Forecast
 from ganger.domain.scheduling.gpu.followers import with_stand_ins
-from ganger.domain.scheduling.gpu.holds import NoHold, NoHoldReason, why_no_hold
-from ganger.domain.scheduling.gpu.reservation import Purpose, Reservation
-from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.scheduling.gpu.holds import NoHold, NoHoldReason, explain_no_hold
+from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
+from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.deadlines import latest_end
 from ganger.domain.state.gpu.job_records import PROPER_RUN_US, RETURN_US, return_window_end
 from ganger.domain.state.objects import Group, Pod
@@ -53,11 +53,11 @@ class OwnRoom(Check):
         state = case.state
         if state.policy is None or (name := _entity_or_gang(case)) is None:
             return
-        own = next((each for each in reservations(state, case.now) if name in each.entities), None)
+        own = next((each for each in active_reservations(state, case.now) if name in each.entities), None)
         if own is None:
             yield from _without_return(case, name)
             yield from _holds_later(case)
-        elif own.purpose is Purpose.LONG_WAIT:
+        elif own.purpose is ReservationPurpose.LONG_WAIT:
             yield _holds(case, own)
         elif not own.shares:
             yield _finding(
@@ -68,7 +68,7 @@ class OwnRoom(Check):
         else:
             where = f"for {expected(own)} on {named(compressed(own.nodes))}, {until(own)}"
             rules = [(facts.order.rule,) for _, facts in going_parts(case) if facts.order]
-            why = rules[:1] if own.purpose is Purpose.FOLLOWERS else []
+            why = rules[:1] if own.purpose is ReservationPurpose.FOLLOWERS else []
             yield _finding(
                 Code.SCHEDULING_ROOM_KEPT,
                 "capacity is reserved for it",
@@ -121,7 +121,9 @@ def _without_return(case: Case, name: str) -> Iterator[Finding]:
 
 def _in_the_way(case: Case, own: Reservation) -> dict[str, list[Pod]]:
     """The Pods that must end first, for each of its nodes that does not have its room yet."""
-    return {node: pods for node, pods in in_the_way(case.state, own.entity, own.shares).items() if pods}
+    return {
+        node: pods for node, pods in blocking_pods_by_node(case.state, own.entity, own.shares).items() if pods
+    }
 
 
 def _left(case: Case, left: Mapping[str, list[Pod]]) -> Iterator[Phrase]:
@@ -154,7 +156,7 @@ def _holds_later(case: Case) -> Iterator[Finding]:
     first, unit = first_equal(case), case.unit
     if (need := first.once(_need_for_hold)) is None or unit is None or (entity := unit.entity) is None:
         return
-    found = why_no_hold(case.state, entity, case.now, like=need.entity)
+    found = explain_no_hold(case.state, entity, case.now, like=need.entity)
     if has_unlogged_holds(first) and (found is None or found.reason is not NoHoldReason.TOO_YOUNG):
         yield _finding("scheduling.holdsLater", "cannot tell whether nodes are reserved for it", (UNLOGGED,))
     elif found is not None:
@@ -201,7 +203,7 @@ def _lasting_pods(case: Case, entity: Entity, pods: Sequence[Pod], needed: int) 
     forecast, lasting = Forecast(state, case.now, entity.name), []
     shapes = {pod.spec.shape: pod for pod in pods}
     for node in sorted({node for pod in shapes.values() for node in room.nodes_for(pod)}):
-        ending = {each.pod.key for each in forecast.of_node(node).endings}
+        ending = {each.pod.key for each in forecast.node_forecast(node).endings}
         staying = (state.pods[key] for key in sorted(state.pods_by_node.pods_on(node)) if key not in ending)
         lasting += [pod for pod in staying if state.entity_name(pod) != entity.name]
     room.take(lasting)

@@ -32,10 +32,10 @@ from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
 from ganger.domain.nodes.pods_that_fit import NodeRoom, pods_that_fit_each
 from ganger.domain.nodes.topology_counts import topology_counts
-from ganger.domain.scheduling.gpu.reservation import reserve
-from ganger.domain.scheduling.gpu.reservations import for_others
-from ganger.domain.scheduling.nominated_nodes import reserving, usage_with_nominated
-from ganger.domain.scheduling.pod_rules import shaped
+from ganger.domain.scheduling.gpu.reservation import apply_reservations
+from ganger.domain.scheduling.gpu.reservations import reservations_for_others
+from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods, usage_with_nominated
+from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 
@@ -90,12 +90,12 @@ class Suitability:
         self._state, self._pod = state, pod
         self._usage = state.nodes.for_cycle(state.profile_for([pod]))
         entity = state.entity_of(pod)
-        others = () if entity is None else for_others(state, entity, now)
-        reserve(self._usage, held := [share for each in others for share in each.shares])
+        others = () if entity is None else reservations_for_others(state, entity, now)
+        apply_reservations(self._usage, held := [share for each in others for share in each.shares])
         self._held = {share.node for share in held}
         self.avoided = {} if entity is None else avoided_nodes(state, entity, [pod], now)
         leave_out_avoided(self._usage, self.avoided)
-        ((_, self._shape),) = shaped(state, [pod])
+        ((_, self._shape),) = pods_with_shapes(state, [pod])
         self._asked = {name: int(amount) for name, amount in self._shape.requests}
         self.allowed: Mask = eligibility(self._usage, self._shape).allowed
         """The nodes that the Pod may use, if they have enough free and no other Pod is in the way."""
@@ -232,7 +232,11 @@ class Suitability:
             for usage in (self._usage, usage_with_nominated(state, entity.priority, own))
         )
         fewer, rows = self.allowed & (beside < without), self._usage.columns.row
-        found = (pod for pod in reserving(state, entity.priority, own) if fewer[rows[str(pod.nominated)]])
+        found = (
+            pod
+            for pod in blocking_nominated_pods(state, entity.priority, own)
+            if fewer[rows[str(pod.nominated)]]
+        )
         return sorted(found, key=lambda pod: pod.key)
 
     def _refused_by_one_filter(self) -> Iterator[NearNode]:

@@ -9,7 +9,7 @@ from ganger.domain.findings.phrase import Phrase, phrase
 from ganger.domain.log.events import ShapeFinding
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, PodOnNode
 from ganger.domain.nodes.plugins.registry import filter_named
-from ganger.domain.scheduling.pod_rules import shaped
+from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.state.state import State
 from ganger.why.explaining.misfits.devices import device_obstacles
 from ganger.why.explaining.misfits.volumes import volume_obstacles
@@ -30,7 +30,7 @@ def of_filter(state: State, found: ShapeFinding, name: str) -> tuple[Phrase, ...
     pod = next((state.pods[key] for key in found.pods if key in state.pods), None)
     if plugin is None or pod is None:
         return ()
-    ((_, shape),) = shaped(state, [pod])
+    ((_, shape),) = pods_with_shapes(state, [pod])
     return tuple(map(phrase, plugin.explain(shape, _cluster_facts(state))))
 
 

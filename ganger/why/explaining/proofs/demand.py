@@ -10,10 +10,10 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gang import Member
-from ganger.domain.scheduling.group_to_try import GroupToTry, members_of
-from ganger.domain.scheduling.placements import Running, candidates
-from ganger.domain.scheduling.pod_rules import shaped
-from ganger.domain.scheduling.policies import branch_for
+from ganger.domain.scheduling.group_to_try import GroupToTry, pods_to_try
+from ganger.domain.scheduling.placements import RunningMember, candidate_domains
+from ganger.domain.scheduling.pod_rules import pods_with_shapes
+from ganger.domain.scheduling.policies import group_to_try_for
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
@@ -28,7 +28,7 @@ class Need(NamedTuple):
     members: tuple[Member, ...] = ()
     children: "tuple[Need, ...]" = ()
     key: str | None = None
-    running: tuple[Running, ...] = ()
+    running: tuple[RunningMember, ...] = ()
     is_leaf: bool = True
 
     @property
@@ -55,15 +55,15 @@ class Need(NamedTuple):
         if self.key is None:
             return [within]
         domains = usage.columns.domains(self.key)
-        numbers = candidates(usage.columns, self.key, self.running)
+        numbers = candidate_domains(usage.columns, self.key, self.running)
         return [np.intersect1d(domains.rows_of(number), within) for number in numbers]
 
 
 def need_of(state: State, entity: Entity) -> Need:
     """What must fit for `entity`, whose tree has a root."""
     if entity.is_pod:
-        return Need(1, tuple(shaped(state, members_of(state, entity))))
-    root = branch_for(state, entity)
+        return Need(1, tuple(pods_with_shapes(state, pods_to_try(state, entity))))
+    root = group_to_try_for(state, entity)
     need = _need(root)
     return need._replace(needed=max(need.needed, 1)) if root.is_leaf else need
 

@@ -15,11 +15,11 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.filter import feasible
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.group_to_try import members_of
-from ganger.domain.scheduling.group_tree import run_tree
+from ganger.domain.scheduling.group_to_try import pods_to_try
+from ganger.domain.scheduling.group_tree import schedule_tree
 from ganger.domain.scheduling.placements import UndeterminedDomain
 from ganger.domain.scheduling.pod_rules import pod_rules_apply
-from ganger.domain.scheduling.policies import branch_for, policy_of
+from ganger.domain.scheduling.policies import group_to_try_for, policy_of
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.why.explaining.proofs.demand import Need, need_of
@@ -46,9 +46,9 @@ def search(state: State, entity: Entity, now: int) -> Searched | None:
     It tries every node, but not every volume and device. So once a Pod with claims was placed, to find
     nothing proves nothing, and gives None, too.
     """
-    own = members_of(state, entity)
+    own = pods_to_try(state, entity)
     need = need_of(state, entity)
-    usage = policy_of(state).room_for(entity, own, now)
+    usage = policy_of(state).node_usage_for(entity, own, now)
     rules = pod_rules_apply(state, own)
     if len(usage) > _MOST_NODES or (rules and any(part.key or not part.is_leaf for part in need.each())):
         return None
@@ -75,8 +75,8 @@ def missed(state: State, entity: Entity, searched: Searched, now: int) -> bool:
     if entity.is_pod or not searched.found:
         return False
     lean = state.config.siblings == "lean"
-    usage = policy_of(state).room_for(entity, members_of(state, entity), now)
-    return not run_tree(branch_for(state, entity), usage, lean=lean).succeeded
+    usage = policy_of(state).node_usage_for(entity, pods_to_try(state, entity), now)
+    return not schedule_tree(group_to_try_for(state, entity), usage, lean=lean).succeeded
 
 
 class _Demand(NamedTuple):

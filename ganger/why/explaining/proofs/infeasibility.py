@@ -18,8 +18,8 @@ from ganger.domain.nodes.eligibility import eligibility
 from ganger.domain.nodes.node_columns import Mask, Rows
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.topology_counts import topology_counts
-from ganger.domain.scheduling.gpu.reservation import reserve
-from ganger.domain.scheduling.gpu.reservations import for_others
+from ganger.domain.scheduling.gpu.reservation import apply_reservations
+from ganger.domain.scheduling.gpu.reservations import reservations_for_others
 from ganger.domain.scheduling.placements import UndeterminedDomain
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
@@ -34,7 +34,9 @@ def infeasible(state: State, entity: Entity, now: int) -> str | None:
     usage = state.nodes.for_cycle(state.profile_for(state.pending_of(entity)))
     if not len(usage):
         return "there are no nodes"
-    reserve(usage, [share for each in for_others(state, entity, now) for share in each.shares])
+    apply_reservations(
+        usage, [share for each in reservations_for_others(state, entity, now) for share in each.shares]
+    )
     scarce = None
     if usage.profile.checks_resources:
         scarce = _resource_sums(usage, need, _who_asks(need, alone=entity.is_pod))

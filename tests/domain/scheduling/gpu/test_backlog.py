@@ -11,9 +11,9 @@ from hypothesis import strategies as st
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodUpdated, Wait
 from ganger.domain.scheduling.capacity_bound import CapacityBound
-from ganger.domain.scheduling.cycle import next_due
+from ganger.domain.scheduling.cycle import next_decision_time
 from ganger.domain.scheduling.gpu import candidates, contenders, holds, order
-from ganger.domain.scheduling.gpu.contenders import begin_of_hold, may_hold, turn_to_hold
+from ganger.domain.scheduling.gpu.contenders import earliest_hold_time, hold_order_key, may_hold
 from ganger.domain.state.queue import Entity
 from ganger.testing.manifests import node, within
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
@@ -32,7 +32,7 @@ class Backlog(GpuCluster):
         while True:
             while self.let_nodes_act().cycle():
                 pass
-            self.seen.append(timer := next_due(self.state, self.now))
+            self.seen.append(timer := next_decision_time(self.state, self.now))
             due = min(
                 (at for at in (self.kubelet.next_due(self.state), timer) if at is not None), default=None
             )
@@ -49,7 +49,7 @@ class Backlog(GpuCluster):
 
     def ask_why(self):
         entities = self.state.queue.entities.values()
-        self.seen += (holds.why_no_hold(self.state, each, self.now) for each in entities)
+        self.seen += (holds.explain_no_hold(self.state, each, self.now) for each in entities)
 
 
 def random_backlog(seed):
@@ -114,14 +114,14 @@ class AllContenders:
         for heads in lines.values():
             names.add(next(iter(heads.values())).name)
             if state.gpu.turns:
-                names.add(min(heads.values(), key=partial(turn_to_hold, state)).name)
-        self.entities = sorted(map(queue.entities.get, names), key=partial(turn_to_hold, state))
+                names.add(min(heads.values(), key=partial(hold_order_key, state)).name)
+        self.entities = sorted(map(queue.entities.get, names), key=partial(hold_order_key, state))
 
     def overdue(self, _):
         return (each for each in self.entities if may_hold(self.state, each, self.now))
 
     def next_begin(self):
-        begins = (begin_of_hold(self.state, each) for each in self.entities)
+        begins = (earliest_hold_time(self.state, each) for each in self.entities)
         return min((at for at in begins if at > self.now), default=None)
 
 
@@ -135,8 +135,8 @@ def a_line_for_each_entity(capacity, of_class):
 def test_shortcuts_change_no_decision_and_no_timer(seed):
     fast = random_backlog(seed)
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr(holds, "Contenders", AllContenders)
-        patch.setattr(candidates._Capacity, "lines_of", a_line_for_each_entity)
+        patch.setattr(holds, "HoldContenders", AllContenders)
+        patch.setattr(candidates._FitChecker, "candidate_buckets", a_line_for_each_entity)
         plain = random_backlog(seed)
     assert fast.events == plain.events
     assert fast.seen == plain.seen
@@ -158,11 +158,11 @@ def calls_while_jobs_end(patch, waiting, gpus, spec, settings):
         patch.setattr(owner, name, lambda *given, **more: calls.update([name]) or original(*given, **more))
 
     count(CapacityBound, "may_fit")
-    count(holds, "Candidate")
-    count(candidates, "is_exempt")
+    count(holds, "HoldCandidate")
+    count(candidates, "is_exempt_from_hold")
     count(candidates, "latest_end")
-    count(contenders, "begin_of_hold")
-    count(order, "_age")
+    count(contenders, "earliest_hold_time")
+    count(order, "_age_key")
     cluster.run(2)
     return calls
 

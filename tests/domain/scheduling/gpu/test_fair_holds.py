@@ -3,7 +3,7 @@
 import pytest
 
 from ganger.domain.log.events import HoldPaused
-from ganger.domain.scheduling.gpu.holds import NoHoldReason, why_no_hold
+from ganger.domain.scheduling.gpu.holds import NoHoldReason, explain_no_hold
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 
 QUICK = {"holdAfter": "1m", "holdFactor": 0}
@@ -60,6 +60,6 @@ def test_a_hold_that_higher_priorities_keep_passing_pauses_for_a_time_that_doubl
             break
     first, second = (each.payload.until - each.at for each in pauses)
     assert second > 1.5 * first
-    found = why_no_hold(cluster.state, cluster.state.queue.entities["PodGroup/default/big"], cluster.now)
+    found = explain_no_hold(cluster.state, cluster.state.queue.entities["PodGroup/default/big"], cluster.now)
     assert (cluster.held(), found.reason) == ({}, NoHoldReason.PASSED)
     assert cluster.run(30).nodes_of("big") == ["n0", "n1"]

@@ -10,8 +10,8 @@ from ganger.domain.describing.next_try import line_of
 from ganger.domain.describing.queue_listing import list_queue
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.cycle import decide_for
-from ganger.domain.scheduling.gpu.reservation import Purpose
-from ganger.domain.scheduling.gpu.retry import has_effect, next_decision
+from ganger.domain.scheduling.gpu.reservation import ReservationPurpose
+from ganger.domain.scheduling.gpu.retry import attempt_has_effect, next_decision
 from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.state.queue import Lane, LastOutcome
 from ganger.domain.state.snapshots.codec import copy_state
@@ -71,7 +71,7 @@ def in_plain_order(state, now, order):
     for pod in state.pods.values():
         used[pod.namespace] += state.gpus_of(pod) if pod.node and not pod.terminal else 0
     for each in policy_of(state).reservations(now):
-        rooms.update(dict.fromkeys(each.entities, 1 if each.purpose is Purpose.LONG_WAIT else 0))
+        rooms.update(dict.fromkeys(each.entities, 1 if each.purpose is ReservationPurpose.LONG_WAIT else 0))
     for entity in sorted(state.queue.entities.values(), key=lambda each: each.sort_key()):
         if entity.gate is None:
             lines[entity.namespace if order == "fair" else None].append(entity)
@@ -91,7 +91,7 @@ def by_trying_every_gang(state, now, entities):
         if entity is due or lane is Lane.ACTIVE:
             return decide_for(state, entity, now)
         in_backoff = entity.verdict is not LastOutcome.WAITING and state.queue.is_woken(entity)
-        if not in_backoff and has_effect(state, entity, decision := decide_for(state, entity, now)):
+        if not in_backoff and attempt_has_effect(state, entity, decision := decide_for(state, entity, now)):
             return decision
     return None
 
@@ -115,7 +115,7 @@ class CheckedCluster(GpuCluster):
     def cycle(self):
         state, now, policy = self.state, self.now, policy_of(self.state)
         entities = in_plain_order(state, now, state.policy.order)
-        assert sorted(entities, key=policy.order(now)) == entities
+        assert sorted(entities, key=policy.queue_order(now)) == entities
         found = next_decision(state, now, lambda entity: decide_for(state, entity, now))
         assert found == by_trying_every_gang(state, now, entities)
         return super().cycle()

@@ -85,10 +85,10 @@ def test_many_racks_need_two_attempts(monkeypatch):
     cluster, tried, run_leaf = (
         cluster_of({f"z{b}{r}": 2 for b in "abcdef" for r in "abcdefgh"}),
         [],
-        group_tree.run_leaf,
+        group_tree.try_pod_group,
     )
     monkeypatch.setattr(
-        group_tree, "run_leaf", lambda *args, **more: tried.append(1) or run_leaf(*args, **more)
+        group_tree, "try_pod_group", lambda *args, **more: tried.append(1) or run_leaf(*args, **more)
     )
     assert (len(racks_of(cluster.submit(job("g", 8, 41, **PREFERS)))), len(tried)) == (21, 2)
 

@@ -4,10 +4,10 @@ import pytest
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import BindingFailed, NodesHeld
-from ganger.domain.scheduling.cycle import next_due
-from ganger.domain.scheduling.gpu.draining import in_the_way
-from ganger.domain.scheduling.gpu.holds import NoHoldReason, why_no_hold
-from ganger.domain.scheduling.gpu.reservations import reservations
+from ganger.domain.scheduling.cycle import next_decision_time
+from ganger.domain.scheduling.gpu.draining import blocking_pods_by_node
+from ganger.domain.scheduling.gpu.holds import NoHoldReason, explain_no_hold
+from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.deadlines import deadline_of
 from ganger.testing.manifests import node, pod, within
 from support.objects.claiming import using
@@ -50,12 +50,12 @@ def test_a_wait_under_a_stream_of_similar_jobs_does_not_grow_with_the_stream(lau
 def test_it_holds_the_nodes_with_the_youngest_jobs_from_its_deadline_on():
     cluster = busy().submit(job("big", 8, 2))
     assert cluster.run(59).held() == {}
-    assert next_due(cluster.state, cluster.now) == cluster.now + SECOND
+    assert next_decision_time(cluster.state, cluster.now) == cluster.now + SECOND
     assert cluster.run(1).held() == {"big": ("n2", "n3")}
-    (hold,) = reservations(cluster.state, cluster.now)
+    (hold,) = active_reservations(cluster.state, cluster.now)
     left = {
         node: [pod.name for pod in pods]
-        for node, pods in in_the_way(cluster.state, hold.entity, hold.shares).items()
+        for node, pods in blocking_pods_by_node(cluster.state, hold.entity, hold.shares).items()
     }
     assert left == {"n2": ["on-2"], "n3": ["on-3"]}
     assert cluster.evicted() == []
@@ -142,7 +142,9 @@ def test_a_gang_of_several_shapes_holds_where_it_would_be_placed():
 
 
 def why_not(cluster, name):
-    return why_no_hold(cluster.state, cluster.state.queue.entities[f"PodGroup/default/{name}"], cluster.now)
+    return explain_no_hold(
+        cluster.state, cluster.state.queue.entities[f"PodGroup/default/{name}"], cluster.now
+    )
 
 
 def test_a_hold_behind_an_endless_job_ends_and_the_turn_passes_on():
@@ -164,7 +166,7 @@ def test_a_cluster_at_rest_writes_nothing_more():
     )
     cluster.end("on-2").run(10**6)
     assert [len(each.room) for each in cluster.told(NodesHeld)][-2:] == [2, 0]
-    assert next_due(cluster.state, cluster.now) is None
+    assert next_decision_time(cluster.state, cluster.now) is None
 
 
 @pytest.mark.parametrize(

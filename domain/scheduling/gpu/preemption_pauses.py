@@ -1,4 +1,4 @@
-"""An eviction must pay: a gang that has lost the capacity which its victims freed pauses its preemption.
+"""Pauses the preemption of a gang that has lost the capacity which its victims freed.
 
 Otherwise it would evict the replacements of its victims, or the Pods of another scheduler, again and again.
 """
@@ -22,10 +22,12 @@ _PAUSES_WITH_NOMINATIONS: Final = 3
 """A gang that has lost one node of many should not lose the others too. Later they would be idle too long."""
 
 
-def unless_paused(state: State, entity: Entity, answer: PreemptionResult, now: int) -> PreemptionResult:
+def apply_preemption_pause(
+    state: State, entity: Entity, answer: PreemptionResult, now: int
+) -> PreemptionResult:
     """`answer`, or a pause in its place if it would evict Pods for `entity` too soon again."""
     pause = preemption_pause(state, entity)
-    if pause is None or all(_costs_nothing(state, pod, pause) for pod in answer.victims):
+    if pause is None or all(_is_ending_anyway(state, pod, pause) for pod in answer.victims):
         return answer
     if now < pause.until_us:
         times, until = pause.times, pause.until_us
@@ -44,6 +46,6 @@ def unless_paused(state: State, entity: Entity, answer: PreemptionResult, now: i
     )
 
 
-def _costs_nothing(state: State, victim: Pod, pause: Pause) -> bool:
-    """The victim of another preemptor is spared if that one loses its nomination before the deletion."""
+def _is_ending_anyway(state: State, victim: Pod, pause: Pause) -> bool:
+    """Whether `victim` ends in any case. Another preemptor's is spared if that loses its nomination."""
     return is_being_deleted(state, victim) or (victim.deletion is not None and victim.key in pause.victims)

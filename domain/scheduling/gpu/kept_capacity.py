@@ -24,11 +24,16 @@ from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.nodes.eligibility import could_have
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.scheduling.gpu.avoided_nodes import closed_nodes, leave_out, leave_out_devices
-from ganger.domain.scheduling.gpu.draining import Wanted, soonest_for_shape
-from ganger.domain.scheduling.gpu.rack import key_of_affinity
-from ganger.domain.scheduling.gpu.reservation import NodeReservation, Purpose, Reservation, reserve
-from ganger.domain.scheduling.nominated_nodes import reserving
+from ganger.domain.scheduling.gpu.avoided_nodes import closed_nodes, exclude_node_devices, exclude_nodes
+from ganger.domain.scheduling.gpu.draining import WantedPods, soonest_reservations
+from ganger.domain.scheduling.gpu.rack import affinity_topology_key
+from ganger.domain.scheduling.gpu.reservation import (
+    NodeReservation,
+    Reservation,
+    ReservationPurpose,
+    apply_reservations,
+)
+from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods
 from ganger.domain.state.gpu.job_records import backoff_of, is_being_bound, job_record_of, return_window_end
 from ganger.domain.state.gpu.part import JobRecord, namespace_of
 from ganger.domain.state.gpu.services import replicas_of
@@ -44,7 +49,7 @@ from ganger.domain.state.wanted_pods import (
 )
 
 
-class _Expecting(NamedTuple):
+class _ExpectingJob(NamedTuple):
     """A gang, with its `root` if a member runs, or a service with the entities of its pending Pods."""
 
     subject: str
@@ -55,73 +60,90 @@ class _Expecting(NamedTuple):
     record: JobRecord | None = None
 
 
-class _Plan(NamedTuple):
+class _KeptCapacityPlan(NamedTuple):
     """The `shares` that are kept for `job` so far, and the Pods for which it needs capacity `elsewhere`."""
 
-    job: _Expecting
+    job: _ExpectingJob
     shares: list[NodeReservation]
     elsewhere: Counter[PodShape]
-    times: list[tuple[int, int | None, Purpose]]
+    times: list[tuple[int, int | None, ReservationPurpose]]
     """Since when, until when and why capacity is kept for each vacancy."""
     yielding: set[str]
 
 
-def kept_room(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
+def kept_capacity_reservations(state: State, policy: GpuPolicy, now: int) -> list[Reservation]:
     """One reservation for each gang or service that expects Pods, the highest priority first."""
     if policy.hold_for_lost_member_us is None:
         return []
     # 1. Each vacancy that has not expired keeps its node, if that node can still take the Pod.
-    plans = [_on_own_nodes(state, job, policy.hold_for_lost_member_us, now) for job in _expecting(state)]
-    found: list[Reservation] = []
+    plans = [
+        _plan_on_previous_nodes(state, job, policy.hold_for_lost_member_us, now)
+        for job in _jobs_expecting_pods(state)
+    ]
+    reservations: list[Reservation] = []
     for plan in plans:
         job = plan.job
         # 2. The other vacancies get the nodes that are expected to be free first, but not those to which a
         # gang of the same priority will return.
         if plan.elsewhere:
             taken = [share for each in plans if each.job.priority >= job.priority for share in each.shares]
-            plan.shares.extend(_elsewhere(state, job, plan.elsewhere, taken, now))
+            plan.shares.extend(_reserve_other_nodes(state, job, plan.elsewhere, taken, now))
         # 3. The reservation lasts from the first vacancy until the last vacancy expires.
         if plan.shares or (plan.times and job.record is not None and job.subject in state.queue.entities):
             since, _, purpose = min(plan.times, key=lambda each: each[0])
             ends = [until for _, until, _ in plan.times if until is not None]
             until = max(ends) if len(ends) == len(plan.times) else None
-            room = Reservation(job.subject, job.priority, purpose, tuple(plan.shares), since, until)
+            reservation = Reservation(job.subject, job.priority, purpose, tuple(plan.shares), since, until)
             pods = min(len(plan.times), sum(share.pods for share in plan.shares))
-            replaced = _replaced_at(job) if until is not None and job.record and job.record.failures else None
-            room = room._replace(successors=job.successors, expected_pods=pods, replaced_us=replaced)
-            return_end = None if _replaced_at(job) is None else return_window_end(job.record)
-            found.append(room._replace(yielding=frozenset(plan.yielding), return_end_us=return_end))
-    return found
+            replaced = (
+                _pod_replacement_time(job)
+                if until is not None and job.record and job.record.failures
+                else None
+            )
+            reservation = reservation._replace(
+                successors=job.successors, expected_pods=pods, replaced_us=replaced
+            )
+            return_end = None if _pod_replacement_time(job) is None else return_window_end(job.record)
+            reservations.append(
+                reservation._replace(yielding=frozenset(plan.yielding), return_end_us=return_end)
+            )
+    return reservations
 
 
-def _replaced_at(job: _Expecting) -> int | None:
-    """When the controller of a returning gang replaces its Pods; None if the gang does not return."""
+def _pod_replacement_time(job: _ExpectingJob) -> int | None:
+    """Return when the controller of a returning gang replaces its Pods; None if it does not return."""
     last, end = max(each.since_us or 0 for each in job.vacancies), return_window_end(job.record)
     return None if job.record is None or end is None or end <= last else last + backoff_of(job.record)
 
 
-def _on_own_nodes(state: State, job: _Expecting, keep_us: int, now: int) -> _Plan:
+def _plan_on_previous_nodes(state: State, job: _ExpectingJob, keep_us: int, now: int) -> _KeptCapacityPlan:
     entity = state.queue.entities.get(job.subject)
     has_pods = is_being_bound(state, job.subject) if entity is None else entity.gate is None
-    closed, refusing = closed_nodes(state, namespace_of(job.subject), now), _refusing(state, job)
-    replaced, held = _replaced_at(job), set(job.record.held_by_others if job.record else ())
+    closed, refusing = closed_nodes(state, namespace_of(job.subject), now), _refusing_nodes(state, job)
+    replaced, held = _pod_replacement_time(job), set(job.record.held_by_others if job.record else ())
     is_pending = has_pods or _has_terminating_member(state, job.subject)  # which delays the backoff
     last_chance = return_window_end(job.record) if is_pending and replaced is not None else None
     has_lost_its_place = job.root is None and return_window_end(job.record) is not None
-    plan = _Plan(job, [], Counter(), [], set())
+    plan = _KeptCapacityPlan(job, [], Counter(), [], set())
     for each in job.vacancies:
         assert each.since_us is not None
         if replaced is None and (each.is_preempted or has_lost_its_place):
             continue
         node = each.node or ""
-        node_is_usable = node not in closed and _can_take(state, node, each)
+        node_is_usable = node not in closed and _can_take_replacement(state, node, each)
         needs_another = not node_is_usable or node in refusing
         # Until `expires` the gang counts on a place. Afterwards it only keeps what is left of its own nodes.
         expires = (each.since_us if replaced is None or each.node is None else replaced) + keep_us
         kept_until = expires if each.node is None else max(expires, last_chance or 0)
         until = None if has_pods and job.root is not None and needs_another else kept_until
         if until is None or now < until:
-            plan.times.append((each.since_us, until, Purpose.LOST_MEMBER if each.node else Purpose.FOLLOWERS))
+            plan.times.append(
+                (
+                    each.since_us,
+                    until,
+                    ReservationPurpose.LOST_MEMBER if each.node else ReservationPurpose.FOLLOWERS,
+                )
+            )
             is_certain = now < expires and not each.is_preempted
             is_left_to_it = now < kept_until and node not in held and node not in refusing
             if node_is_usable and (is_certain or is_left_to_it):
@@ -137,7 +159,7 @@ def _has_terminating_member(state: State, gang: str) -> bool:
     return lost is not None and any(each.since_us is None for each in lost.expected)
 
 
-def _refusing(state: State, job: _Expecting) -> list[str]:
+def _refusing_nodes(state: State, job: _ExpectingJob) -> list[str]:
     return [
         each.node for each in state.gpu.setbacks.refusals.get(job.subject, ()) if each.node in state.nodes
     ]
@@ -153,57 +175,56 @@ def nodes_to_return_to(state: State, entity: Entity) -> set[str]:
     return set() if lost is None else {each.node for each in lost.expected if each.node is not None}
 
 
-def _can_take(state: State, node: str, lost: Vacancy) -> bool:
+def _can_take_replacement(state: State, node: str, lost: Vacancy) -> bool:
     """Whether `node` could take the successor of `lost`. A stuck Pod still uses its capacity there."""
     if node not in state.nodes or lost.pod in state.gpu.setbacks.stuck:
         return False
     return could_have(state.nodes.facts(node), lost.shape)
 
 
-def room_of_followers(state: State, usage: NodeUsage, nominated: Pod) -> list[NodeReservation]:
+def follower_reservations(state: State, usage: NodeUsage, nominated: Pod) -> list[NodeReservation]:
     """The capacity for the followers of a `nominated` leader. They cannot be nominated before they exist."""
     followers = follower_vacancies(state, nominated, str(nominated.nominated), state.at)
     if not followers:
         return []
-    wanted = Wanted(state.entity_name(nominated), followers[0].shape, len(followers), 0)
-    return soonest_for_shape(state, usage, wanted)
+    wanted = WantedPods(state.entity_name(nominated), followers[0].shape, len(followers), 0)
+    return soonest_reservations(state, usage, wanted)
 
 
-def ends_of_kept_room(state: State, policy: GpuPolicy) -> Iterator[int]:
-    """The times at which kept capacity can expire without an event."""
+def kept_capacity_expiry_times(state: State, policy: GpuPolicy) -> Iterator[int]:
     if policy.hold_for_lost_member_us is not None:
-        for job in _expecting(state):
+        for job in _jobs_expecting_pods(state):
             begins = [each.since_us or 0 for each in job.vacancies]
-            if (replaced := _replaced_at(job)) is not None:
+            if (replaced := _pod_replacement_time(job)) is not None:
                 begins.append(replaced)
                 yield return_window_end(job.record) or 0
             yield from (each + policy.hold_for_lost_member_us for each in begins)
 
 
-def _expecting(state: State) -> list[_Expecting]:
-    def find() -> list[_Expecting]:
-        gangs = list(_gangs(state))
+def _jobs_expecting_pods(state: State) -> list[_ExpectingJob]:
+    def list_jobs() -> list[_ExpectingJob]:
+        gangs = list(_gangs_expecting_pods(state))
         of_gangs = {each.pod for gang in gangs for each in gang.vacancies}
-        return sorted([*gangs, *_services(state, of_gangs)], key=lambda each: -each.priority)
+        return sorted([*gangs, *_services_expecting_pods(state, of_gangs)], key=lambda each: -each.priority)
 
-    return state.cached(_expecting, state.position, find)
+    return state.cached(_jobs_expecting_pods, state.position, list_jobs)
 
 
-def _services(state: State, of_gangs: set[str]) -> Iterator[_Expecting]:
+def _services_expecting_pods(state: State, of_gangs: set[str]) -> Iterator[_ExpectingJob]:
     """The services with lost replicas. For a replica that is also in a gang, capacity is kept once."""
     for service, lost in sorted(state.gpu.lost_replicas.items()):
         if vacancies := [each for each in lost if each.pod not in of_gangs]:
             names = {state.entity_name(state.pods[key]) for key in replicas_of(state, service)[1]}
             priority = max(each.priority for each in vacancies)
-            yield _Expecting(service, priority, vacancies, successors=tuple(sorted(names)))
+            yield _ExpectingJob(service, priority, vacancies, successors=tuple(sorted(names)))
 
 
-def _gangs(state: State) -> Iterator[_Expecting]:
+def _gangs_expecting_pods(state: State) -> Iterator[_ExpectingJob]:
     """The gangs that expect Pods, oldest first. A member on a deleted node counts as lost at once."""
     by_name: dict[str, list[Vacancy]] = {}
     for name, lacks in state.gpu.vacancies.items():
         if lacks.before_binding and is_being_bound(state, name):
-            yield from _while_assumed(state, name, lacks.before_binding)
+            yield from _vacancies_during_binding(state, name, lacks.before_binding)
         elif lacks.expected:
             by_name[name] = [each for each in lacks.expected if each.since_us is not None]
     for node, absence in sorted(state.absent.items()):
@@ -218,8 +239,8 @@ def _gangs(state: State) -> Iterator[_Expecting]:
         ):
             continue
         vacancies, objects = by_name[name], state.read_objects
-        bound = Counter(map(controller_of, () if root is None else _running(state, root)))
-        record = _record_of_gang(state, name)
+        bound = Counter(map(controller_of, () if root is None else _running_members(state, root)))
+        record = _job_record_of(state, name)
         if bound or record is None:  # then the capacity of a victim is only meant for its preemptor
             vacancies = [each for each in vacancies if not each.is_preempted]
         if not bound:
@@ -228,61 +249,67 @@ def _gangs(state: State) -> Iterator[_Expecting]:
             continue
         if wanted := still_wanted_vacancies(objects, vacancies, bound, if_unknown=True):
             priority = max(each.priority for each in wanted) if root is None else root.priority
-            yield _Expecting(name, priority, wanted, root if bound else None, record=record)
+            yield _ExpectingJob(name, priority, wanted, root if bound else None, record=record)
 
 
-def _while_assumed(state: State, name: str, before: Sequence[Vacancy]) -> Iterator[_Expecting]:
-    """A gang whose bindings may still fail keeps those of its old places that it is about to leave."""
+def _vacancies_during_binding(state: State, name: str, before: Sequence[Vacancy]) -> Iterator[_ExpectingJob]:
+    """Yield a gang whose bindings may still fail, with the old places that it is about to leave."""
     if (root := state.group_of(name)) is not None and (record := state.gpu.jobs.get(name)) is not None:
         taken, left = Counter(pod.node for pod in state.bound_below(root.kind, root.key)), []
         for each in before:
             taken[each.node] -= 1
-            if taken[each.node] < 0 and each.since_us is not None and _can_take(state, each.node or "", each):
+            if (
+                taken[each.node] < 0
+                and each.since_us is not None
+                and _can_take_replacement(state, each.node or "", each)
+            ):
                 left.append(each)
         if left:
-            yield _Expecting(name, root.priority, left, record=record)
+            yield _ExpectingJob(name, root.priority, left, record=record)
 
 
-def _record_of_gang(state: State, name: str) -> JobRecord | None:
-    """None also if its pending Pods are those of a rollout."""
+def _job_record_of(state: State, name: str) -> JobRecord | None:
+    """Return the JobRecord of a gang; None if it has none, or its pending Pods are those of a rollout."""
     entity = state.queue.entities.get(name)
     return (
         state.gpu.jobs.get(name) if entity is None else job_record_of(state, next(state.pending_of(entity)))
     )
 
 
-def _running(state: State, root: Group) -> list[Pod]:
+def _running_members(state: State, root: Group) -> list[Pod]:
     """The running members of `root`. Without any, the job has ended, is being deleted, or is restarting."""
     bound = state.bound_below(root.kind, root.key)
     return [pod for pod in bound if pod.deletion is None and pod.node in state.node_records]
 
 
-def _elsewhere(
-    state: State, job: _Expecting, wanted: Counter[PodShape], taken: Sequence[NodeReservation], now: int
+def _reserve_other_nodes(
+    state: State, job: _ExpectingJob, wanted: Counter[PodShape], taken: Sequence[NodeReservation], now: int
 ) -> list[NodeReservation]:
-    running = [] if job.root is None else _running(state, job.root)
+    running = [] if job.root is None else _running_members(state, job.root)
     usage = state.nodes.for_cycle(state.profile_for(running))
     own = {job.subject, *job.successors}
-    nominated = (pod for pod in reserving(state, job.priority, ()) if state.entity_name(pod) not in own)
-    reserve(
+    nominated = (
+        pod for pod in blocking_nominated_pods(state, job.priority, ()) if state.entity_name(pod) not in own
+    )
+    apply_reservations(
         usage, [*taken, *(NodeReservation(str(pod.nominated), state.shape_of(pod), 1) for pod in nominated)]
     )
-    leave_out_devices(usage, closed_nodes(state, namespace_of(job.subject), now))
+    exclude_node_devices(usage, closed_nodes(state, namespace_of(job.subject), now))
     held = job.record.held_by_others if job.root is None and job.record is not None else ()
-    leave_out(usage, (*_refusing(state, job), *(node for node in held if node in state.nodes)))
-    domains = None if job.root is None else _own_domain(state, usage, job.root, running[0])
+    exclude_nodes(usage, (*_refusing_nodes(state, job), *(node for node in held if node in state.nodes)))
+    domains = None if job.root is None else _required_domain_rows(state, usage, job.root, running[0])
     shares: list[NodeReservation] = []
     for shape, count in wanted.items():
-        found = soonest_for_shape(state, usage, Wanted(job.subject, shape, count, 0), domains)
-        reserve(usage, found)
+        found = soonest_reservations(state, usage, WantedPods(job.subject, shape, count, 0), domains)
+        apply_reservations(usage, found)
         shares += found
     return shares
 
 
-def _own_domain(state: State, usage: NodeUsage, root: Group, member: Pod) -> list[Rows] | None:
+def _required_domain_rows(state: State, usage: NodeUsage, root: Group, member: Pod) -> list[Rows] | None:
     rack = member.rack
     key = root.topology_key or (rack.key if rack is not None and rack.is_required else None)
-    key = key or (key_of_affinity(state, root) if root.kind == POD_GROUP else None)
+    key = key or (affinity_topology_key(state, root) if root.kind == POD_GROUP else None)
     if key is None:
         return None
     of = usage.columns.domains(key).of
