@@ -44,7 +44,7 @@ from ganger.api.schemas import schemas_of_answers
 from ganger.api.tenants.answers import TenantFilter
 from ganger.domain.log.scheduler_version import VERSION
 from ganger.domain.nodes.plugins.installed import load_with
-from ganger.worker.load_plugins import plugin_in_packages
+from ganger.worker.load_plugins import load_installed_plugin
 
 _DESCRIPTION = """
 Kubernetes' paths, bodies and error objects for its kinds. ganger's own routes are under `/ganger/v1`.
@@ -90,7 +90,7 @@ def create_app(
         redoc_url=None,
         redirect_slashes=False,
     )
-    load_with(plugin_in_packages)
+    load_with(load_installed_plugin)
     app.state.clusters = clusters
     app.state.policy = policy or AccessPolicy()
     app.state.title = title

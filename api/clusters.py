@@ -29,9 +29,9 @@ from ganger.whatif.tried_help import HelpTrials
 from ganger.why.kept_help import KeptHelp
 from ganger.worker.clocks import Clock, steady_us, wall_us
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
-from ganger.worker.cycle_worker import LIVE, Worker
+from ganger.worker.cycle_worker import SERVER_LIMITS, Worker
 from ganger.worker.pool import Pool
-from ganger.worker.requests import Requests
+from ganger.worker.requests import RequestBatcher
 
 WRITERS: Final = 8
 """Threads that write requests to the store. Each works for one cluster at a time."""
@@ -47,7 +47,7 @@ class Served:
     cluster: Cluster
     log: EventLog
     """The log that the followers and the kept answers are about."""
-    requests: Requests
+    requests: RequestBatcher
     tail: Tail
     broadcast: Broadcast
     help: KeptHelp
@@ -174,9 +174,9 @@ class Clusters:
 
     def _serve(self, cluster: Cluster) -> Served:
         self.metrics.watch(cluster)
-        return self._following(cluster, Requests(cluster, self._writers))
+        return self._following(cluster, RequestBatcher(cluster, self._writers))
 
-    def _following(self, cluster: Cluster, requests: Requests) -> Served:
+    def _following(self, cluster: Cluster, requests: RequestBatcher) -> Served:
         """`cluster` with new followers, and without kept answers."""
         tail = Tail(self.store, cluster.log.stream)
         kept = KeptHelp(cluster)
@@ -191,7 +191,7 @@ class Clusters:
 
     def _worker(self, name: str) -> Worker:
         cluster = self.open(name).cluster
-        return Worker(cluster, limits=LIVE, timed=self.metrics.timer(cluster))
+        return Worker(cluster, limits=SERVER_LIMITS, timed=self.metrics.timer(cluster))
 
 
 async def _all(request: Request) -> Clusters:

@@ -91,7 +91,7 @@ def _why_at(cluster: Cluster, key: str, position: int) -> Question:
 
 
 def _get_at(cluster: Cluster, position: int) -> Question:
-    return lambda: cluster.shown(NODE, "node-0250", cluster.state_at(position))
+    return lambda: cluster.get_object(NODE, "node-0250", cluster.state_at(position))
 
 
 def _queue_at(cluster: Cluster, position: int) -> Question:

@@ -19,7 +19,7 @@ from benchmarks.databases import postgres
 from benchmarks.harness import Row
 from benchmarks.workbench import cpu_s, serving
 from ganger.store.engine import upgrade_store
-from ganger.worker.pool import LINGER_S, LOOK_S
+from ganger.worker.pool import LINGER_S, SEARCH_INTERVAL_S
 
 CLUSTERS: Final = 1_000
 WATCHED_S: Final = 20.0
@@ -53,7 +53,7 @@ def _rows(database: str, location: str, connections: Callable[[], int]) -> Itera
         before = _at_rest(process, connections)
         for number in range(CLUSTERS):
             _create_node(port, f"cluster-{number}")
-        time.sleep(LINGER_S + 2 * LOOK_S)
+        time.sleep(LINGER_S + 2 * SEARCH_INTERVAL_S)
         after = _at_rest(process, connections)
     with _server(location) as (_, _, again_s):
         pass

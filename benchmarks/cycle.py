@@ -10,7 +10,7 @@ from ganger.domain.scheduling.cycle import decide
 from ganger.store.engine import Store
 from ganger.store.log import EventLog
 from ganger.testing.manifests import Manifest, node
-from ganger.worker.clocks import START, VirtualClock
+from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 
@@ -71,7 +71,7 @@ def _beside_many(store: Store) -> Row:
 
 def _with_refused_gangs(store: Store, waiting: int) -> Cluster:
     """A cluster with so many refused gangs, which request more than any node has."""
-    cluster = Cluster.open(store, f"beside-{waiting}", clock=VirtualClock(START))
+    cluster = Cluster.open(store, f"beside-{waiting}", clock=VirtualClock(VIRTUAL_START_US))
     cluster.apply(_nodes())
     cluster.apply([each for number in range(waiting) for each in gang(f"idle-{number:05}", 1, cpu="9")])
     worker = Worker(cluster)
@@ -82,7 +82,7 @@ def _with_refused_gangs(store: Store, waiting: int) -> Cluster:
 
 
 def _waiting_gang(store: Store) -> Cluster:
-    cluster = Cluster.open(store, "gang", clock=VirtualClock(START))
+    cluster = Cluster.open(store, "gang", clock=VirtualClock(VIRTUAL_START_US))
     cluster.apply(_nodes())
     cluster.apply(gang("gang", PODS))
     return cluster

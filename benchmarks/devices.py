@@ -13,7 +13,7 @@ from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.testing.manifests import Manifest, group, node, within
-from ganger.worker.clocks import START, VirtualClock
+from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 
 NODES = 1_000
@@ -47,7 +47,7 @@ def _cold_and_warm(what: str, state: State) -> list[Row]:
 def _decide_ms(state: State) -> float:
     gc.collect()
     began = time.process_time()
-    decision = decide(state, START)
+    decision = decide(state, VIRTUAL_START_US)
     taken = time.process_time() - began
     assert decision is not None
     assert sum(isinstance(payload, DevicesAllocated) for payload in decision.payloads) == PODS
@@ -64,7 +64,7 @@ def _waiting_gang(*, with_channel: bool = False, **of_group: Any) -> State:
         *(each for number in range(PODS) for each in _member(f"train-{number:02}", with_channel)),
     ]
     with scratch_store() as store:
-        cluster = Cluster.open(store, "gpus", clock=VirtualClock(START))
+        cluster = Cluster.open(store, "gpus", clock=VirtualClock(VIRTUAL_START_US))
         cluster.apply(manifests)
     return cluster.state
 

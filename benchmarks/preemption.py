@@ -17,7 +17,7 @@ from ganger.domain.state.state import State
 from ganger.testing import manifests
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.testing.memory_log import MemoryLog
-from ganger.worker.clocks import START
+from ganger.worker.clocks import VIRTUAL_START_US
 
 NODES = 1_000
 GANG = 10
@@ -125,7 +125,7 @@ def full_gpu_cluster(policy: str, victims: int, together: int) -> State:
 def _cheapest_victims(victims: int, together: int) -> Row:
     def cpu_seconds(state: State) -> float:
         start = time.process_time()
-        decision = decide(state, START)
+        decision = decide(state, VIRTUAL_START_US)
         assert decision is not None
         assert len(decision.victims) >= 64 * victims
         return time.process_time() - start
@@ -142,7 +142,9 @@ def _cheapest_victims(victims: int, together: int) -> Row:
 
 def _with_rules(members: int) -> Row:
     plain, apart = full_cluster(4, members), full_cluster(4, members, **RULES)
-    cost = median_ratio(partial(decide, plain, START), partial(decide, apart, START), runs=15)
+    cost = median_ratio(
+        partial(decide, plain, VIRTUAL_START_US), partial(decide, apart, VIRTUAL_START_US), runs=15
+    )
     who = f"a gang of {members}" if members > 1 else "a lone Pod"
     return Row("P22", f"decide for {who} with anti-affinity that preempts", "without it", cost, THE_COST)
 
@@ -151,7 +153,7 @@ def _row(victims: int) -> Row:
     state = full_cluster(victims)
 
     def ours() -> set[str]:
-        decision = decide(state, START)
+        decision = decide(state, VIRTUAL_START_US)
         assert decision is not None
         return set(decision.victims)
 

@@ -27,7 +27,7 @@ from ganger.store.rows import Rows, StreamRow
 from ganger.testing.manifests import Manifest, pod
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.requests import Answer, Requests
+from ganger.worker.requests import RequestBatcher, RequestReply
 
 BATCH = 1000
 BATCHES = 10
@@ -169,8 +169,8 @@ def _requests(folder: Path) -> Row:
     store = open_store(str(folder / "p3.db"), create=True)
     names = map(str, itertools.count())
 
-    def creating(requests: Requests, callers: ThreadPoolExecutor) -> None:
-        def create(manifest: Manifest) -> Answer:
+    def creating(requests: RequestBatcher, callers: ThreadPoolExecutor) -> None:
+        def create(manifest: Manifest) -> RequestReply:
             return requests.submit(lambda batch: batch.create(manifest, namespace=None)).result()
 
         assert len(list(callers.map(create, [pod(f"p{next(names)}") for _ in range(SINGLES)]))) == SINGLES
@@ -181,7 +181,8 @@ def _requests(folder: Path) -> Row:
         ThreadPoolExecutor(CALLERS) as many,
     ):
         alone, shared = (
-            Requests(Cluster.open(store, name, clock=SystemClock()), writer) for name in ("alone", "shared")
+            RequestBatcher(Cluster.open(store, name, clock=SystemClock()), writer)
+            for name in ("alone", "shared")
         )
         ratio = median_ratio(lambda: creating(shared, many), lambda: creating(alone, one), RUNS)
     store.close()

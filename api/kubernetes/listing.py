@@ -23,7 +23,7 @@ from ganger.domain.state.budgets import BudgetCounts
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.worker.cluster import Cluster
-from ganger.worker.object_views import Visible, all_visible, counts_of
+from ganger.worker.object_views import Visible, pdb_statuses_of, visible_records_of
 
 FieldSelector = tuple[SelectorRequirement, ...]
 
@@ -209,12 +209,12 @@ def _records(
     prefix = "" if selection.namespace is None else f"{selection.namespace}/"
     then = state or cluster.state
     found = [
-        copy.copy(cluster.seen(record, state, now))
-        for key, record in all_visible(then, selection.kind.name).items()
+        copy.copy(cluster.record_as_of(record, state, now))
+        for key, record in visible_records_of(then, selection.kind.name).items()
         if key > after and key.startswith(prefix) and _may_match(selection.fields, record)
     ]
     found.sort(key=lambda record: record.key)
-    return found, counts_of(then, selection.kind.name, [record.key for record in found])
+    return found, pdb_statuses_of(then, selection.kind.name, [record.key for record in found])
 
 
 def _may_match(fields: FieldSelector, record: Visible) -> bool:
@@ -237,7 +237,7 @@ def _may_match(fields: FieldSelector, record: Visible) -> bool:
 def _selected(
     cluster: Cluster, selection: Selection, records: list[Visible], counts: Mapping[str, BudgetCounts]
 ) -> Iterator[dict[str, Any]]:
-    for shown in cluster.shown_records(records, counts):
+    for shown in cluster.render_records(records, counts):
         if is_selected(selection, shown):
             yield shown
 

@@ -94,11 +94,11 @@ def get_object(
     """The object as it is in `view`. Raises NotFound."""
     kind, key = resource.kind, resource.kind.key_of(namespace, name)
     if view.state is not None:
-        shown = cluster.shown(kind, key, view.state, view.now)
+        shown = cluster.get_object(kind, key, view.state, view.now)
     else:
         with cluster.lock:
             cluster.refresh()
-            shown = cluster.shown(kind, key)
+            shown = cluster.get_object(kind, key)
     if shown is None:
         raise not_found(kind, name)
     return resource.shown(shown)

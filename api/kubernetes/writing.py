@@ -22,7 +22,7 @@ from ganger.domain.admission.configuration.write import CONFIGURATION
 from ganger.domain.errors import BadRequest, NotFound
 from ganger.domain.kube.kinds import POD, Kind, conflict, not_found
 from ganger.worker.batch import Batch, ObjectRead, RequestOutcome
-from ganger.worker.requests import Answer
+from ganger.worker.requests import RequestReply
 
 
 class Preconditions(msgspec.Struct, frozen=True, rename="camel"):
@@ -209,13 +209,13 @@ def is_dry_run(values: list[str] | None) -> bool:
 
 async def _ask(
     served: Served, admit: Callable[[Batch], RequestOutcome], *, about: str | None, dry_run: bool
-) -> Answer:
+) -> RequestReply:
     future = served.requests.submit(admit, about=about, dry_run=dry_run, user=served.user)
     # Shielded: the request is completed even if the client does not wait for the answer.
     return await asyncio.shield(asyncio.wrap_future(future))
 
 
-def _shown(resource: Resource, answer: Answer, code: int = 200) -> Response:
+def _shown(resource: Resource, answer: RequestReply, code: int = 200) -> Response:
     assert answer.shown is not None
     return json_reply(resource.shown(answer.shown), code=code, warnings=answer.outcome.warnings)
 

@@ -67,7 +67,7 @@ def attempts(
     if outcome is not None and outcome not in _OUTCOMES:
         raise bad_value("outcome", outcome, f"must be one of {', '.join(_OUTCOMES)}")
     check_reached(served.cluster, after, "after")
-    served.cluster.read_beginning()
+    served.cluster.refresh_if_empty()
     until = None if before is None else before - 1
     subject = None if entity is None else subject_of(request, entity)
     found = _attempts(served.cluster, subject, outcome, after, until, sight_of(request))

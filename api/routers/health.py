@@ -9,7 +9,7 @@ from prometheus_client import CONTENT_TYPE_LATEST
 from ganger.api.access import access_of, policy_of
 from ganger.api.clusters import AllClusters, Clusters
 from ganger.api.errors import log
-from ganger.worker.pool import worker_of
+from ganger.worker.pool import describe_worker
 
 router = APIRouter(tags=["health"])
 
@@ -30,7 +30,7 @@ async def readyz(request: Request, clusters: AllClusters) -> Response:
     failed = _ended(clusters)
     if clusters.workers is not None:
         paused = clusters.workers.paused.copy()
-        failed += [f"[-]{worker_of(name)} pauses: {error}" for name, error in paused.items()]
+        failed += [f"[-]{describe_worker(name)} pauses: {error}" for name, error in paused.items()]
     if clusters.health.failure is not None:
         failed.append(f"[-]the store cannot be used: {clusters.health.failure}")
     if clusters.store.change_feed.failure is not None:
@@ -49,7 +49,7 @@ async def metrics(request: Request, clusters: AllClusters) -> Response:
 
 def _ended(clusters: Clusters) -> list[str]:
     ended = {} if clusters.workers is None else clusters.workers.ended.copy()
-    return [f"[-]{worker_of(name)} has ended: {error}" for name, error in ended.items()]
+    return [f"[-]{describe_worker(name)} has ended: {error}" for name, error in ended.items()]
 
 
 def _reply(request: Request, failed: Sequence[str], code: int) -> Response:

@@ -98,7 +98,7 @@ def history_cluster_wide(
 
 def _job(cluster: Cluster, kind: str, namespace: str, name: str) -> Ref:
     """Raises NotFound."""
-    cluster.read_beginning()
+    cluster.refresh_if_empty()
     with state_in(cluster, None) as (state, _):
         found = JobFinder(cluster, state, namespace, only=True).here(kind, name)
     return found if isinstance(found, Ref) else job_behind(cluster, Ref.of(found[0].subject), kind, name)

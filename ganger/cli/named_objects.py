@@ -112,7 +112,7 @@ def existing(cluster: "Cluster", targets: Iterable[NamedObject]) -> list[tuple[K
 
     found = [(target.kind, target.key) for target in targets]
     for kind, key in found:
-        if cluster.shown(kind, key) is None:
+        if cluster.get_object(kind, key) is None:
             raise missing(cluster.state, kind, key)
     return found
 

@@ -23,7 +23,7 @@ from ganger.sources.reading.one_moment import two_lists
 from ganger.store.files.compression import open_archive, read_lines
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.folded_log import SMALL
+from ganger.worker.folded_log import SMALL_CLUSTER_SIZE
 from ganger.worker.listed_cluster import ListedCluster
 
 if TYPE_CHECKING:
@@ -96,7 +96,7 @@ def _filled(
             lambda done: bar(done, None if is_log else tally.read.total()),
             tally.declarations,
         )
-        if len(cluster.state.pods) > SMALL:
+        if len(cluster.state.pods) > SMALL_CLUSTER_SIZE:
             gc.freeze()
     tell_what_was_read(tally, unread, clock.now(), missing_in(cluster), log=is_log, of=cluster.state.observed)
     return cluster

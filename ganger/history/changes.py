@@ -16,11 +16,11 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import (
     SystemClass,
     Visible,
-    as_shown,
-    body_of,
-    counts_of,
+    as_api_object,
+    pdb_statuses_of,
     record_at,
-    visible_of,
+    stored_manifest_of,
+    visible_record_of,
 )
 
 POD = "Pod"
@@ -153,10 +153,10 @@ def _that_have_reported(state: State, kind: str, key: str, at: int) -> Iterator[
 
 
 def _remember(state: State, kind: str, key: str, now: int) -> Remembered | None:
-    record = visible_of(state, kind, key)
+    record = visible_record_of(state, kind, key)
     if record is None:
         return None
-    count = counts_of(state, kind, (key,)).get(key)
+    count = pdb_statuses_of(state, kind, (key,)).get(key)
     return Remembered(copy.copy(record_at(state, record, now)), count)
 
 
@@ -178,4 +178,4 @@ def _shown(step: Step, manifests: Mapping[int, Mapping[str, Any]]) -> ObjectVers
 
 
 def _as_shown(side: Remembered, manifests: Mapping[int, Mapping[str, Any]]) -> dict[str, Any]:
-    return as_shown(side.record, body_of(side.record, manifests.__getitem__), side.count)
+    return as_api_object(side.record, stored_manifest_of(side.record, manifests.__getitem__), side.count)

@@ -86,7 +86,7 @@ def history(
     that existed in it, or came with its end.
     """
     subject = f"{kind.name}/{key}"
-    cluster.read_beginning()
+    cluster.refresh_if_empty()
     gaps = () if cluster.state.observed is None else gap_entries(cluster, subject, since, until)
     later_gaps = [entry for entry in gaps if entry.position > after]
     if since is not None:

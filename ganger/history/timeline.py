@@ -296,7 +296,7 @@ def _totals_at(
             kept.popleft()
         known = kept[0] if kept and kept[0].at <= time else folded.at(time)
         yield known.position, known.totals
-    cluster.past_totals.keep(folded.new)
+    cluster.past_totals.save_samples(folded.new)
 
 
 class _Folded:
@@ -315,7 +315,7 @@ class _Folded:
         cluster, log = self._cluster, self._cluster.log
         position = log.position_at(time)
         state = self._state
-        state = cluster.state_at(position) if state is None else cluster.moved_on(state, position)
+        state = cluster.state_at(position) if state is None else cluster.advance_state(state, position)
         following = log.get(position + 1)
         next_at = BEYOND if following is None else following.at
         self._state = state

@@ -12,7 +12,7 @@ from ganger.domain.nodes.plugins.installed import load_with
 from ganger.library.arguments import StrPath, quietly
 from ganger.library.opened_cluster import OpenedCluster
 from ganger.store.location import names_store
-from ganger.worker.load_plugins import plugin_in_packages
+from ganger.worker.load_plugins import load_installed_plugin
 
 
 def open(  # noqa: A001 - as in `gzip.open`
@@ -31,7 +31,7 @@ def open(  # noqa: A001 - as in `gzip.open`
     `context` and `kubeconfig` name a running cluster, as for kubectl. Names are looked for in `namespace`
     first. `kinds` are the files of `--kinds`. Raises GangerError, with the message of the command.
     """
-    load_with(plugin_in_packages)
+    load_with(load_installed_plugin)
     with quietly():
         settings = _settings(source, cluster, context, kubeconfig)
         if kinds is not None:

@@ -24,7 +24,7 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_node, read_template
 from ganger.simulate.traces import NAMESPACE, Trace
-from ganger.worker.clocks import START
+from ganger.worker.clocks import VIRTUAL_START_US
 
 _NEVER_STARTED = "never started in the trace"
 
@@ -309,7 +309,7 @@ def load_of_trace(trace: Trace) -> Load:
                 known[like] = templates.of(job.pod(job.name, requests), without=("schedulingGroup",)), groups
             template, groups = known[like]
             pods.append(Pods(template, count, run_us, 0 if groups else None, is_measured=is_measured))
-        at = START + int(job.submit_s * SECOND)
+        at = VIRTUAL_START_US + int(job.submit_s * SECOND)
         jobs.append(
             Job(
                 name=job.name,
@@ -325,7 +325,7 @@ def load_of_trace(trace: Trace) -> Load:
             )
         )
     return Load(
-        begin_us=START,
+        begin_us=VIRTUAL_START_US,
         nodes=tuple(Node(each["metadata"]["name"], canonical_json(each)) for each in trace.nodes),
         templates=tuple(templates),
         jobs=tuple(jobs),

@@ -42,7 +42,7 @@ from ganger.store.fair_lock import FairLock
 from ganger.worker.batch import Batch
 from ganger.worker.clocks import Clock
 from ganger.worker.cluster import random_uid
-from ganger.worker.cycle_worker import UNHURRIED, Limits, Listener, Worker, earliest
+from ganger.worker.cycle_worker import VIRTUAL_TIME_LIMITS, Limits, Listener, Worker, earliest
 
 
 class UnloggedCluster:
@@ -283,7 +283,7 @@ class SkippingWorker(Worker):
         self,
         cluster: UnloggedCluster,
         *,
-        limits: Limits = UNHURRIED,
+        limits: Limits = VIRTUAL_TIME_LIMITS,
         has_writes: Callable[[], bool] = lambda: False,
     ) -> None:
         super().__init__(cluster, limits=limits, pod_gc=False)
@@ -304,7 +304,7 @@ class SkippingWorker(Worker):
         state, now = self.cluster.state, self.cluster.clock.now()
         if not now % SECOND and pod.spec.deadline_s is None and unit_priority(state, pod) >= highest_priority:
             pod.phase, pod.started_us = "Running", now
-            self._kubelet.plan(state, pod.key)
+            self._kubelet.plan_transition(state, pod.key)
 
     def _decide_under_policy(self, state: State, now: int) -> bool:
         """As `Worker.decide_due`, but it looks for no decision where there can be none."""

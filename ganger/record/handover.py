@@ -13,7 +13,7 @@ from ganger.record.obstacles import Obstacle
 from ganger.record.writer import Reconciler
 from ganger.store.leases import UNSETTLED, acquire, release, standing_of
 from ganger.worker.cluster import Cluster
-from ganger.worker.peers import TTL_S, Peers, own_name
+from ganger.worker.peers import TTL_S, Peers, new_process_name
 
 LOOK_S: Final = 0.25
 """How often a process checks a lease that another process has."""
@@ -73,4 +73,4 @@ def refuse_while_scheduled(cluster: Cluster) -> None:
                 f"cluster {stream!r} has a running scheduler, which records it too ({found.holder}): "
                 "stop that first"
             )
-    release(store, {acquire(store, stream, own_name(), abandoned=first.epoch): UNSETTLED})
+    release(store, {acquire(store, stream, new_process_name(), abandoned=first.epoch): UNSETTLED})

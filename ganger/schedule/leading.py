@@ -19,7 +19,7 @@ from ganger.store.engine import Store
 from ganger.store.errors import LeaseHeld, StaleEpoch, StoreError
 from ganger.store.leases import UNSETTLED, Lease, acquire, release, renew, standing_of
 from ganger.worker.peers import TTL_S, Peers
-from ganger.worker.pool import BEAT_S
+from ganger.worker.pool import HEARTBEAT_INTERVAL_S
 
 TRUSTED_S: Final = TTL_S * 2 / 3
 """How long after the beginning of its last heartbeat a leader may send requests."""
@@ -92,13 +92,13 @@ class Lead:
             self._until_s, self._failure = began + TRUSTED_S, _UNCONFIRMED
 
     def _beat(self) -> None:
-        pause_s = BEAT_S
+        pause_s = HEARTBEAT_INTERVAL_S
         while not self._ended.wait(pause_s):
             if self.is_useless():
                 self._failure, pause_s = _OFFERED, LOOK_S
             else:
                 self.renew()
-                pause_s = BEAT_S
+                pause_s = HEARTBEAT_INTERVAL_S
 
 
 class Candidate:
@@ -133,7 +133,7 @@ class Candidate:
             if began >= self._checked_until_s:
                 with self._store.writing() as connection:
                     self._store.backend.lock_stream(connection, self._stream)
-                self._checked_until_s = began + BEAT_S
+                self._checked_until_s = began + HEARTBEAT_INTERVAL_S
             return None
         self._waits_for = None
         return Lead(self._store, lease, holder, began, self._steady)

@@ -24,7 +24,7 @@ from ganger.schedule.requests import Requests, ServerAnswer, WriteRequest
 from ganger.sources.api_server.watches import number_of_version
 from ganger.worker.clocks import wall_us
 from ganger.worker.peers import TTL_S, Peers
-from ganger.worker.pool import BEAT_S
+from ganger.worker.pool import HEARTBEAT_INTERVAL_S
 
 _APPLY: Final = "application/apply-patch+yaml"
 _OTHER_LEASES: Final = {"default-scheduler": "kube-scheduler"}
@@ -102,7 +102,9 @@ class NameLease:
         self._asked = request.method, self._requests.send(request._replace(urgent=True, lane=self._path))
 
     def _handle_answer(self, method: str, answer: ServerAnswer) -> None:
-        self._due_s = self._steady() + (LOOK_S if self._version is None and not self._is_unknown else BEAT_S)
+        self._due_s = self._steady() + (
+            LOOK_S if self._version is None and not self._is_unknown else HEARTBEAT_INTERVAL_S
+        )
         if answer.ok and method == "GET":
             self._take_or_wait(answer)
         elif answer.ok:
@@ -123,7 +125,7 @@ class NameLease:
         else:
             self._failure = _failed(self._name, answer)
             if answer.is_refusal:
-                self._due_s, self._is_unknown = self._steady() + BEAT_S, False
+                self._due_s, self._is_unknown = self._steady() + HEARTBEAT_INTERVAL_S, False
 
     def _take_or_wait(self, found: ServerAnswer) -> None:
         """Take the Lease if it is free or abandoned, or wait. Raises NameTaken if its holder renews it."""

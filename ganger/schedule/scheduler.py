@@ -50,8 +50,8 @@ from ganger.sources.api_server.errors import ClusterError
 from ganger.sources.api_server.identity import uid_of_cluster
 from ganger.store.errors import ClockWrong, StaleEpoch, StoreWentBack
 from ganger.worker.cluster import Cluster
-from ganger.worker.cycle_worker import LIVE, Decider
-from ganger.worker.peers import own_name
+from ganger.worker.cycle_worker import SERVER_LIMITS, Decider
+from ganger.worker.peers import new_process_name
 
 # A replica puts its own configuration into the log once, and never over a change made since it started.
 #
@@ -133,7 +133,7 @@ class Replica:
         self._role = role
         self._keep: Keep = keep
         self._steady = steady
-        self._name = own_name()
+        self._name = new_process_name()
         self._candidate = Candidate(cluster.log.store, cluster.log.stream, self._name, steady)
         self._watchdog = Watchdog(self.progress, self._probes)
         self.figures.obstacle = self._watchdog.obstacle
@@ -290,7 +290,7 @@ class Term:
         self._name_lease = name
         self._configuring = configuring
         self._figures = reporter.figures
-        self._decider = Decider(cluster, epoch=self.epoch, limits=LIVE, timed=reporter.figures.timed)
+        self._decider = Decider(cluster, epoch=self.epoch, limits=SERVER_LIMITS, timed=reporter.figures.timed)
         self._versions = ResourceVersions()
         self._stuck_pods = StuckPods()
         self._actuators = actuators(reporter)
@@ -346,7 +346,7 @@ class Term:
                 commit(facts)
         if cluster.position != position_before:  # the new events may cause more work
             return 0
-        due, now = self._decider.next_decision(), cluster.clock.now()
+        due, now = self._decider.next_decision_time(), cluster.clock.now()
         return math.inf if due is None else max(due - now, _SOONEST_US) / SECOND
 
     def _on_events(self, _: State, events: Sequence[Event]) -> None:

@@ -25,7 +25,7 @@ class ExpectedAllocation(msgspec.Struct, frozen=True, rename="camel", forbid_unk
 
 def check_claims(cluster: Cluster, expected: Mapping[str, Any]) -> Iterator[str]:
     """A claim that is expected as None must be neither allocated nor reserved. It may be deleted by now."""
-    claims = {name: claim for claim in cluster.shown_all(RESOURCE_CLAIM) for name in _names(claim)}
+    claims = {name: claim for claim in cluster.list_objects(RESOURCE_CLAIM) for name in _names(claim)}
     for name, wanted in msgspec.convert(expected, dict[str, ExpectedAllocation | None]).items():
         if name in claims:
             differences = _differences(claims[name].get("status") or {}, wanted)
@@ -77,7 +77,7 @@ def _device(result: Mapping[str, Any]) -> str:
 
 def check_volume(cluster: Cluster, key: str, wanted: str | bool | None) -> Iterator[str]:
     """`wanted` is the volume of the claim, True for any volume, or None if it must not be bound."""
-    claim = cluster.shown(PERSISTENT_VOLUME_CLAIM, key)
+    claim = cluster.get_object(PERSISTENT_VOLUME_CLAIM, key)
     if (
         claim is None
         and not wanted
@@ -91,7 +91,7 @@ def check_volume(cluster: Cluster, key: str, wanted: str | bool | None) -> Itera
 
 def check_selected_node(cluster: Cluster, key: str, node: str) -> Iterator[str]:
     """The claim must be promised to `node`, and not be bound."""
-    claim = cluster.shown(PERSISTENT_VOLUME_CLAIM, key)
+    claim = cluster.get_object(PERSISTENT_VOLUME_CLAIM, key)
     if claim is None or _volume(claim) is not None or _annotation(claim, SELECTED_NODE) != node:
         yield f"expected PersistentVolumeClaim {key} with the selected node {node}, it {_standing(claim)}"
 

@@ -32,7 +32,7 @@ from ganger.store.engine import Store
 from ganger.store.files.compression import read_whole
 from ganger.why.question import why
 from ganger.worker import podgc
-from ganger.worker.clocks import START, VirtualClock
+from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 from ganger.worker.error_status import status_code
@@ -145,7 +145,7 @@ class _ScenarioRun:
     """A running scenario."""
 
     def __init__(self, store: Store, stream: str, *, pod_gc: bool) -> None:
-        self.clock = VirtualClock(START)
+        self.clock = VirtualClock(VIRTUAL_START_US)
         uids = count(1)
         self.cluster = Cluster.open(
             store, stream, clock=self.clock, new_uid=lambda: f"00000000-0000-4000-8000-{next(uids):012x}"
@@ -326,7 +326,7 @@ class _ScenarioRun:
         gate, too.
         """
         found, key = _object(kind, name)
-        shown = self.cluster.shown(found, key)
+        shown = self.cluster.get_object(found, key)
         if shown is None:
             return []
         texts, state = [_messages(shown)], self.cluster.state
@@ -351,7 +351,7 @@ class _ScenarioRun:
         return [] if active == wanted else [f"expected the active queue to be {wanted}, got {active}"]
 
     def shown(self, kind: str, name: str) -> dict[str, Any] | None:
-        return self.cluster.shown(*_object(kind, name))
+        return self.cluster.get_object(*_object(kind, name))
 
 
 _STEPS: dict[str, Callable[[_ScenarioRun, Any], list[str]]] = {

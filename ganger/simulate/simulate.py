@@ -15,7 +15,7 @@ from ganger.simulate.job_controller import JobController, SimulatedJob, uids
 from ganger.simulate.trace_jobs import Job, priority_class
 from ganger.simulate.traces import Trace
 from ganger.worker.batch import Batch
-from ganger.worker.clocks import START, VirtualClock
+from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 
@@ -77,13 +77,13 @@ def simulate(
     kept = trace.nodes[:nodes]
     jobs = [job for job in trace.jobs if job.duration_s is not None]
     simulation = _Simulation(cluster, clock)
-    clock.advance_to(START)
+    clock.advance_to(VIRTUAL_START_US)
     if config is not None and (config := config.for_scheduler(DEFAULT_SCHEDULER)) != cluster.state.config:
         cluster.append([config], actor=ACTOR)
     priorities = sorted({job.priority for job in jobs})
     cluster.apply([*kept, *map(priority_class, filter(None, priorities))], actor=ACTOR)
     for number, job in enumerate(jobs, 1):
-        simulation.await_arrival(START + job.submit_s * SECOND // speedup)
+        simulation.await_arrival(VIRTUAL_START_US + job.submit_s * SECOND // speedup)
         simulation.submit(job, may_be_victim=job.priority < priorities[-1])
         if progress is not None:
             progress(number, len(jobs))
@@ -138,7 +138,7 @@ class _Simulation(JobController[SimulatedJob]):
         cluster.append(batch.payloads, actor=ACTOR)
 
     def summary(self, *, nodes: int, jobs: int, skipped: int) -> SimulationSummary:
-        end = max(self._cluster.state.at, START)
+        end = max(self._cluster.state.at, VIRTUAL_START_US)
         waits = {gang: sum(life.wait(end)) for gang, life in self._gangs.items() if life.started is not None}
         longest, ordered = (
             max(waits, key=lambda gang: (waits[gang], gang), default=None),
@@ -158,7 +158,7 @@ class _Simulation(JobController[SimulatedJob]):
             longest=longest,
             first_rejection=None if longest is None else self._first_rejection.get(longest),
             gpu_permille=allocated * 1000 // allocatable if allocatable else None,
-            span_us=end - START,
+            span_us=end - VIRTUAL_START_US,
         )
 
     def _note_rejections(self, _: State, events: Sequence[Event]) -> None:

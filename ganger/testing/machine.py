@@ -51,7 +51,7 @@ from ganger.testing.readable_actions import readable
 from ganger.testing.rules import RuleCheck
 from ganger.testing.situations import SITUATIONS, Overtake, Restart, Work, steps_of
 from ganger.testing.strategies import CLASSES, MACHINE_ACTIONS, contests
-from ganger.worker.clocks import START, VirtualClock
+from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Limits, Worker, bounded_steps
 
@@ -103,7 +103,7 @@ class ClusterMachine(RuleBasedStateMachine):
         self._rules = RuleCheck()
         self.store = store
         self.stream = f"machine-{next(_streams)}"
-        self.clock = VirtualClock(START)
+        self.clock = VirtualClock(VIRTUAL_START_US)
         self._uids = count(1)
         self.open()
         if self.configuration is not None:

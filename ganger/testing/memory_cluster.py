@@ -22,7 +22,7 @@ from ganger.worker.batch import Batch, RequestOutcome
 from ganger.worker.controllers.manager import ControllerManager
 from ganger.worker.cycle_worker import bounded_steps
 from ganger.worker.kubelet import Kubelet
-from ganger.worker.object_views import as_stored, record_of
+from ganger.worker.object_views import as_admission_object, record_of
 
 
 class MemoryCluster(MemoryLog):
@@ -44,8 +44,8 @@ class MemoryCluster(MemoryLog):
         super().append(*payloads)
         if payloads:
             self.batches.append(before + 1)
-            self.kubelet.observe(self.state, self.events[before:])
-            self.controllers.observe(self.state, self.events[before:])
+            self.kubelet.plan_for_events(self.state, self.events[before:])
+            self.controllers.enqueue_for_events(self.state, self.events[before:])
         return self
 
     def manifest_at(self, position: int) -> Manifest:
@@ -59,7 +59,7 @@ class MemoryCluster(MemoryLog):
     def stored(self, kind: str, key: str) -> Manifest | None:
         """The object as stored; None if it does not exist."""
         record = record_of(self.state, kind, key)
-        return None if record is None else as_stored(record, self.manifest_at(record.manifest))
+        return None if record is None else as_admission_object(record, self.manifest_at(record.manifest))
 
     def apply(self, manifests: Sequence[Manifest]) -> list[RequestOutcome]:
         """Create or update objects as one batch. Raises a Refused, and changes nothing, if one is refused."""
@@ -88,12 +88,12 @@ class MemoryCluster(MemoryLog):
         while (due := self.kubelet.next_due(self.state)) is not None and due <= self.now:
             next(steps)
             batch = self._batch()
-            self.kubelet.act(self.state, batch, self.now)
+            self.kubelet.run_due_transitions(self.state, batch, self.now)
             self.append(*batch.payloads)
         while self.controllers.has_work:
             next(steps)
             batch = self._batch()
-            self.controllers.act(self.state, batch)
+            self.controllers.reconcile_next(self.state, batch)
             self.append(*batch.payloads)
         self.append(*new_stuck_events(self.state, self.now))
         if self.state.assumed:

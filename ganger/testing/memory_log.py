@@ -15,7 +15,7 @@ from ganger.why.answer.explanation import Explanation
 from ganger.why.explaining.explain import attempt_at, explain
 from ganger.why.explaining.question import Binding
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
-from ganger.worker.clocks import START
+from ganger.worker.clocks import VIRTUAL_START_US
 from ganger.worker.cycle_worker import bounded_steps
 
 
@@ -40,7 +40,7 @@ class MemoryLog:
     def __init__(self, *manifests: Manifest) -> None:
         self.events: list[ev.Event] = []
         self.state = State()
-        self.now = START
+        self.now = VIRTUAL_START_US
         self.add(*manifests)
 
     def add(self, *manifests: Manifest) -> "MemoryLog":

@@ -10,7 +10,7 @@ from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.nodes.plugins.installed import install, installed, load_with
 from ganger.replay.replay import Source
 from ganger.testing.lines import events_of, first_state
-from ganger.worker.load_plugins import plugin_in_packages
+from ganger.worker.load_plugins import load_installed_plugin
 
 
 class OwnPlugin(NamedTuple):
@@ -42,13 +42,13 @@ def own_plugins(source: Source) -> list[OwnPlugin]:
     configurations = (first_state(source).config, *(event.payload for event in events_of(source)))
     enabled = (each.added_plugins for each in configurations if isinstance(each, SchedulerConfigured))
     names = sorted(set[str]().union(*enabled))
-    found = (installed(name) for name in names if plugin_in_packages(name) is None)
+    found = (installed(name) for name in names if load_installed_plugin(name) is None)
     return [OwnPlugin.of(type(each)) for each in found if each is not None]
 
 
 def install_all(plugins: Iterable[OwnPlugin]) -> None:
     """Make `plugins` and those of installed packages available in this process."""
-    load_with(plugin_in_packages)
+    load_with(load_installed_plugin)
     for name, folder in plugins:
         if folder and folder not in sys.path:
             sys.path.append(folder)

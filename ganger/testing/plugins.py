@@ -27,7 +27,7 @@ from ganger.testing.lines import log_of, manifest_in
 from ganger.testing.manifests import Manifest, key_of
 from ganger.testing.memory_log import fact
 from ganger.testing.own_plugins import OwnPlugin
-from ganger.worker.clocks import START
+from ganger.worker.clocks import VIRTUAL_START_US
 
 Plugin: TypeAlias = type[NodeFilter | NodeScore]
 Answer: TypeAlias = dict[str, Any]
@@ -43,7 +43,9 @@ def assert_same_answers(
     These processes import the class, so it must be at the top of a module.
     """
     placed = (pod | {"metadata": {"namespace": "default"} | pod["metadata"]} for pod in pods)
-    events = [ev.Event(position, START, fact(each)) for position, each in enumerate((*nodes, *placed), 1)]
+    events = [
+        ev.Event(position, VIRTUAL_START_US, fact(each)) for position, each in enumerate((*nodes, *placed), 1)
+    ]
     assert_none(plugin_difference(plugin, events, seeds), log_of(events), [OwnPlugin.of(plugin)])
 
 

@@ -106,7 +106,7 @@ def _state_and_time(
     A quick question about the newest State of a simulated cluster is answered under the cluster's lock. Any
     other question about the newest State gets a fork, so that the lock is free meanwhile.
     """
-    cluster.read_beginning()
+    cluster.refresh_if_empty()
     if position is not None:
         state = cluster.state_at(position)
         at = state.at if now is None else now

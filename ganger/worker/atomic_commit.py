@@ -55,7 +55,7 @@ class CommittingLog(FoldedLog):
         with self.lock:
             at = self.clock.now()
             appended = self._log_for_append().append(
-                _drafts(decision),
+                _decision_drafts(decision),
                 at=at,
                 epoch=epoch,
                 snapshot_position=decision.snapshot,
@@ -64,7 +64,7 @@ class CommittingLog(FoldedLog):
                     for stored in tail
                 ),
             )
-            return self._fold_own(decision.payloads, appended.first, at)
+            return self._fold_appended(decision.payloads, appended.first, at)
 
     def commit_run(self, decisions: "Iterable[Decision]", *, epoch: int | None = None) -> list[Event]:
         """Append decisions in one transaction, each as a batch of its own.
@@ -76,7 +76,7 @@ class CommittingLog(FoldedLog):
         with self.lock:
             start_position = self.state.position
             try:
-                batches, events = self._assume(decisions, epoch)
+                batches, events = self._fold_uncommitted(decisions, epoch)
                 for outcome in self._log_for_append().append_all(batches, expected=start_position):
                     if isinstance(outcome, GangerError):
                         raise outcome
@@ -110,7 +110,7 @@ class CommittingLog(FoldedLog):
             )
             if appended.replayed:
                 return []
-            return self._fold_own(payloads, appended.first, at)
+            return self._fold_appended(payloads, appended.first, at)
 
     def append_observed(
         self, payloads: Sequence[Payload], alongside: Alongside | None = None, *, listing: bool = False
@@ -136,7 +136,7 @@ class CommittingLog(FoldedLog):
                 self._publish(events, listing=listing)
                 return events[len(events) - len(payloads) :]
 
-    def _assume(
+    def _fold_uncommitted(
         self, decisions: "Iterable[Decision]", epoch: int | None
     ) -> tuple[list[AppendedBatch], list[Event]]:
         """Fold `decisions` before they are durable, without calling listeners. Returns batches and events."""
@@ -144,8 +144,8 @@ class CommittingLog(FoldedLog):
         events: list[Event] = []
         for decision in decisions:
             at = self.clock.now()
-            batches.append(AppendedBatch(drafts=_drafts(decision), at=at, epoch=epoch))
-            new = _events(decision.payloads, self.state.position + 1, at)
+            batches.append(AppendedBatch(drafts=_decision_drafts(decision), at=at, epoch=epoch))
+            new = _numbered_events(decision.payloads, self.state.position + 1, at)
             self._fold(new)
             events += new
         return batches, events
@@ -169,7 +169,7 @@ class CommittingLog(FoldedLog):
         folding = False
 
         def catch_up() -> list[AppendedBatch]:
-            events.extend(self._read(start_position))
+            events.extend(self._read_events(start_position))
             self._fold(events)
             results[:], admitted[:] = admit_again()
             return [each.batch for each in admitted]
@@ -183,7 +183,7 @@ class CommittingLog(FoldedLog):
                 if isinstance(outcome, GangerError):
                     results[each.request] = outcome
                 elif not outcome.replayed:
-                    new = _events(each.payloads, outcome.first, each.batch.at)
+                    new = _numbered_events(each.payloads, outcome.first, each.batch.at)
                     try:
                         self._fold(new)
                     except Exception as error:
@@ -203,11 +203,11 @@ class CommittingLog(FoldedLog):
             raise
         return events
 
-    def _fold_own(self, payloads: Sequence[Payload], first: int, at: int) -> list[Event]:
+    def _fold_appended(self, payloads: Sequence[Payload], first: int, at: int) -> list[Event]:
         """Fold events that this process has just appended, without reading them from the log."""
         if first != self.state.position + 1:  # another process has appended events before these
             return self.refresh()
-        events = _events(payloads, first, at)
+        events = _numbered_events(payloads, first, at)
         self._fold_and_publish(events)
         return events
 
@@ -218,9 +218,9 @@ class CommittingLog(FoldedLog):
         return self.log
 
 
-def _drafts(decision: "Decision") -> list[Draft]:
+def _decision_drafts(decision: "Decision") -> list[Draft]:
     return [draft_event(payload, actor=SCHEDULER, cause=decision.cause) for payload in decision.payloads]
 
 
-def _events(payloads: Sequence[Payload], first: int, at: int) -> list[Event]:
+def _numbered_events(payloads: Sequence[Payload], first: int, at: int) -> list[Event]:
     return [Event(position, at, payload) for position, payload in enumerate(payloads, first)]

@@ -17,14 +17,14 @@ from ganger.domain.state.objects import TERMINAL_PHASES, Group, PriorityClassFac
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_priority_class
 from ganger.worker.object_views import (
-    as_shown,
-    as_stored,
-    body_of,
-    counts_of,
+    as_admission_object,
+    as_api_object,
+    pdb_statuses_of,
     record_at,
     record_of,
     records_of,
-    visible_of,
+    stored_manifest_of,
+    visible_record_of,
 )
 
 Result = TypeVar("Result")
@@ -54,7 +54,7 @@ class Request(msgspec.Struct, Generic[Result], frozen=True):
     user: str | None = None
 
 
-class Mark(msgspec.Struct, frozen=True):
+class Savepoint(msgspec.Struct, frozen=True):
     """A point in a batch: the number of payloads and the changed objects at that point."""
 
     count: int
@@ -92,11 +92,11 @@ class Batch:
         """The manifests that this batch has changed, by kind and key; None for a deleted object."""
         self._changed_classes: dict[str, None] = {}  # the PriorityClasses that were changed, in order
 
-    def mark(self) -> Mark:
-        """The current point, for `back_to`."""
-        return Mark(len(self.payloads), dict(self._changed))
+    def savepoint(self) -> Savepoint:
+        """The current point, for `roll_back_to`."""
+        return Savepoint(len(self.payloads), dict(self._changed))
 
-    def back_to(self, mark: Mark) -> None:
+    def roll_back_to(self, mark: Savepoint) -> None:
         """Undo all changes after `mark`."""
         del self.payloads[mark.count :]
         self._changed = mark.done
@@ -107,10 +107,10 @@ class Batch:
         """The object with the changes of this batch; None if it does not exist."""
         if (kind, key) in self._changed:
             return self._changed[kind, key]
-        record = visible_of(self._state, kind, key)
+        record = visible_record_of(self._state, kind, key)
         if record is None:
             return None
-        return as_stored(record, body_of(record, self._manifest_at))
+        return as_admission_object(record, stored_manifest_of(record, self._manifest_at))
 
     def keys_of(self, kind: str) -> list[str]:
         """The keys of all objects of a kind, with the changes of this batch."""
@@ -122,19 +122,19 @@ class Batch:
 
     def resource_version(self, kind: str, key: str) -> str | None:
         """The position of the object's last change; None if this batch changed it."""
-        record = visible_of(self._state, kind, key)
+        record = visible_record_of(self._state, kind, key)
         return None if record is None or (kind, key) in self._changed else str(record.revision)
 
     def read(self, kind: str, key: str) -> ObjectRead | None:
         """The object with the changes of this batch, as read and as stored; None if it does not exist."""
-        record = visible_of(self._state, kind, key)
+        record = visible_record_of(self._state, kind, key)
         if record is None or (kind, key) in self._changed:
             stored = self.get(kind, key)
             return None if stored is None else ObjectRead(stored, stored)
-        manifest = body_of(record, self._manifest_at)
-        count = counts_of(self._state, kind, [key]).get(key)
-        shown = as_shown(record_at(self._state, record, self.now), manifest, count)
-        return ObjectRead(shown, as_stored(record, manifest))
+        manifest = stored_manifest_of(record, self._manifest_at)
+        count = pdb_statuses_of(self._state, kind, [key]).get(key)
+        shown = as_api_object(record_at(self._state, record, self.now), manifest, count)
+        return ObjectRead(shown, as_admission_object(record, manifest))
 
     def priority_classes(self) -> Mapping[str, PriorityClassFacts]:
         """All PriorityClasses by name."""
@@ -231,26 +231,26 @@ class Batch:
 
     def delete(self, kind: Kind, key: str, *, grace: int | None = None) -> RequestOutcome:
         """Delete an object as a user does, with protection and grace period."""
-        return self._remove(delete(self, kind, key, now=self.now, grace=grace))
+        return self._add_removal(delete(self, kind, key, now=self.now, grace=grace))
 
     def remove(self, kind: Kind, key: str) -> None:
         """Remove an existing object at once, whatever its finalizers are."""
-        self._remove(Removal(kind=kind, key=key, object=None))
+        self._add_removal(Removal(kind=kind, key=key, object=None))
 
     def end_pod(self, key: str) -> RequestOutcome:
         """End a terminating Pod, as the kubelet does."""
-        return self._remove(ended(self, key))
+        return self._add_removal(ended(self, key))
 
-    def observe_pod(self, key: str, status: dict[str, Any]) -> None:
+    def set_pod_status(self, key: str, status: dict[str, Any]) -> None:
         """Set `phase` and `startTime` of a Pod, as the kubelet does."""
         pod = self._state.pods[key]
         self.payloads.append(
             ev.PodUpdated(key=key, group=pod.group, node=pod.node, status=msgspec.Raw(canonical_json(status)))
         )
         if status["phase"] in TERMINAL_PHASES and pod.group in self._state.deleting_groups:
-            stored = as_stored(pod, self._manifest_at(pod.manifest))
+            stored = as_admission_object(pod, self._manifest_at(pod.manifest))
             self._changed["Pod", key] = {**stored, "status": status}
-            self._release(POD_GROUP, pod.group)
+            self._finish_group_deletion(POD_GROUP, pod.group)
 
     def overwrite(self, kind: Kind, key: str, manifest: dict[str, Any]) -> None:
         """Replace an existing object with its status, as a simulated controller does: without admission.
@@ -261,43 +261,43 @@ class Batch:
         if kind is not POD and metadata.get("deletionTimestamp") and not metadata.get("finalizers"):
             self.remove(kind, key)
         elif manifest != self.get(kind.name, key):
-            self._record(kind, key, manifest)
+            self._record_change(kind, key, manifest)
             self.payloads.append(_object_payload(kind, "Updated", key, manifest))
 
     def _add_admitted(self, admitted: admit.Admitted) -> RequestOutcome:
         """Add the payloads for an object that has passed admission."""
         kind, key = admitted.kind, admitted.key
         if admitted.gone:
-            return self._remove(Removal(kind=kind, key=key, object=None))
+            return self._add_removal(Removal(kind=kind, key=key, object=None))
         if admitted.change != "unchanged":
             # The PodGroups that the object needs come first in the log, so that a replay finds them.
-            for group in list(_groups_needed(self, kind, admitted.object)):
+            for group in list(_pod_groups_to_apply(self, kind, admitted.object)):
                 self.apply(group, namespace=None)
             known = (kind.name, key) in self._changed or record_of(self._state, kind.name, key) is not None
             suffix = "Updated" if known and admitted.change != "created" else "Added"
-            self._record(kind, key, admitted.object)
+            self._record_change(kind, key, admitted.object)
             self.payloads.append(_object_payload(kind, suffix, key, admitted.object))
             if kind is POD:
                 self._release_group_of(admitted.object)
         return RequestOutcome(kind, key, admitted.change, admitted.object, admitted.warnings)
 
-    def _remove(self, removal: Removal) -> RequestOutcome:
+    def _add_removal(self, removal: Removal) -> RequestOutcome:
         """Add the payloads for a deletion. The object is terminating if `removal` has a manifest, or gone."""
         kind, key = removal.kind, removal.key
         before = self.get(kind.name, key)
         assert before is not None
         if kind is POD:
-            before = self.with_group(key, before)
+            before = self.with_scheduling_group(key, before)
         if removal.object is not None:
             if removal.changed:
                 self.payloads.append(self._terminating_payload(removal, before))
-            self._record(kind, key, removal.object)
+            self._record_change(kind, key, removal.object)
             return RequestOutcome(kind, key, "terminating", removal.object)
         # A Workload's generated PodGroups are removed with it. The removal of a Pod or a group may let its
         # terminating parent go too.
-        for name in _groups_made_of(self, before) if kind is WORKLOAD else ():
+        for name in _groups_of_workload(self, before) if kind is WORKLOAD else ():
             self.remove(POD_GROUP, POD_GROUP.key_of(before["metadata"]["namespace"], name))
-        self._record(kind, key, None)
+        self._record_change(kind, key, None)
         self.payloads.append(_deleted_payload(kind, key, before))
         if kind is POD:
             self._release_group_of(before)
@@ -305,7 +305,7 @@ class Batch:
             self._release_parent_of(before)
         return RequestOutcome(kind, key, "deleted", None)
 
-    def with_group(self, key: str, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
+    def with_scheduling_group(self, key: str, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
         """A Pod's manifest with `schedulingGroup` filled in, which Pods of other systems' gangs lack."""
         pod = self._state.pods.get(key)
         if pod is None or pod.group is None or pod.uid != manifest["metadata"].get("uid"):
@@ -325,7 +325,7 @@ class Batch:
             fields["object"] = msgspec.Raw(canonical_json(removal.object))
         return ev.PAYLOADS[f"{removal.kind.name}Updated"](**fields)
 
-    def _record(self, kind: Kind, key: str, manifest: dict[str, Any] | None) -> None:
+    def _record_change(self, kind: Kind, key: str, manifest: dict[str, Any] | None) -> None:
         self._changed[kind.name, key] = manifest
         if kind is PRIORITY_CLASS:
             self._changed_classes[key] = None
@@ -333,21 +333,21 @@ class Batch:
     def _release_group_of(self, pod: Mapping[str, Any]) -> None:
         group = _group_of(pod)
         if group is not None:
-            self._release(POD_GROUP, group)
+            self._finish_group_deletion(POD_GROUP, group)
 
     def _release_parent_of(self, group: Mapping[str, Any]) -> None:
         parent = group["spec"].get("parentCompositePodGroupName")
         if parent is not None:
-            self._release(COMPOSITE_POD_GROUP, f"{group['metadata']['namespace']}/{parent}")
+            self._finish_group_deletion(COMPOSITE_POD_GROUP, f"{group['metadata']['namespace']}/{parent}")
 
-    def _release(self, kind: Kind, key: str) -> None:
+    def _finish_group_deletion(self, kind: Kind, key: str) -> None:
         """Finish the deletion of a terminating group, if no Pod or child group protects it any more."""
         record = record_of(self._state, kind.name, key)
         being_deleted = isinstance(record, Group) and record.deletion is not None
         if being_deleted or (kind.name, key) in self._changed:
             removal = release(self, kind, key)
             if removal is not None:
-                self._remove(removal)
+                self._add_removal(removal)
 
 
 def _is_active_member(pod: Mapping[str, Any], group: str) -> bool:
@@ -381,26 +381,28 @@ def _group_of(pod: Mapping[str, Any]) -> str | None:
 # The PodGroups that a simulated cluster makes for Pods with the `workloadRef` of Kubernetes 1.35.
 
 
-def _groups_needed(world: OtherObjects, kind: Kind, manifest: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
+def _pod_groups_to_apply(
+    world: OtherObjects, kind: Kind, manifest: Mapping[str, Any]
+) -> Iterator[dict[str, Any]]:
     """The PodGroups to apply because the admitted `manifest` is stored."""
-    if kind is POD and (named := _named_by(manifest)) is not None:
+    if kind is POD and (named := _workload_ref_names(manifest)) is not None:
         namespace, (owner, name, template) = manifest["metadata"]["namespace"], named
         workload = world.get(WORKLOAD.name, f"{namespace}/{owner}")
         is_missing = world.get(POD_GROUP.name, f"{namespace}/{name}") is None
         if workload is not None and is_missing and (group := group_in(workload, name, template)):
             yield group
-    elif kind is WORKLOAD and _is_of_1_35(manifest):
-        pods = filter(None, map(_named_by, _in_namespace_of(world, POD, manifest)))
+    elif kind is WORKLOAD and _is_v1alpha1(manifest):
+        pods = filter(None, map(_workload_ref_names, _in_namespace_of(world, POD, manifest)))
         gangs = {name: template for owner, name, template in pods if owner == manifest["metadata"]["name"]}
-        for name, template in sorted((gangs | _groups_made_of(world, manifest)).items()):
+        for name, template in sorted((gangs | _groups_of_workload(world, manifest)).items()):
             if (group := group_in(manifest, name, template)) is not None:
                 yield group
 
 
-def _groups_made_of(world: OtherObjects, workload: Mapping[str, Any]) -> dict[str, str]:
+def _groups_of_workload(world: OtherObjects, workload: Mapping[str, Any]) -> dict[str, str]:
     """The template of each PodGroup that was made of `workload`, by the name of the group."""
     groups = (
-        filter(_is_of_1_35, _in_namespace_of(world, POD_GROUP, workload)) if _is_of_1_35(workload) else ()
+        filter(_is_v1alpha1, _in_namespace_of(world, POD_GROUP, workload)) if _is_v1alpha1(workload) else ()
     )
     return {
         group["metadata"]["name"]: reference["templateName"]
@@ -410,7 +412,7 @@ def _groups_made_of(world: OtherObjects, workload: Mapping[str, Any]) -> dict[st
     }
 
 
-def _named_by(pod: Mapping[str, Any]) -> tuple[str, str, str] | None:
+def _workload_ref_names(pod: Mapping[str, Any]) -> tuple[str, str, str] | None:
     """The names of the Workload, the PodGroup and the template of a Pod with a `workloadRef`."""
     match pod["spec"]:
         case {
@@ -422,7 +424,7 @@ def _named_by(pod: Mapping[str, Any]) -> tuple[str, str, str] | None:
             return None
 
 
-def _is_of_1_35(manifest: Mapping[str, Any]) -> bool:
+def _is_v1alpha1(manifest: Mapping[str, Any]) -> bool:
     return alpha_version_of(manifest["metadata"].get("annotations")) == V1ALPHA1
 
 

@@ -11,7 +11,7 @@ from typing import Protocol
 
 from ganger.domain.kube.times import SECOND
 
-START = 1_767_225_600 * SECOND
+VIRTUAL_START_US = 1_767_225_600 * SECOND
 """2026-01-01T00:00:00Z, the default start of virtual time."""
 
 
@@ -49,7 +49,6 @@ class SystemClock:
         self._is_pinned = False
 
     def now(self) -> int:
-        """The current time."""
         if self._is_pinned:
             return self.steady() + max(self.offset_us, self._ahead_us)
         return max(self.wall(), self.steady() + self._ahead_us)

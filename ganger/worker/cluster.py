@@ -90,7 +90,7 @@ class Cluster(CommittingLog, ObjectViews):
 
         Raises a Refused, and appends nothing, if one of them is not admitted.
         """
-        return self._request(
+        return self._execute_one(
             lambda batch: [batch.apply(manifest, namespace=namespace) for manifest in manifests],
             actor=actor,
             dry_run=dry_run,
@@ -101,7 +101,7 @@ class Cluster(CommittingLog, ObjectViews):
         self, document: dict[str, Any], *, actor: str = USER, dry_run: bool = False
     ) -> "RequestOutcome":
         """Configure the scheduler by a whole KubeSchedulerConfiguration. Raises Invalid, BadRequest."""
-        return self._request(lambda batch: batch.configure(document), actor=actor, dry_run=dry_run)
+        return self._execute_one(lambda batch: batch.configure(document), actor=actor, dry_run=dry_run)
 
     def delete(
         self,
@@ -112,14 +112,16 @@ class Cluster(CommittingLog, ObjectViews):
         dry_run: bool = False,
     ) -> "list[RequestOutcome]":
         """Delete objects as one batch. Raises NotFound, and deletes nothing, if one does not exist."""
-        return self._request(
+        return self._execute_one(
             lambda batch: [batch.delete(kind, key, grace=grace) for kind, key in targets],
             actor=actor,
             dry_run=dry_run,
         )
 
-    def answer(self, requests: "Sequence[Request[Result]]", *, actor: str = USER) -> list[Result | Exception]:
-        """The results of independent requests. Each sees the ones before it, and is a batch of its own.
+    def execute_requests(
+        self, requests: "Sequence[Request[Result]]", *, actor: str = USER
+    ) -> list[Result | Exception]:
+        """Carry out independent requests. Each sees the ones before it, and is a batch of its own.
 
         All are committed in one transaction, so that many callers share one sync of the disk. If a request
         fails while it is admitted, encoded or folded, its result is the error, and the others are not
@@ -132,7 +134,8 @@ class Cluster(CommittingLog, ObjectViews):
                 self.refresh()
                 if self.is_observed:
                     raise Forbidden(
-                        f"{self.whose_record()}, and takes no changes: try them with `ganger whatif`"
+                        f"{self.describe_observed_cluster()}, "
+                        f"and takes no changes: try them with `ganger whatif`"
                     )
                 results, admitted = admit_all()
                 if not admitted:
@@ -165,7 +168,7 @@ class Cluster(CommittingLog, ObjectViews):
             if index in unfoldable:
                 results.append(unfoldable[index])
                 continue
-            mark = batch.mark()
+            mark = batch.savepoint()
             try:
                 result = request.admit(batch)
                 payloads = [] if request.dry_run else batch.payloads[mark.count :]
@@ -175,16 +178,16 @@ class Cluster(CommittingLog, ObjectViews):
                 appended = AppendedBatch(drafts=drafts, at=at, idempotency_key=request.idempotency_key)
             except Exception as error:  # noqa: BLE001 — raised in the caller's thread
                 results.append(error)
-                batch.back_to(mark)
+                batch.roll_back_to(mark)
                 continue
             results.append(result)
             if payloads:
                 admitted.append(AdmittedRequest(index, payloads, appended))
             else:
-                batch.back_to(mark)
+                batch.roll_back_to(mark)
         return results, admitted
 
-    def _request(
+    def _execute_one(
         self,
         admit: "Callable[[Batch], Result]",
         *,
@@ -194,7 +197,7 @@ class Cluster(CommittingLog, ObjectViews):
     ) -> Result:
         from ganger.worker.batch import Request
 
-        (result,) = self.answer([Request(admit, dry_run, idempotency_key)], actor=actor)
+        (result,) = self.execute_requests([Request(admit, dry_run, idempotency_key)], actor=actor)
         if isinstance(result, Exception):
             raise result
         return result

@@ -31,7 +31,7 @@ if TYPE_CHECKING:
 
 Listener = Callable[[State, Sequence[Event]], None]
 
-PATIENCE: Final = 64
+CONFLICT_COOLDOWN: Final = 64
 """After a run was lost because another process wrote, so many decisions are committed one by one. Losing a
 run is slower than a few syncs of the disk."""
 
@@ -79,15 +79,15 @@ class Limits(NamedTuple):
     seconds: float = math.inf
 
 
-UNHURRIED: Final = Limits()
+VIRTUAL_TIME_LIMITS: Final = Limits()
 """For virtual time: the log must not depend on how long a computation takes."""
 
-LIVE: Final = Limits(seconds=0.05)
+SERVER_LIMITS: Final = Limits(seconds=0.05)
 """For a server: other threads wait for the State, and the first entity of a run for its commit."""
 
 
 class Decider:
-    """Decides for a cluster and commits, be it simulated or real. The caller holds the cluster's lock.
+    """Decides for a cluster and commits, be it simulated or real. The caller owns the cluster's lock.
 
     `epoch` fences the commits (None if no other decider can exist). `limits` are those of a run of decisions.
     `timed` is called for each attempt with the seconds from the decision to the commit.
@@ -98,7 +98,7 @@ class Decider:
         cluster: Schedulable,
         *,
         epoch: int | None = None,
-        limits: Limits = UNHURRIED,
+        limits: Limits = VIRTUAL_TIME_LIMITS,
         timed: Callable[[GroupAttempted, float], None] | None = None,
     ) -> None:
         self.cluster = cluster
@@ -109,7 +109,7 @@ class Decider:
         self._timed = timed
         self._one_by_one = 0
 
-    def next_decision(self) -> int | None:
+    def next_decision_time(self) -> int | None:
         """The next moment at which an entity is due to be scheduled; None: never."""
         state, now = self.cluster.state, self.cluster.clock.now()
         return earliest(
@@ -128,15 +128,15 @@ class Decider:
             self._one_by_one = max(self._one_by_one - 1, 0)
             self._commit(first, began)
             return True
-        run = _Run(self.cluster, first, began, self.limits)
+        run = _DecisionRun(self.cluster, first, began, self.limits)
         try:
             self.cluster.commit_run(run, epoch=self.epoch)
         except PositionConflict:
-            self._one_by_one = PATIENCE
+            self._one_by_one = CONFLICT_COOLDOWN
             self._commit(first, began)
         else:
             self.behind = not run.exhausted
-            self._tell(run.made)
+            self._report_latencies(run.made)
         return True
 
     def _commit(self, decision: Decision, began: float) -> None:
@@ -144,9 +144,9 @@ class Decider:
             self.cluster.commit(decision, epoch=self.epoch)
         except CommitConflict:
             return  # the next step reads the new events and decides again
-        self._tell([(decision, began)])
+        self._report_latencies([(decision, began)])
 
-    def _tell(self, made: Sequence[tuple[Decision, float]]) -> None:
+    def _report_latencies(self, made: Sequence[tuple[Decision, float]]) -> None:
         if self._timed is not None:
             now = time.perf_counter()
             for decision, began in made:
@@ -164,7 +164,7 @@ class Worker(Decider):
         cluster: Schedulable,
         *,
         epoch: int | None = None,
-        limits: Limits = UNHURRIED,
+        limits: Limits = VIRTUAL_TIME_LIMITS,
         pod_gc: bool = True,
         timed: Callable[[GroupAttempted, float], None] | None = None,
     ) -> None:
@@ -173,11 +173,11 @@ class Worker(Decider):
         self._controllers = manager.ControllerManager(cluster.state)
         self._jumps = cluster.jumps
         self._pod_gc = _pod_gc_of(cluster) if pod_gc else None
-        cluster.listen(self._observe)
+        cluster.listen(self._on_events)
 
     def close(self) -> None:
         """Stop listening to the cluster."""
-        self.cluster.unlisten(self._observe)
+        self.cluster.unlisten(self._on_events)
 
     def step(self) -> bool:
         """Do the next step that is due; False if there was none."""
@@ -185,29 +185,29 @@ class Worker(Decider):
             self._refresh()
             if self.cluster.is_observed:  # a recorder can begin an empty log at any time
                 return False
-            return self._let_nodes_act() or (
-                self.limits.decisions > 0 and (self._note_stuck() or self.decide_due())
+            return self._step_simulated_components() or (
+                self.limits.decisions > 0 and (self._log_stuck_pods() or self.decide_due())
             )
 
     def let_nodes_act(self) -> None:
         """Let nodes and controllers do all that is due by now, without scheduling."""
         with self.cluster.lock:
             self._refresh()
-            while self._let_nodes_act():
+            while self._step_simulated_components():
                 pass
 
     def next_due(self) -> int | None:
         """The next moment at which something is due without a new event; 0: at once; None: never."""
-        return earliest(self.next_progress(), next_bind_deadline(self.cluster.state))
+        return earliest(self.next_progress_time(), next_bind_deadline(self.cluster.state))
 
-    def next_progress(self) -> int | None:
+    def next_progress_time(self) -> int | None:
         """`next_due` without the timeouts of assumed Pods. Those repeat for ever if a volume never comes."""
         if self.cluster.is_observed:
             return None
         if self._controllers.has_work:
             return 0
-        acts, ends = self._kubelet.next_due(self.cluster.state), self._next_collection()
-        return earliest(acts, ends, self.next_decision() if self.limits.decisions else None)
+        acts, ends = self._kubelet.next_due(self.cluster.state), self._next_pod_gc_time()
+        return earliest(acts, ends, self.next_decision_time() if self.limits.decisions else None)
 
     def advance(self, clock: VirtualClock, until: int) -> None:
         """Do everything that is due up to `until`, and set the clock to `until`."""
@@ -230,7 +230,7 @@ class Worker(Decider):
             next(steps)
             if self.step():
                 continue
-            due, progress = self.next_due(), self.next_progress()
+            due, progress = self.next_due(), self.next_progress_time()
             if due is None or progress is None:
                 return
             if due < progress:  # a timeout repeats for as long as another Pod runs, which is no livelock
@@ -244,42 +244,42 @@ class Worker(Decider):
             self._jumps, self._kubelet = self.cluster.jumps, kubelet.Kubelet(self.cluster.state)
             self._controllers = manager.ControllerManager(self.cluster.state)
 
-    def _observe(self, state: State, events: Sequence[Event]) -> None:
-        self._kubelet.observe(state, events)
+    def _on_events(self, state: State, events: Sequence[Event]) -> None:
+        self._kubelet.plan_for_events(state, events)
         if not self.cluster.is_observed:
-            self._controllers.observe(state, events)
+            self._controllers.enqueue_for_events(state, events)
 
-    def _let_nodes_act(self) -> bool:
+    def _step_simulated_components(self) -> bool:
         cluster = self.cluster
         now = cluster.clock.now()
         due = self._kubelet.next_due(cluster.state)
         if due is None or due > now:
-            return self._collect(now) or self._reconcile() or self._time_out(now)
+            return self._run_pod_gc(now) or self._run_controllers() or self._expire_assumed_pods(now)
         batch = cluster.new_batch()
-        self._kubelet.act(cluster.state, batch, now)
+        self._kubelet.run_due_transitions(cluster.state, batch, now)
         try:
             cluster.append(batch.payloads, actor=kubelet.ACTOR, epoch=self.epoch)
         except PositionConflict:
             self._kubelet = kubelet.Kubelet(cluster.state)
         return True
 
-    def _collect(self, now: int) -> bool:
+    def _run_pod_gc(self, now: int) -> bool:
         """End the Pods of a node that has been missing for long enough; False if there was none."""
-        due = self._next_collection()
+        due = self._next_pod_gc_time()
         if self._pod_gc is None or due is None or due > now:
             return False
         batch = self.cluster.new_batch()
-        cause = self._pod_gc.act(self.cluster.state, batch)
+        cause = self._pod_gc.collect_next_node(self.cluster.state, batch)
         with suppress(PositionConflict):  # the next step reads the new events and tries again
             self.cluster.append(batch.payloads, actor=podgc.ACTOR, cause=cause, epoch=self.epoch)
         return True
 
-    def _reconcile(self) -> bool:
+    def _run_controllers(self) -> bool:
         """Append the next writes of the controllers; False if there were none."""
         if not self._controllers.has_work:
             return False
         batch = self.cluster.new_batch()
-        self._controllers.act(self.cluster.state, batch)
+        self._controllers.reconcile_next(self.cluster.state, batch)
         if not batch.payloads:
             return False
         try:
@@ -288,7 +288,7 @@ class Worker(Decider):
             self._controllers = manager.ControllerManager(self.cluster.state)
         return True
 
-    def _time_out(self, now: int) -> bool:
+    def _expire_assumed_pods(self, now: int) -> bool:
         """Give up on the assumed Pods that have waited for too long; False if there was none."""
         due = next_bind_deadline(self.cluster.state)
         if due is None or due > now:
@@ -298,7 +298,7 @@ class Worker(Decider):
             self.cluster.append(events, actor=manager.ACTOR, epoch=self.epoch)
         return True
 
-    def _note_stuck(self) -> bool:
+    def _log_stuck_pods(self) -> bool:
         """Log the Pods that are stuck by now; False if there was none."""
         if not (stuck := new_stuck_events(self.cluster.state, self.cluster.clock.now())):
             return False
@@ -306,7 +306,7 @@ class Worker(Decider):
             self.cluster.append(stuck, actor=SCHEDULER, epoch=self.epoch)
         return True
 
-    def _next_collection(self) -> int | None:
+    def _next_pod_gc_time(self) -> int | None:
         return None if self._pod_gc is None else self._pod_gc.next_due(self.cluster.state)
 
 
@@ -316,11 +316,11 @@ def earliest(*moments: int | None) -> int | None:
 
 
 def _pod_gc_of(cluster: Schedulable) -> podgc.PodGC | None:
-    """The controller reads the log, so a cluster without a log has none."""
+    """Return a Pod garbage collector; None for a cluster without a log, which it must read."""
     return podgc.PodGC(cluster.log) if isinstance(cluster, Cluster) else None
 
 
-class _Run:
+class _DecisionRun:
     """Decisions for the entities that are due, each based on the State after the ones before. `made` has them
     with the moments at which they were begun. The run is `exhausted` if nothing more is due.
 

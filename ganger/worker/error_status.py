@@ -8,7 +8,7 @@ from typing import Any
 from ganger.domain.errors import CorruptLog, GangerError, PositionConflict, Refused
 from ganger.store.errors import StoreError, StreamNotEmpty
 
-_CODES = {
+_HTTP_CODES = {
     "BadRequest": 400,
     "Unauthorized": 401,
     "Forbidden": 403,
@@ -46,7 +46,7 @@ def status_reason(error: GangerError) -> str:
 
 def status_code(error: GangerError) -> int:
     """The HTTP code for `error`, as in Kubernetes."""
-    return _CODES[status_reason(error)]
+    return _HTTP_CODES[status_reason(error)]
 
 
 def status_body(error: GangerError) -> dict[str, Any]:
@@ -59,13 +59,13 @@ def status_body(error: GangerError) -> dict[str, Any]:
         "message": str(error),
         "reason": status_reason(error),
     }
-    if isinstance(error, Refused) and (details := _details(error)):
+    if isinstance(error, Refused) and (details := _status_details(error)):
         body["details"] = details
     body["code"] = status_code(error)
     return body
 
 
-def _details(error: Refused) -> dict[str, Any]:
+def _status_details(error: Refused) -> dict[str, Any]:
     causes = [
         {"reason": cause.reason, "message": cause.message, "field": cause.field} for cause in error.causes
     ]

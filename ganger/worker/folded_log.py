@@ -18,7 +18,7 @@ from ganger.store.errors import StoreError, StoreWentBack
 from ganger.store.fair_lock import FairLock
 from ganger.store.log import EventLog, before_beginning
 from ganger.worker.clocks import Clock
-from ganger.worker.past_totals import TOTALS_FORMAT, PastTotals, TotalsBetween, counting
+from ganger.worker.past_totals import TOTALS_FORMAT, PastTotals, TotalsBetween, sample_while_folding
 
 if TYPE_CHECKING:  # slow to import, and not needed for reading a file
     from ganger.store.engine import Store
@@ -29,11 +29,11 @@ if TYPE_CHECKING:  # slow to import, and not needed for reading a file
 SNAPSHOT_EVERY = 1_000
 """Events between two snapshots of a small cluster. Folding them takes some hundredths of a second."""
 
-SMALL = 5_000
+SMALL_CLUSTER_SIZE = 5_000
 """Nodes and Pods of the largest small cluster. Larger clusters have more events between two snapshots, so
 that saving snapshots remains a small part of the work."""
 
-MOST_SMALL_ONES = 20
+MAX_SNAPSHOT_FACTOR = 20
 """The largest factor by which SNAPSHOT_EVERY grows with the cluster. Folding the events between two snapshots
 then takes a fraction of a second."""
 
@@ -44,7 +44,7 @@ WAYPOINT_EVERY = 1_000
 class FoldedLog:
     """A log and its current State. Safe to use from several threads.
 
-    Other threads than the one that writes must hold `lock` to read `state`. Listeners are called with durable
+    Other threads than the one that writes must own `lock` to read `state`. Listeners are called with durable
     events only.
     """
 
@@ -70,7 +70,7 @@ class FoldedLog:
         self._snapshots = snapshots
         self._is_snapshot_due = False
         self._listeners: list[Callable[[State, Sequence[Event]], None]] = []
-        self._state: State | None = self._state_from(log.head().position)
+        self._state: State | None = self._state_at_or_after(log.head().position)
         self.clock.advance_to(self._state.at)
         self._reload_position = 0
         """While the State is dropped: the log position for which it will be computed again."""
@@ -90,7 +90,7 @@ class FoldedLog:
         if self._state is None:
             with self.lock:
                 if self._state is None:
-                    self._state = self._state_from(self._reload_position)
+                    self._state = self._state_at_or_after(self._reload_position)
         return self._state
 
     @property
@@ -98,7 +98,7 @@ class FoldedLog:
         """Whether the log follows a real cluster, under any scheduler. False for a fork of such a log."""
         return self.state.observed is not None and not self.log.is_fork()
 
-    def whose_record(self) -> str:
+    def describe_observed_cluster(self) -> str:
         """The beginning of an error about a cluster that `is_observed`."""
         by = "`ganger schedule`" if self.state.schedules else "another scheduler"
         return f"cluster {self.log.stream!r} is a record of a cluster that {by} runs"
@@ -113,7 +113,7 @@ class FoldedLog:
         """Fold new events of the log, and return them. If the store went back, `start_over`."""
         with self.lock:
             try:
-                events = list(self._read(self.state.position))
+                events = list(self._read_events(self.state.position))
             except Expired:  # the log was pruned, or a window was written into the empty stream
                 self._drop_state(self.position)
                 return self.refresh()
@@ -142,7 +142,7 @@ class FoldedLog:
             self._state, self.lost_head = new.state, lost.head
             self.jumps += 1
 
-    def read_beginning(self) -> None:
+    def refresh_if_empty(self) -> None:
         """`refresh` if the log was empty so far: its first event says whether the cluster is observed."""
         if self.position == 0:
             self.refresh()
@@ -154,13 +154,13 @@ class FoldedLog:
             raise Expired(f"position {position} is in the future: the log ends at {head}")
         if position < begins:
             raise before_beginning(position, begins)
-        return self._state_as_of(position)
+        return self._fold_from_snapshot(position)
 
-    def moved_on(self, state: State, position: int) -> State:
+    def advance_state(self, state: State, position: int) -> State:
         """Fold the caller's past `state` up to `position`, or load a new State if that is faster."""
-        if position - state.position > 2 * snapshot_every(state):
+        if position - state.position > 2 * snapshot_interval(state):
             return self.state_at(position)
-        return fold(state, self._read(state.position, position))
+        return fold(state, self._read_events(state.position, position))
 
     def event(self, position: int) -> Event:
         """The event at `position`. Raises Expired if there is none."""
@@ -174,7 +174,7 @@ class FoldedLog:
         stored = self.log.read_positions(list(positions))
         return {each.position: EVENT_READER.decode_event(each.type, each.line) for each in stored}
 
-    def _read(self, after: int, until: int | None = None) -> Iterator[Event]:
+    def _read_events(self, after: int, until: int | None = None) -> Iterator[Event]:
         if after == 0 and (begins := self.log.begins_after()):
             raise before_beginning(0, begins)
         return (EVENT_READER.decode_event(stored.type, stored.line) for stored in self.log.read(after, until))
@@ -191,7 +191,7 @@ class FoldedLog:
     def _drop_state(self, position: int) -> None:
         """Drop the State, which may be half changed. It is computed again for `position` when it is read."""
         self._reload_position, self._state = position, None
-        self.past_totals.drop()
+        self.past_totals.drop_pending()
 
     def _fold(self, events: Sequence[Event]) -> None:
         state = self.state
@@ -200,10 +200,10 @@ class FoldedLog:
     def _publish(self, events: Sequence[Event], *, listing: bool = False) -> None:
         """Pass `events`, which are durable and folded, to the listeners. Save a snapshot if one is due."""
         if events:
-            self.past_totals.save()
+            self.past_totals.save_pending()
             for listener in self._listeners:
                 listener(self.state, events)
-            before, every = events[0].position - 1, snapshot_every(self.state)
+            before, every = events[0].position - 1, snapshot_interval(self.state)
             self._is_snapshot_due |= before // every != self.state.position // every
         if self._is_snapshot_due and not listing:
             self._is_snapshot_due = False
@@ -221,16 +221,16 @@ class FoldedLog:
         except StoreError as error:
             self.notes.append(f"no snapshot was saved at position {state.position}: {error}")
 
-    def _state_from(self, position: int) -> State:
+    def _state_at_or_after(self, position: int) -> State:
         """The State at `position`, or at the beginning of the log if that is later."""
         while True:
             try:
-                return self._state_as_of(position)
+                return self._fold_from_snapshot(position)
             except Expired:
                 position = max(position, self.log.begins_after())
                 self.jumps += 1
 
-    def _state_as_of(self, position: int) -> State:
+    def _fold_from_snapshot(self, position: int) -> State:
         """Fold a new State from the last snapshot up to `position`. A long fold saves another snapshot."""
         state = self._snapshot_at(position)
         if state.position > position:
@@ -238,10 +238,10 @@ class FoldedLog:
         waypoint = position - position % WAYPOINT_EVERY
         if waypoint - state.position >= WAYPOINT_EVERY:
             counted: list[TotalsBetween] = []
-            fold(state, counting(state, self._read(state.position, waypoint), counted))
+            fold(state, sample_while_folding(state, self._read_events(state.position, waypoint), counted))
             self._save_snapshot(state)
-            self.past_totals.keep(counted)
-        return fold(state, self._read(state.position, position))
+            self.past_totals.save_samples(counted)
+        return fold(state, self._read_events(state.position, position))
 
     def _snapshot_at(self, position: int) -> State:
         """The State of the newest usable snapshot up to `position`, or the State before the first event."""
@@ -259,7 +259,7 @@ class FoldedLog:
 
 
 def open_log(store: "Store", name: str) -> "tuple[EventLog, Snapshots, Samples]":
-    """Return the log of the cluster `name`, with the snapshots and the samples that are kept beside it."""
+    """Return the log of the cluster `name`, with the snapshots and the samples that are stored beside it."""
     from ganger.store.samples import Samples
     from ganger.store.snapshots import Snapshots
 
@@ -276,13 +276,13 @@ def first_state(log: EventLog) -> State:
     return State() if start is None else decode_state(start.state.state)
 
 
-def snapshot_every(state: State) -> int:
+def snapshot_interval(state: State) -> int:
     """The number of events between two snapshots of a cluster of this size.
 
     What waits in the queue counts twice more, since it takes that much longer to encode.
     """
     size = len(state.pods) + len(state.node_records) + 2 * len(state.queue.entities)
-    return SNAPSHOT_EVERY * min(1 + size // SMALL, MOST_SMALL_ONES)
+    return SNAPSHOT_EVERY * min(1 + size // SMALL_CLUSTER_SIZE, MAX_SNAPSHOT_FACTOR)
 
 
 def save_missing_snapshots(log: EventLog) -> None:
@@ -296,7 +296,7 @@ def save_missing_snapshots(log: EventLog) -> None:
     snapshots = Snapshots(log.store, log.stream, format=FORMAT)
     newest, head = snapshots.load().snapshot, log.head().position
     state = first_state(log) if newest is None else decode_state(newest.body)
-    while (due := state.position + snapshot_every(state)) <= head:
+    while (due := state.position + snapshot_interval(state)) <= head:
         state = fold(
             state, (EVENT_READER.decode_event(each.type, each.line) for each in log.read(state.position, due))
         )

@@ -49,18 +49,18 @@ class Kubelet:
         self._waiting_for_node: dict[str, list[str]] = {}
         """Pods by their missing node."""
         for key in state.pods if pods is None else pods:
-            self.plan(state, key)
+            self.plan_transition(state, key)
 
-    def observe(self, state: State, events: Iterable[Event]) -> None:
+    def plan_for_events(self, state: State, events: Iterable[Event]) -> None:
         """Update the plans after `events`, which led to `state`."""
         for event in events:
             payload = event.payload
             pod_of = _POD_OF.get(type(payload))
             if pod_of is not None:
-                self.plan(state, pod_of(payload))
+                self.plan_transition(state, pod_of(payload))
             elif isinstance(payload, NodeAdded):
                 for key in self._waiting_for_node.pop(payload.key, ()):
-                    self.plan(state, key)
+                    self.plan_transition(state, key)
 
     def next_due(self, state: State) -> int | None:
         """The time of the next start or end, in microseconds; None if there is none."""
@@ -74,17 +74,17 @@ class Kubelet:
                 self._wait_for_node(state, key)
         return None
 
-    def act(self, state: State, batch: Batch, now: int) -> None:
+    def run_due_transitions(self, state: State, batch: Batch, now: int) -> None:
         """Put into `batch` everything that is due at `now`."""
         acted: set[str] = set()
         while (at := self.next_due(state)) is not None and at <= now:
             _, key = heapq.heappop(self._work_queue)
             if key not in acted:
                 acted.add(key)
-                _act_on(state.pods[key], batch, at)
+                _apply_transition(state.pods[key], batch, at)
 
-    def plan(self, state: State, key: str) -> None:
-        """Note when the Pod next starts or ends. `observe` does that for the Pods of events."""
+    def plan_transition(self, state: State, key: str) -> None:
+        """Note when the Pod next starts or ends. `plan_for_events` does that for the Pods of events."""
         at = _next_transition(state, key)
         if at is not None:
             heapq.heappush(self._work_queue, (at, key))
@@ -99,19 +99,19 @@ class Kubelet:
 
 
 def _next_transition(state: State, key: str) -> int | None:
-    """When the Pod next starts or ends; None if it never does."""
+    """Return when the Pod next starts or ends; None if it never does."""
     pod = state.pods.get(key)
     if pod is None or pod.node is None:
         return None
     if pod.deletion is not None:
-        return _in_time(_end_of_grace(state, pod, pod.deletion))
+        return _none_if_too_late(_end_of_grace(state, pod, pod.deletion))
     if pod.terminal or pod.assumed is not None or pod.node not in state.node_records:
         return None
-    return 0 if pod.phase == "Pending" else _in_time(_end_by_itself(pod))
+    return 0 if pod.phase == "Pending" else _none_if_too_late(_natural_end_time(pod))
 
 
 def _end_of_grace(state: State, pod: Pod, deletion: Deletion) -> int | None:
-    """When a Pod that is being deleted ends on its node; None if it never does."""
+    """Return when a Pod that is being deleted ends on its node; None if it never does."""
     full = deletion.at + deletion.grace * SECOND
     if pod.deletion_observed:
         return None if pod.has_finalizers or pod.node not in state.node_records else full
@@ -119,42 +119,41 @@ def _end_of_grace(state: State, pod: Pod, deletion: Deletion) -> int | None:
         return None
     if pod.terminal or (deletion.grace == DEFAULT_GRACE_SECONDS and pod.disruption is None):
         return deletion.at
-    done = _end_by_itself(pod)
+    done = _natural_end_time(pod)
     return full if done is None else min(full, done)
 
 
-def _end_by_itself(pod: Pod) -> int | None:
-    """When the run time or the deadline of a Pod is over; None: never.
+def _natural_end_time(pod: Pod) -> int | None:
+    """Return when the run time or the deadline of a Pod is over; None: never.
 
     No annotation gives the run time LATEST. A Trial sets it for a Pod that must not end at all.
     """
-    done = _end_of_work(pod)
+    done = _end_of_run_time(pod)
     if pod.spec.deadline_s is None or pod.started_us is None or pod.run_us == LATEST:
         return done
     deadline = pod.started_us + pod.spec.deadline_s * SECOND
     return deadline if done is None else min(done, deadline)
 
 
-def _end_of_work(pod: Pod) -> int | None:
-    """When the run time of a Pod is over; None: never."""
+def _end_of_run_time(pod: Pod) -> int | None:
     return None if pod.run_us is None or pod.started_us is None else pod.started_us + pod.run_us
 
 
-def _in_time(at: int | None) -> int | None:
+def _none_if_too_late(at: int | None) -> int | None:
     return None if at is None or at > LATEST else at
 
 
-def _act_on(pod: Pod, batch: Batch, at: int) -> None:
+def _apply_transition(pod: Pod, batch: Batch, at: int) -> None:
     if pod.deletion is not None and not pod.has_finalizers:
         batch.end_pod(pod.key)
     elif pod.deletion is None and pod.phase == "Pending":
-        batch.observe_pod(pod.key, status_of(pod, "Running", batch.now))
+        batch.set_pod_status(pod.key, pod_status_of(pod, "Running", batch.now))
     else:
-        phase = "Succeeded" if at == _end_of_work(pod) else "Failed"
-        batch.observe_pod(pod.key, status_of(pod, phase, at))
+        phase = "Succeeded" if at == _end_of_run_time(pod) else "Failed"
+        batch.set_pod_status(pod.key, pod_status_of(pod, phase, at))
 
 
-def status_of(pod: Pod, phase: str, now: int) -> dict[str, str]:
+def pod_status_of(pod: Pod, phase: str, now: int) -> dict[str, str]:
     """The status that a node reports for `pod`, which has `phase` since `now`."""
     started = now if pod.started_us is None else pod.started_us
     return {"phase": phase, "startTime": rfc3339(started)}

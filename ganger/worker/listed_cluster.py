@@ -77,13 +77,15 @@ class UnwrittenLog(EventLog):
         return next(iter(super().read_positions([min(position, BEYOND)])), None)
 
     def read_positions(self, positions: Sequence[int]) -> list[StoredEvent]:
-        return [self._stored(each) for each in sorted(set(positions)) if 0 < each <= len(self.events)]
+        return [
+            self._encode_event_at(each) for each in sorted(set(positions)) if 0 < each <= len(self.events)
+        ]
 
     def histories(self, names: Sequence[str], *, until: int) -> Iterator[tuple[str, StoredEvent]]:
         return ((name, event) for name in names for event in self.history(name, until=until))
 
     def keys_with(self, kind: str, part: str, *, page: int, newest_first: bool = False) -> Iterator[str]:
-        named = (subject.partition("/") for subject in self._index() if part in subject)
+        named = (subject.partition("/") for subject in self._positions_by_subject() if part in subject)
         keys = [key for of, _, key in named if of == kind and part in key]
         return iter(keys[::-1] if newest_first else sorted(keys, key=lambda key: (len(key), key)))
 
@@ -91,21 +93,20 @@ class UnwrittenLog(EventLog):
         self, what: dict[str, str], after: int, until: int | None, limit: int | None, newest_first: bool
     ) -> Iterator[StoredEvent]:
         if "subject" in what:
-            found = self._index().get(what["subject"], [])
+            found = self._positions_by_subject().get(what["subject"], [])
         else:
             found = [each.position for each in self.events if type(each.payload).__name__ == what.get("type")]
         found = [each for each in found if after < each <= (BEYOND if until is None else until)]
-        return map(self._stored, (found[::-1] if newest_first else found)[:limit])
+        return map(self._encode_event_at, (found[::-1] if newest_first else found)[:limit])
 
-    def _index(self) -> dict[str, list[int]]:
-        """The positions of the events about each subject."""
+    def _positions_by_subject(self) -> dict[str, list[int]]:
         for event in self.events[self._indexed :]:
             for subject in subjects_of_event(event.payload):
                 self._about.setdefault(subject, []).append(event.position)
         self._indexed = len(self.events)
         return self._about
 
-    def _stored(self, position: int) -> StoredEvent:
+    def _encode_event_at(self, position: int) -> StoredEvent:
         event = self.events[position - 1]
         drafted = draft_event(event.payload, actor=OBSERVER)
         line = encode_line(drafted, position=position, batch=position, at=event.at)
@@ -141,7 +142,7 @@ class ListedCluster(Cluster):
         others = [each for each in positions if each not in found]
         return found | super().events_at(others) if others else found
 
-    def _read(self, after: int, until: int | None = None) -> Iterator[Event]:
+    def _read_events(self, after: int, until: int | None = None) -> Iterator[Event]:
         return iter(self._events[after:until])
 
     def _snapshot_at(self, position: int) -> State:

@@ -11,29 +11,29 @@ from ganger.domain.errors import PluginError
 if TYPE_CHECKING:
     from ganger.domain.nodes.plugins.installed import Plugin
 
-GROUP: Final = "ganger.plugins"
+ENTRY_POINT_GROUP: Final = "ganger.plugins"
 
 
-def plugin_in_packages(name: str) -> "Plugin | None":
+def load_installed_plugin(name: str) -> "Plugin | None":
     """The plugin of this name that an installed package has; None if none has it.
 
     Raises PluginError if it cannot be loaded or is no plugin, or if two packages have one of the name.
     """
     from importlib.metadata import entry_points  # slow, and only who has plugins needs it
 
-    found = {entry.value: entry for entry in entry_points(group=GROUP, name=name)}
+    found = {entry.value: entry for entry in entry_points(group=ENTRY_POINT_GROUP, name=name)}
     if not found:
         return None
     if len(found) > 1:
         raise PluginError(f"plugin {name} is in two packages: {' and '.join(sorted(found))}")
     ((value, entry),) = found.items()
     try:
-        return _made(entry.load(), name)
+        return _instantiate_plugin(entry.load(), name)
     except Exception as error:
-        raise PluginError(f"plugin {name} cannot be loaded from {value}: {_told(error)}") from error
+        raise PluginError(f"plugin {name} cannot be loaded from {value}: {_describe_error(error)}") from error
 
 
-def _made(plugin: Any, name: str) -> "Plugin":
+def _instantiate_plugin(plugin: Any, name: str) -> "Plugin":
     """An instance of the class `plugin`. Raises TypeError if it is no plugin of this name."""
     from ganger.domain.nodes.plugins.plugin import NodeFilter
     from ganger.domain.nodes.plugins.score_plugin import NodeScore
@@ -48,5 +48,5 @@ def _made(plugin: Any, name: str) -> "Plugin":
     return plugin()
 
 
-def _told(error: Exception) -> str:
+def _describe_error(error: Exception) -> str:
     return str(error) if type(error) is TypeError else f"{type(error).__name__}: {error}"

@@ -49,14 +49,14 @@ _SYSTEM_UIDS = {
 }
 
 Visible = Record | SystemClass
-"""What the State has about an object that can be read."""
+"""The record of an object that can be read."""
 
 
 class ObjectViews(FoldedLog):
     """A FoldedLog that shows its objects, with the manifests that it reads from its events."""
 
     def count(self, kind: Kind) -> int:
-        """How many objects of a kind there are. Never waits; 0 while the State is computed again."""
+        """Count the objects of a kind. Never blocks; 0 while the State is computed again."""
         state = self._state
         return 0 if state is None else len(records_of(state, kind.name))
 
@@ -72,7 +72,7 @@ class ObjectViews(FoldedLog):
             raise Expired(f"there is no event at position {min(missing)}")
         return found
 
-    def shown(
+    def get_object(
         self, kind: Kind, key: str, state: State | None = None, now: int | None = None
     ) -> dict[str, Any] | None:
         """The object as Kubernetes shows it, now or in `state` at `now`; None if it does not exist.
@@ -80,19 +80,21 @@ class ObjectViews(FoldedLog):
         The default of `now` for a past State is the time of its last event.
         """
         then = self.state if state is None else state
-        record = visible_of(then, kind.name, key)
+        record = visible_record_of(then, kind.name, key)
         if record is None:
             return None
         manifest = record.body if isinstance(record, SystemClass) else self.manifest_at(record.manifest)
-        return as_shown(self.seen(record, state, now), manifest, counts_of(then, kind.name, [key]).get(key))
+        return as_api_object(
+            self.record_as_of(record, state, now), manifest, pdb_statuses_of(then, kind.name, [key]).get(key)
+        )
 
-    def seen(self, record: Visible, state: State | None = None, now: int | None = None) -> Visible:
+    def record_as_of(self, record: Visible, state: State | None = None, now: int | None = None) -> Visible:
         """`record` as it appears in `state` at `now`; by default, in the current State and time."""
         if now is None:
             now = self.clock.now() if state is None else state.at
         return record_at(self.state if state is None else state, record, now)
 
-    def shown_all(
+    def list_objects(
         self,
         kind: Kind,
         *,
@@ -100,17 +102,21 @@ class ObjectViews(FoldedLog):
         state: State | None = None,
         now: int | None = None,
     ) -> list[dict[str, Any]]:
-        """All objects of a kind as Kubernetes shows them, by namespace and name; `now` as for `shown`."""
+        """All objects of a kind as Kubernetes shows them, by namespace and name; `now` as for
+        `get_object`.
+        """
         then = self.state if state is None else state
-        records = all_visible(then, kind.name)
+        records = visible_records_of(then, kind.name)
         wanted = [
-            self.seen(record, state, now)
+            self.record_as_of(record, state, now)
             for key, record in sorted(records.items())
             if namespace is None or key.startswith(f"{namespace}/")
         ]
-        return list(self.shown_records(wanted, counts_of(then, kind.name, [each.key for each in wanted])))
+        return list(
+            self.render_records(wanted, pdb_statuses_of(then, kind.name, [each.key for each in wanted]))
+        )
 
-    def shown_records(
+    def render_records(
         self, records: Sequence[Visible], counts: Mapping[str, BudgetCounts]
     ) -> Iterator[dict[str, Any]]:
         """The objects of `records` as Kubernetes shows them, in the same order, read page by page.
@@ -124,7 +130,7 @@ class ObjectViews(FoldedLog):
             )
             for record in page:
                 manifest = record.body if isinstance(record, SystemClass) else manifests[record.manifest]
-                yield as_shown(record, manifest, counts.get(record.key))
+                yield as_api_object(record, manifest, counts.get(record.key))
 
 
 def manifest_in(event: Event) -> dict[str, Any]:
@@ -136,7 +142,7 @@ def manifest_in(event: Event) -> dict[str, Any]:
 
 
 def record_of(state: State, kind: str, key: str) -> Record | None:
-    """What the State has about an object; None if it does not exist."""
+    """Return the State's record of an object; None if it does not exist."""
     match kind:
         case "Pod":
             return state.pods.get(key)
@@ -148,7 +154,7 @@ def record_of(state: State, kind: str, key: str) -> Record | None:
             return state.other_objects.get(kind, {}).get(key)
 
 
-def visible_of(state: State, kind: str, key: str) -> Visible | None:
+def visible_record_of(state: State, kind: str, key: str) -> Visible | None:
     """Like `record_of`, including the PriorityClasses that every cluster has."""
     record = record_of(state, kind, key)
     if record is None and kind == PRIORITY_CLASS.name and key in SYSTEM_CLASSES:
@@ -156,12 +162,12 @@ def visible_of(state: State, kind: str, key: str) -> Visible | None:
     return record
 
 
-def body_of(record: Visible, manifest_at: Callable[[int], Mapping[str, Any]]) -> Mapping[str, Any]:
+def stored_manifest_of(record: Visible, manifest_at: Callable[[int], Mapping[str, Any]]) -> Mapping[str, Any]:
     """The whole object as last written; `manifest_at` reads the manifest at a position of the log."""
     return record.body if isinstance(record, SystemClass) else manifest_at(record.manifest)
 
 
-def all_visible(state: State, kind: str) -> Mapping[str, Visible]:
+def visible_records_of(state: State, kind: str) -> Mapping[str, Visible]:
     """All objects of a kind that can be read, by key, oldest first."""
     records = records_of(state, kind)
     if kind != PRIORITY_CLASS.name:
@@ -169,7 +175,7 @@ def all_visible(state: State, kind: str) -> Mapping[str, Visible]:
     return {**{name: SystemClass(name) for name in SYSTEM_CLASSES}, **records}
 
 
-def counts_of(state: State, kind: str, keys: Iterable[str]) -> dict[str, BudgetCounts]:
+def pdb_statuses_of(state: State, kind: str, keys: Iterable[str]) -> dict[str, BudgetCounts]:
     """The computed status of PodDisruptionBudgets without a status, by key."""
     if kind != "PodDisruptionBudget":
         return {}
@@ -195,7 +201,7 @@ def record_at(state: State, record: Visible, now: int) -> Visible:
     return with_current_condition(state, record, now) if isinstance(record, Pod) else record
 
 
-def as_stored(record: Visible, manifest: Mapping[str, Any]) -> dict[str, Any]:
+def as_admission_object(record: Visible, manifest: Mapping[str, Any]) -> dict[str, Any]:
     """The object as admission sees it: with its node and its deletion."""
     if isinstance(record, StoredObject) and record.body:
         manifest = record.current_manifest()
@@ -203,7 +209,7 @@ def as_stored(record: Visible, manifest: Mapping[str, Any]) -> dict[str, Any]:
     shown = {**manifest, "metadata": metadata}
     deletion = None if isinstance(record, NodeRecord) else record.deletion
     if deletion is not None:
-        metadata.update(_deletion(deletion))
+        metadata.update(_deletion_metadata(deletion))
     if isinstance(record, Pod):
         metadata["generation"] = record.generation
         spec = {key: value for key, value in manifest["spec"].items() if key != "nodeName"}
@@ -216,7 +222,7 @@ def as_stored(record: Visible, manifest: Mapping[str, Any]) -> dict[str, Any]:
     return shown
 
 
-def as_shown(
+def as_api_object(
     record: Visible, manifest: Mapping[str, Any], count: BudgetCounts | None = None
 ) -> dict[str, Any]:
     """The object as a user reads it, with conditions, nominated node and resourceVersion.
@@ -225,7 +231,7 @@ def as_shown(
 
     `count` is the computed status of a PodDisruptionBudget without a status.
     """
-    shown = as_stored(record, manifest)
+    shown = as_admission_object(record, manifest)
     shown["metadata"]["resourceVersion"] = str(record.revision)
     if isinstance(record, Pod):
         if record.group is not None:
@@ -259,9 +265,9 @@ def as_shown(
 def _pod_conditions(pod: Pod) -> list[dict[str, Any]]:
     conditions = []
     if pod.condition is not None:
-        conditions.append(_condition("PodScheduled", pod.condition))
+        conditions.append(_render_condition("PodScheduled", pod.condition))
     if pod.disruption is not None:
-        conditions.append(_condition("DisruptionTarget", pod.disruption))
+        conditions.append(_render_condition("DisruptionTarget", pod.disruption))
     return conditions
 
 
@@ -269,13 +275,13 @@ def _group_conditions(group: Group) -> list[dict[str, Any]]:
     """The conditions of a group. They have a message even if it is empty (metav1.Condition)."""
     found = {f"{group.kind}InitiallyScheduled": group.condition, "DisruptionTarget": group.disruption}
     return [
-        _condition(kind, condition) | {"message": condition.message}
+        _render_condition(kind, condition) | {"message": condition.message}
         for kind, condition in found.items()
         if condition is not None
     ]
 
 
-def _condition(kind: str, condition: StatusCondition) -> dict[str, Any]:
+def _render_condition(kind: str, condition: StatusCondition) -> dict[str, Any]:
     shown: dict[str, Any] = {
         "type": kind,
         "status": condition.status,
@@ -290,7 +296,7 @@ def _condition(kind: str, condition: StatusCondition) -> dict[str, Any]:
     return shown
 
 
-def _deletion(deletion: Deletion) -> dict[str, Any]:
+def _deletion_metadata(deletion: Deletion) -> dict[str, Any]:
     return {
         "deletionTimestamp": rfc3339(deletion.at + deletion.grace * 1_000_000),
         "deletionGracePeriodSeconds": deletion.grace,

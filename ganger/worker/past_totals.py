@@ -1,4 +1,4 @@
-"""The totals of a cluster's past: counted at round times while events are folded, and kept as samples.
+"""The totals of a cluster's past: counted at round times while events are folded, and stored as samples.
 
 A chart of a day needs the totals at a hundred points in time. Folding a State for each point would read all
 events of that day. So whenever a round time, a multiple of ROUND, passes between two events, the State
@@ -20,10 +20,10 @@ from ganger.store.rows import Sample
 if TYPE_CHECKING:
     from ganger.store.samples import Samples
 
-ROUND: Final = 300 * SECOND
+SAMPLE_INTERVAL_US: Final = 300 * SECOND
 """The time between two round times. Charts whose points are further apart use multiples of it."""
 
-LEAST_EVENTS: Final = 250
+MIN_EVENTS_PER_SAMPLE: Final = 250
 """The fewest events between two samples, so that a simulation of quiet years does not mostly count totals.
 To fold so few events again takes some milliseconds."""
 
@@ -43,30 +43,30 @@ class TotalsBetween(NamedTuple):
     totals: Totals
 
 
-def counting(
+def sample_while_folding(
     state: State, events: Iterable[Event], counted: list[TotalsBetween], *, last: int = 0
 ) -> Iterator[Event]:
-    """The same `events`, to be folded into `state` one by one. On the way, `counted` gets its totals.
+    """Yield `events` to be folded into `state` one by one, and append its totals to `counted`.
 
     It is counted where a round time passes between two events, but not soon after position `last`.
     """
-    due = _round_time(state.at)
+    due = _next_round_time(state.at)
     for event in events:
         if event.at > due:
-            if state.position >= last + LEAST_EVENTS:
+            if state.position >= last + MIN_EVENTS_PER_SAMPLE:
                 last = state.position
                 counted.append(TotalsBetween(last, state.at, event.at, totals_of(state)))
-            due = _round_time(event.at)
+            due = _next_round_time(event.at)
         yield event
 
 
-def _round_time(at: int) -> int:
+def _next_round_time(at: int) -> int:
     """The first round time that is not before `at`."""
-    return -(-at // ROUND) * ROUND
+    return -(-at // SAMPLE_INTERVAL_US) * SAMPLE_INTERVAL_US
 
 
 class PastTotals:
-    """The totals of the past of a log. Without `samples`, none are kept."""
+    """The totals of the past of a log. Without `samples`, none are stored."""
 
     def __init__(self, samples: "Samples | None") -> None:
         self._samples = samples
@@ -74,23 +74,25 @@ class PastTotals:
         self._last = 0
 
     def follow(self, state: State, events: Iterable[Event]) -> Iterable[Event]:
-        """The same `events`, to be folded into `state`, the current one. `save` keeps what is counted."""
+        """Pass on `events` to be folded into the current `state`, and sample its totals for
+        `save_pending`.
+        """
         if self._samples is None:
             return events
-        return counting(state, events, self._new, last=self._last)
+        return sample_while_folding(state, events, self._new, last=self._last)
 
-    def save(self) -> None:
-        """Keep what was counted, since the events after it are durable now."""
+    def save_pending(self) -> None:
+        """Store what was counted, since the events after it are durable now."""
         if self._new:
             self._last = self._new[-1].position
-            self.keep(self._new)
+            self.save_samples(self._new)
             self._new.clear()
 
-    def drop(self) -> None:
+    def drop_pending(self) -> None:
         """Forget what was counted and not saved, since its events may never be durable."""
         self._new.clear()
 
-    def keep(self, counted: Iterable[TotalsBetween]) -> None:
+    def save_samples(self, counted: Iterable[TotalsBetween]) -> None:
         """Save totals for the next time, unless the store cannot be written."""
         if self._samples is None:
             return
@@ -102,7 +104,7 @@ class PastTotals:
             return  # they are a cache
 
     def kept(self, first: int, last: int, *, every: int) -> list[TotalsBetween]:
-        """The saved totals at positions from `first` to `last`, in order.
+        """Load the stored totals at positions from `first` to `last`, in order.
 
         Only totals with a multiple of `every` microseconds between their two events are returned.
         """

@@ -22,13 +22,13 @@ _BOOT = Path("/proc/sys/kernel/random/boot_id")
 _NAMESPACE = Path("/proc/self/ns/pid")
 
 
-def own_name() -> str:
+def new_process_name() -> str:
     """A new, unique name for this process: host, machine, process id and a random part."""
-    return f"{socket.gethostname()}/{machine() or 'unknown'}/{os.getpid()}/{uuid.uuid4().hex[:8]}"
+    return f"{socket.gethostname()}/{machine_id() or 'unknown'}/{os.getpid()}/{uuid.uuid4().hex[:8]}"
 
 
 @cache
-def machine() -> str | None:
+def machine_id() -> str | None:
     """An id that is equal for processes which see each other's process ids; None if it is unknown."""
     try:
         return f"{_BOOT.read_text().strip()}-{_NAMESPACE.readlink().name}"
@@ -36,16 +36,18 @@ def machine() -> str | None:
         return None
 
 
-def has_ended(name: str) -> bool:
-    """Whether the process with this `own_name` ran on this machine and has ended; False if unknown."""
+def has_local_process_ended(name: str) -> bool:
+    """Whether the process with this `new_process_name` ran on this machine and has ended; False if
+    unknown.
+    """
     place, _, process = name.rpartition("/")[0].rpartition("/")
-    here = machine()
+    here = machine_id()
     if here is None or place.rpartition("/")[2] != here or not process.isdecimal():
         return False
-    return not (_takes_signals(int(process)) or Path(f"/proc/{process}").exists())
+    return not (_exists_by_signal(int(process)) or Path(f"/proc/{process}").exists())
 
 
-def _takes_signals(process: int) -> bool:
+def _exists_by_signal(process: int) -> bool:
     """Whether the process exists, tested with a signal that does nothing.
 
     /proc may hide the processes of other users, and a sandbox may block signals. So both are tried.
@@ -68,7 +70,7 @@ class Peers:
 
     def has_gone(self, name: str, beat: int | None, ttl_s: float = TTL_S) -> bool:
         """Whether the process `name`, whose heartbeat is now `beat`, has ended."""
-        if has_ended(name):
+        if has_local_process_ended(name):
             return True
         now = self._steady()
         seen = self._seen.get(name)

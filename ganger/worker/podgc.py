@@ -11,7 +11,7 @@ from ganger.domain.state.objects import Absence
 from ganger.domain.state.state import State
 from ganger.store.log import EventLog
 from ganger.worker.batch import Batch
-from ganger.worker.kubelet import status_of
+from ganger.worker.kubelet import pod_status_of
 
 ACTOR = "podgc"
 
@@ -28,21 +28,21 @@ class PodGC:
         """Whether an event was imported from another cluster, by its position."""
 
     def next_due(self, state: State) -> int | None:
-        """When the Pods of the next missing node end, in microseconds; None if no node is missing."""
-        gone = self._gone(state)
+        """Return when the Pods of the next missing node end, in microseconds; None if none is missing."""
+        gone = self._missing_nodes(state)
         return min((since.at + QUARANTINE for since in gone.values()), default=None)
 
-    def act(self, state: State, batch: Batch) -> int:
+    def collect_next_node(self, state: State, batch: Batch) -> int:
         """Put into `batch` the end of all Pods on the node that is due first; return the event that deleted
         the node."""
-        node, since = min(self._gone(state).items(), key=lambda each: (each[1].at, each[0]))
+        node, since = min(self._missing_nodes(state).items(), key=lambda each: (each[1].at, each[0]))
         for pod in [each for each in state.pods.values() if each.node == node and not each.terminal]:
             if pod.has_finalizers:
-                batch.observe_pod(pod.key, status_of(pod, "Failed", batch.now))
+                batch.set_pod_status(pod.key, pod_status_of(pod, "Failed", batch.now))
             batch.delete(POD, pod.key, grace=0)
         return since.position
 
-    def _gone(self, state: State) -> dict[str, Absence]:
+    def _missing_nodes(self, state: State) -> dict[str, Absence]:
         """The missing nodes, except those that were missing in an imported cluster."""
         if not state.absent:
             return {}

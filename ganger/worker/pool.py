@@ -25,40 +25,40 @@ from ganger.store.engine import Store
 from ganger.store.errors import LeaseHeld, NotAStore, StaleEpoch, StoreDamaged, StoreError
 from ganger.store.leases import UNSETTLED, Lease, LeaseStanding, acquire, beat, release, unsettled
 from ganger.worker.cycle_worker import Worker
-from ganger.worker.peers import Peers, own_name
+from ganger.worker.peers import Peers, new_process_name
 
 THREADS: Final = 4
 """How many clusters are worked on at the same time. While one waits for the disk, others are scheduled."""
 
-BEAT_S: Final = 3.0
+HEARTBEAT_INTERVAL_S: Final = 3.0
 """How often a process with leases writes its heartbeat."""
 
-LOOK_S: Final = 2.0
+SEARCH_INTERVAL_S: Final = 2.0
 """How often the store is searched for clusters without a worker."""
 
 LINGER_S: Final = 10.0
-"""How long a lease is kept after its cluster has settled, since more changes are likely."""
+"""How long a lease is retained after its cluster has settled, since more changes are likely."""
 
-_GIVE_WAY_S: Final = 0.05
+_YIELD_S: Final = 0.05
 """How long the worker pauses after it has decided all that is due, so that callers can write. Their changes
 are then decided in one run, which shares one sync of the disk."""
 
-_PAUSES_S: Final = (1.0, 15.0)
+_BACKOFF_RANGE_S: Final = (1.0, 15.0)
 """How long the worker of a cluster pauses after an error: the first time, and at most."""
 
-FINAL: Final[tuple[type[Exception], ...]] = (CorruptLog, StoreDamaged, NotAStore)
+FATAL_ERRORS: Final[tuple[type[Exception], ...]] = (CorruptLog, StoreDamaged, NotAStore)
 """Errors that a retry cannot fix. After any other error the worker tries again."""
 
-_SEARCH: Final = ""
+_SEARCH_ITEM: Final = ""
 """The work queue's item for the search for clusters without a worker. All other items are cluster names."""
 
 log = logging.getLogger("ganger.worker")
 
-_FEW = 64
+_HEAP_SLACK = 64
 
 
 @dataclass(slots=True)
-class _Job:
+class _ClusterWork:
     """This process's work on one cluster. Only the thread that took it from the work queue changes it."""
 
     worker: Worker | None = None
@@ -70,8 +70,7 @@ class _Job:
     settled_s: float | None = None
     """Since when the cluster is settled, by the steady clock; None if it is not."""
 
-    def wait_s(self) -> float | None:
-        """Seconds until something is due; None if nothing will be."""
+    def seconds_until_due(self) -> float | None:
         if self.due is None or self.worker is None:
             return None
         return max(0, self.due - self.worker.cluster.clock.now()) / SECOND
@@ -92,12 +91,12 @@ class Pool:
         open_worker: Callable[[str], Worker],
         *,
         only: str | None = None,
-        final: tuple[type[Exception], ...] = FINAL,
+        final: tuple[type[Exception], ...] = FATAL_ERRORS,
         on_rest: Callable[[int | None], None] | None = None,
         on_end: Callable[[Exception], None] | None = None,
         steady: Callable[[], float] = time.monotonic,
     ) -> None:
-        self.name = own_name()
+        self.name = new_process_name()
         self.paused: dict[str, Exception] = {}
         self.ended: dict[str, Exception] = {}
         self._store = store
@@ -109,7 +108,7 @@ class Pool:
         self._steady = steady
         self._peers = Peers(steady)
         self._work_queue: WorkQueue[str] = WorkQueue(steady)
-        self._jobs: dict[str, _Job] = {}
+        self._jobs: dict[str, _ClusterWork] = {}
         self._abandoned: dict[str, int] = {}
         """Clusters without a worker, each with the epoch of its last lease."""
         self._elsewhere: set[str] = set()
@@ -118,11 +117,13 @@ class Pool:
         self._threads: list[Thread] = []
         self._stopping = Event()
         self._unsubscribe: Callable[[], None] = lambda: None
-        self._work_queue.plan(_SEARCH)
+        self._work_queue.add_after(_SEARCH_ITEM)
 
     def start(self, threads: int = THREADS) -> None:
         """Start the threads."""
-        self._threads = [Thread(target=self._run, name=f"worker-{n}", daemon=True) for n in range(threads)]
+        self._threads = [
+            Thread(target=self._run_worker_thread, name=f"worker-{n}", daemon=True) for n in range(threads)
+        ]
         self._threads.append(Thread(target=self._send_heartbeats, name="heartbeat", daemon=True))
         for thread in self._threads:
             thread.start()
@@ -145,41 +146,41 @@ class Pool:
         except StoreError as error:
             log.warning("leases could not be released, so other processes must wait for them: %s", error)
 
-    def turn(self, *, wait: bool = False) -> bool:
+    def process_next_item(self, *, wait: bool = False) -> bool:
         """Do the next item of the work queue. False if none is due; with `wait`, when the pool stops."""
         name = self._work_queue.take(wait=wait)
         if name is None:
             return False
         try:
-            delay_s = self._search() if name == _SEARCH else self._work_on(name)
+            delay_s = self._find_unsettled_clusters() if name == _SEARCH_ITEM else self._step_cluster(name)
             if delay_s is not None:
-                self._work_queue.plan(name, delay_s)
-            self._resume(name)
+                self._work_queue.add_after(name, delay_s)
+            self._clear_backoff(name)
         except self._final as error:
-            self._end(name, error)
+            self._stop_after_fatal_error(name, error)
         except Exception as error:  # noqa: BLE001 — logged, and tried again
-            self._pause(name, error)
+            self._back_off_after_error(name, error)
         finally:
             self._work_queue.done(name)
         return True
 
-    def beat(self) -> None:
+    def write_heartbeat(self) -> None:
         """Write the heartbeat of this process if it has a lease. Raises StoreError."""
         if any(job.lease is not None for job in list(self._jobs.values())):
             beat(self._store, self.name)
 
-    def _run(self) -> None:
+    def _run_worker_thread(self) -> None:
         while not self._stopping.is_set():
             try:
-                self.turn(wait=True)
+                self.process_next_item(wait=True)
             except Exception:  # even error handling failed; the thread must continue
                 log.exception("internal error in a worker thread")
 
     def _send_heartbeats(self) -> None:
         missed = False
-        while not self._stopping.wait(BEAT_S):
+        while not self._stopping.wait(HEARTBEAT_INTERVAL_S):
             try:
-                self.beat()
+                self.write_heartbeat()
             except Exception as error:  # noqa: BLE001 — the next heartbeat may succeed
                 if not missed:
                     log.warning("heartbeats fail, so another process may take over: %s", error)
@@ -195,13 +196,13 @@ class Pool:
             return
         job = self._jobs.get(stream)
         if job is None or job.lease is None:
-            self._work_queue.plan(_SEARCH)
+            self._work_queue.add_after(_SEARCH_ITEM)
         elif position > job.position:
-            self._work_queue.plan(stream)
+            self._work_queue.add_after(stream)
 
     # Which clusters to work on
 
-    def _search(self) -> float:
+    def _find_unsettled_clusters(self) -> float:
         """Plan the clusters that need work and have no worker; return the seconds until the next search."""
         if self._only is None:
             self._release_settled()
@@ -213,25 +214,25 @@ class Pool:
             job = self._jobs.get(name)
             # The lease belongs to this process, or it is free or abandoned, or a running process has it.
             if job is not None and job.lease is not None and job.lease.epoch >= found.epoch:
-                self._plan_again(name, job, found)
+                self._replan_cluster(name, job, found)
             elif found.holder in (None, self.name) or self._peers.has_gone(found.holder, found.beat):
                 self._abandoned[name] = found.epoch
-                self._work_queue.plan(name)
+                self._work_queue.add_after(name)
             else:
                 elsewhere.add(name)
                 if name == self._only and name not in self._elsewhere:
                     log.warning("%s; waiting until it stops", LeaseHeld(name, holder=found.holder))
         self._elsewhere = elsewhere
         if self._only is not None and self._only not in elsewhere | self.ended.keys():
-            self._work_queue.plan(self._only)
-        return LOOK_S
+            self._work_queue.add_after(self._only)
+        return SEARCH_INTERVAL_S
 
-    def _plan_again(self, name: str, job: _Job, found: LeaseStanding) -> None:
+    def _replan_cluster(self, name: str, job: _ClusterWork, found: LeaseStanding) -> None:
         """Plan a cluster of this process again, since the machine's date may have been changed."""
         if found.position != job.position:  # it is lower if the store went back
-            self._work_queue.plan(name)
-        elif (wait_s := job.wait_s()) is not None:
-            self._work_queue.plan(name, wait_s)
+            self._work_queue.add_after(name)
+        elif (wait_s := job.seconds_until_due()) is not None:
+            self._work_queue.add_after(name, wait_s)
 
     def _release_settled(self) -> None:
         """Release the leases of clusters that settled some time ago, in one transaction."""
@@ -255,17 +256,20 @@ class Pool:
             for name in settled:
                 self._work_queue.done(name)
 
-    def _can_be_released(self, job: _Job) -> bool:
+    def _can_be_released(self, job: _ClusterWork) -> bool:
         return (
             job.lease is not None and job.settled_s is not None and self._steady() - job.settled_s >= LINGER_S
         )
 
     # Working on one cluster
 
-    def _work_on(self, name: str) -> float | None:
-        """Do one step in a cluster. Returns the seconds after which `turn` should plan it again, or None."""
-        job = self._jobs.setdefault(name, _Job())
-        lease = job.lease = self._lease_of(name, job)
+    def _step_cluster(self, name: str) -> float | None:
+        """Do one step in a cluster.
+
+        Returns the seconds after which `process_next_item` should plan it again, or None.
+        """
+        job = self._jobs.setdefault(name, _ClusterWork())
+        lease = job.lease = self._ensure_lease(name, job)
         if lease is None:
             return None
         worker = job.worker = job.worker or self._open_worker(name)
@@ -281,10 +285,10 @@ class Pool:
         # Continue at once, unless a caller is using the cluster and the worker is not behind.
         if not worker.cluster.lock.taken or worker.behind:
             return 0.0
-        self._work_queue.postpone(name, _GIVE_WAY_S)
+        self._work_queue.postpone(name, _YIELD_S)
         return None
 
-    def _lease_of(self, name: str, job: _Job) -> Lease | None:
+    def _ensure_lease(self, name: str, job: _ClusterWork) -> Lease | None:
         """The lease of a cluster, taken if this process does not have it; None if another process has it."""
         abandoned_epoch = self._abandoned.pop(name, None)
         if job.lease is not None and (abandoned_epoch is None or abandoned_epoch < job.lease.epoch):
@@ -293,42 +297,43 @@ class Pool:
             return acquire(self._store, name, self.name, abandoned=abandoned_epoch)
         return None
 
-    def _note_idle(self, job: _Job, worker: Worker) -> float | None:
+    def _note_idle(self, job: _ClusterWork, worker: Worker) -> float | None:
         """Update the job of a cluster in which nothing is due; return the seconds until something is."""
         with worker.cluster.lock:
             state = worker.cluster.state
             job.position, job.due = state.position, worker.next_due()
             settled = job.due is None and not state.queue.entities
-            only_timeouts = bool(state.assumed) and worker.next_progress() is None  # they repeat for ever
+            # They repeat for ever.
+            only_timeouts = bool(state.assumed) and worker.next_progress_time() is None
         if not settled:
             job.settled_s = None
         elif job.settled_s is None:
             job.settled_s = self._steady()
         if self._on_rest is not None:
             self._on_rest(None if only_timeouts else job.due)
-        return job.wait_s()
+        return job.seconds_until_due()
 
     # When something is wrong
 
-    def _pause(self, name: str, error: Exception) -> None:
+    def _back_off_after_error(self, name: str, error: Exception) -> None:
         """Log the first error, release the lease, and plan a retry with exponential backoff."""
         if name not in self.paused:
             expected = isinstance(error, GangerError)
-            log.warning("%s pauses: %s", worker_of(name), error, exc_info=not expected)
-        first, most = _PAUSES_S
+            log.warning("%s pauses: %s", describe_worker(name), error, exc_info=not expected)
+        first, most = _BACKOFF_RANGE_S
         self._backoff_s[name] = min(2 * self._backoff_s.get(name, first / 2), most)
         self.paused[name] = error
         self._work_queue.postpone(name, self._backoff_s[name])
         self._release_lease(name)
 
-    def _resume(self, name: str) -> None:
+    def _clear_backoff(self, name: str) -> None:
         """Log that the worker continues, if it had paused."""
         if self.paused.pop(name, None) is not None:
             del self._backoff_s[name]
-            log.warning("%s continues", worker_of(name))
+            log.warning("%s continues", describe_worker(name))
 
-    def _end(self, name: str, error: Exception) -> None:
-        log.error("%s has ended: %s", worker_of(name), error)
+    def _stop_after_fatal_error(self, name: str, error: Exception) -> None:
+        log.error("%s has ended: %s", describe_worker(name), error)
         self.ended[name] = error
         self._release_lease(name)
         if self._on_end is not None:
@@ -348,9 +353,13 @@ class Pool:
                 release(self._store, {lease: UNSETTLED})
 
 
-def worker_of(name: str) -> str:
-    """What `name`, a key of `Pool.paused` and `Pool.ended`, is called in messages."""
-    return "the search for clusters to schedule" if name == _SEARCH else f"the scheduler of cluster {name!r}"
+def describe_worker(name: str) -> str:
+    """Return the words for `name`, a key of `Pool.paused` and `Pool.ended`, in messages."""
+    return (
+        "the search for clusters to schedule"
+        if name == _SEARCH_ITEM
+        else f"the scheduler of cluster {name!r}"
+    )
 
 
 # A work queue with delays: several threads take items, and no item is taken by two threads at once.
@@ -376,7 +385,7 @@ class WorkQueue(Generic[Item]):
         self._taken: set[Item] = set()
         self._closed = False
 
-    def plan(self, item: Item, delay_s: float = 0.0) -> None:
+    def add_after(self, item: Item, delay_s: float = 0.0) -> None:
         """Plan `item` for `delay_s` seconds from now, unless it is already planned for an earlier time."""
         due = self._steady() + delay_s
         with self._changed:
@@ -398,7 +407,7 @@ class WorkQueue(Generic[Item]):
         """
         with self._changed:
             while not self._closed:
-                left = self._until_next()
+                left = self._seconds_until_next()
                 if left is not None and left <= 0:
                     _, _, item = heapq.heappop(self._heap)
                     del self._due[item]
@@ -433,20 +442,19 @@ class WorkQueue(Generic[Item]):
             self._changed.notify_all()
 
     def _push(self, item: Item) -> None:
-        if len(self._heap) > 2 * len(self._due) + _FEW:  # most entries are outdated plans
-            self._heap = [each for each in self._heap if self._is_current(each)]
+        if len(self._heap) > 2 * len(self._due) + _HEAP_SLACK:  # most entries are outdated plans
+            self._heap = [each for each in self._heap if self._is_current_entry(each)]
             heapq.heapify(self._heap)
         heapq.heappush(self._heap, (self._due[item], next(self._order), item))
         self._changed.notify()
 
-    def _is_current(self, planned: tuple[float, int, Item]) -> bool:
+    def _is_current_entry(self, planned: tuple[float, int, Item]) -> bool:
         due, _, item = planned
         return item not in self._taken and self._due.get(item) == due
 
-    def _until_next(self) -> float | None:
-        """Seconds until the next item is due; None if there is none."""
+    def _seconds_until_next(self) -> float | None:
         while self._heap:
-            if self._is_current(self._heap[0]):
+            if self._is_current_entry(self._heap[0]):
                 return self._heap[0][0] - self._steady()
             heapq.heappop(self._heap)
         return None

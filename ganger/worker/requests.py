@@ -10,14 +10,14 @@ from typing import Any, Final
 from ganger.store.errors import StoreUnavailable
 from ganger.worker.batch import Batch, Request, RequestOutcome
 from ganger.worker.cluster import Cluster
-from ganger.worker.object_views import as_shown, counts_of, visible_of
+from ganger.worker.object_views import as_api_object, pdb_statuses_of, visible_record_of
 
-MOST: Final = 256
+MAX_PER_TRANSACTION: Final = 256
 """The most requests in one transaction, so that the first caller does not wait too long."""
 
 
 @dataclass(frozen=True)
-class Answer:
+class RequestReply:
     """The result of a request. `shown` is the object as Kubernetes shows it, None if it is deleted."""
 
     outcome: RequestOutcome
@@ -28,10 +28,10 @@ class Answer:
 class _PendingRequest:
     request: Request[RequestOutcome]
     about: str | None
-    answer: Future[Answer]
+    answer: Future[RequestReply]
 
 
-class Requests:
+class RequestBatcher:
     """Accepts requests to `cluster` from any thread. `close` waits until all are answered.
 
     While one transaction is committed, the next requests are collected. A caller gets its answer after the
@@ -53,7 +53,7 @@ class Requests:
         about: str | None = None,
         dry_run: bool = False,
         user: str | None = None,
-    ) -> Future[Answer]:
+    ) -> Future[RequestReply]:
         """Call `admit` with a batch of the cluster. `about` names the object: two requests about the same
         object are never committed together, since the second must see the version that the first created."""
         pending = _PendingRequest(Request(admit, dry_run, user=user), about, Future())
@@ -63,7 +63,7 @@ class Requests:
             self._waiting.append(pending)
             if not self._busy:
                 self._busy = True
-                self._threads.submit(self._run)
+                self._threads.submit(self._process_next_group)
         return pending.answer
 
     def close(self) -> None:
@@ -72,12 +72,12 @@ class Requests:
             self._closed = True
             self._changed.wait_for(lambda: not self._busy)
 
-    def _run(self) -> None:
+    def _process_next_group(self) -> None:
         """Answer the oldest requests, then plan the next transaction if there are more."""
-        self._answer(self._next_group())
+        self._execute_group(self._next_group())
         with self._changed:
             if self._waiting:
-                self._threads.submit(self._run)
+                self._threads.submit(self._process_next_group)
             else:
                 self._busy = False
                 self._changed.notify_all()
@@ -87,18 +87,18 @@ class Requests:
         group: list[_PendingRequest] = []
         named: set[str] = set()
         with self._changed:
-            while self._waiting and len(group) < MOST and self._waiting[0].about not in named:
+            while self._waiting and len(group) < MAX_PER_TRANSACTION and self._waiting[0].about not in named:
                 pending = self._waiting.popleft()
                 group.append(pending)
                 if pending.about is not None:
                     named.add(pending.about)
         return group
 
-    def _answer(self, group: list[_PendingRequest]) -> None:
+    def _execute_group(self, group: list[_PendingRequest]) -> None:
         try:
             with self._cluster.lock:
-                results = self._cluster.answer([pending.request for pending in group])
-                answers = [self._present(*pair) for pair in zip(group, results, strict=True)]
+                results = self._cluster.execute_requests([pending.request for pending in group])
+                answers = [self._build_result(*pair) for pair in zip(group, results, strict=True)]
         except Exception as error:  # noqa: BLE001 — raised in every caller's thread
             for pending in group:
                 if pending.answer.set_running_or_notify_cancel():
@@ -112,23 +112,25 @@ class Requests:
             else:
                 pending.answer.set_result(answer)
 
-    def _present(self, pending: _PendingRequest, result: RequestOutcome | Exception) -> Answer | Exception:
+    def _build_result(
+        self, pending: _PendingRequest, result: RequestOutcome | Exception
+    ) -> RequestReply | Exception:
         """The answer to one request. An error here does not affect other requests."""
         if isinstance(result, Exception):
             return result
         try:
-            return Answer(result, self._shown(pending, result))
+            return RequestReply(result, self._render_object(pending, result))
         except Exception as error:  # noqa: BLE001 — raised in the caller's thread
             return error
 
-    def _shown(self, pending: _PendingRequest, outcome: RequestOutcome) -> dict[str, Any] | None:
+    def _render_object(self, pending: _PendingRequest, outcome: RequestOutcome) -> dict[str, Any] | None:
         if outcome.object is None or pending.request.dry_run:
             return outcome.object
         cluster, kind, key = self._cluster, outcome.kind.name, outcome.key
         if outcome.change == "terminating":
-            return cluster.shown(outcome.kind, key)
-        record = visible_of(cluster.state, kind, key)
+            return cluster.get_object(outcome.kind, key)
+        record = visible_record_of(cluster.state, kind, key)
         if record is None:
             return None
-        count = counts_of(cluster.state, kind, [key]).get(key)
-        return as_shown(cluster.seen(record), outcome.object, count)
+        count = pdb_statuses_of(cluster.state, kind, [key]).get(key)
+        return as_api_object(cluster.record_as_of(record), outcome.object, count)

@@ -12,7 +12,7 @@ from ganger.store.errors import StoreUnavailable
 from ganger.store.log import EventLog
 from ganger.worker.clocks import SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
-from support.objects.build import START, node, pod
+from support.objects.build import VIRTUAL_START_US, node, pod
 from support.stores.drafts import drafts
 from support.stores.growing import wait_for
 
@@ -21,7 +21,7 @@ from support.stores.growing import wait_for
 def store(sqlite_store: Store) -> Store:
     """A store with the clusters `east` and `west`, each with a Pod to be bound."""
     for name in ("east", "west"):
-        Cluster.open(sqlite_store, name, clock=VirtualClock(START)).apply([node("n"), pod("p")])
+        Cluster.open(sqlite_store, name, clock=VirtualClock(VIRTUAL_START_US)).apply([node("n"), pod("p")])
     return sqlite_store
 
 
@@ -58,7 +58,7 @@ def test_a_cluster_that_is_damaged_does_not_stop_the_others(store: Store) -> Non
 
 
 def test_the_end_of_a_server_does_not_wait_for_a_long_log(store: Store) -> None:
-    EventLog(store, "long").append(drafts(10_000), at=START)
+    EventLog(store, "long").append(drafts(10_000), at=VIRTUAL_START_US)
     clusters = Clusters(store, "default", clock=SystemClock, work=False)
     clusters.close()
     with pytest.raises(StoreUnavailable):

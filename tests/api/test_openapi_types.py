@@ -20,7 +20,7 @@ from msgspec import inspect as info
 from ganger.domain.log.envelope import Draft, canonical_json
 from ganger.domain.log.events import PAYLOADS, VERSIONS
 from ganger.domain.log.upcasters import draft_event
-from support.objects.build import START
+from support.objects.build import VIRTUAL_START_US
 from support.objects.two_tenants import simulate
 from support.paths import REPO, TESTS
 from support.running.api_world import BOOK, Api
@@ -61,7 +61,7 @@ def _refuse_train(api: Api) -> None:
 
 def _logged(api: Api, drafts: list[Draft]) -> list[Json]:
     """The items that the log's route sends for `drafts`."""
-    api.served.cluster.log.append(drafts, at=START)
+    api.served.cluster.log.append(drafts, at=VIRTUAL_START_US)
     return api.get(f"{BOOK}/log?limit={len(drafts)}")["items"]
 
 

@@ -10,7 +10,7 @@ from rich.text import Text
 from ganger.domain.kube.times import rfc3339
 from ganger.tables.unsafe_characters import visible
 from support.commands.cli_world import Ganger, Golden, MemoryCluster
-from support.objects.build import START, group, node, pod
+from support.objects.build import VIRTUAL_START_US, group, node, pod
 
 REST = """
 apiVersion: scheduling.k8s.io/v1
@@ -121,7 +121,7 @@ def test_manifests(book: MemoryCluster, ganger: Ganger, output: str, read: Any) 
     several = read(ganger.out("get", "pods", "-o", output))
 
     assert (one["kind"], one["spec"]["nodeName"], one["status"]["phase"]) == ("Pod", "n1", "Running")
-    assert one["metadata"]["creationTimestamp"] == rfc3339(START)
+    assert one["metadata"]["creationTimestamp"] == rfc3339(VIRTUAL_START_US)
     assert (several["apiVersion"], several["kind"]) == ("v1", "List")
     assert [item["metadata"]["name"] for item in several["items"]] == [
         "big-0", "big-1", "few-0", "held", "trainer-0", "trainer-1",
@@ -133,7 +133,7 @@ def test_manifests(book: MemoryCluster, ganger: Ganger, output: str, read: Any) 
     ("at", "names"),
     [
         pytest.param("4", ["pod/trainer-0"], id="a position"),
-        pytest.param(rfc3339(START), ["pod/trainer-0", "pod/trainer-1"], id="a time"),
+        pytest.param(rfc3339(VIRTUAL_START_US), ["pod/trainer-0", "pod/trainer-1"], id="a time"),
         pytest.param("-0s", ["pod/big-0", "pod/big-1"], id="an age"),
     ],
 )

@@ -9,7 +9,7 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.store.engine import Store
 from ganger.store.log import EventLog
 from support.commands.cli_world import Ganger, write_book
-from support.objects.build import START
+from support.objects.build import VIRTUAL_START_US
 from support.running.observed import RECORDINGS
 from support.stores.drafts import draft, drafts
 
@@ -19,7 +19,7 @@ def test_the_event_at_the_moment_stays(ganger: Ganger) -> None:
     assert ganger.out("log", "prune", "--before", "36500d") == "removed 0 events\n"
     assert "would continue 5 " in ganger.out("log", "prune", "--before", "6", "--dry-run")
     assert ganger.out("log", "prune", "--before", "5") == "removed 0 events\n"
-    assert "continues 10 " in ganger.out("log", "prune", "--before", rfc3339(START + 60 * SECOND))
+    assert "continues 10 " in ganger.out("log", "prune", "--before", rfc3339(VIRTUAL_START_US + 60 * SECOND))
     assert "begins after position 10" in ganger.error("get", "pods", "--at", "5")
     assert "in the future" in ganger.error("log", "prune", "--before", "999")
 

@@ -20,7 +20,7 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 from support.commands.forking import Forked
 from support.objects.books import missed_retries
-from support.objects.build import START, Manifest, group, node, pod
+from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
 from support.suite.rounds import rounds
 
 pytestmark = pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork and SIGKILL")
@@ -75,7 +75,7 @@ def killer(location: str) -> Iterator[Killer]:
 def begin(store: Store, stream: str) -> None:
     """What was asked for before the worker started."""
     uids = (f"00000000-0000-4000-8000-{number:012x}" for number in count(1))
-    Cluster.open(store, stream, clock=VirtualClock(START), new_uid=lambda: next(uids)).apply(WORK)
+    Cluster.open(store, stream, clock=VirtualClock(VIRTUAL_START_US), new_uid=lambda: next(uids)).apply(WORK)
 
 
 def outcome(state: State) -> dict[str, tuple[str | None, str]]:
@@ -98,7 +98,7 @@ def assert_whole(cluster: Cluster) -> None:
 
 def finish(store: Store, stream: str) -> dict[str, tuple[str | None, str]]:
     """Open what was left, look at it, and do what is still to do."""
-    clock = VirtualClock(START)
+    clock = VirtualClock(VIRTUAL_START_US)
     cluster = Cluster.open(store, stream, clock=clock)
     assert_whole(cluster)
     unfinished = [key for key, (on, phase) in outcome(cluster.state).items() if on and phase == "Pending"]

@@ -13,13 +13,13 @@ from ganger.store.engine import open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
-from support.objects.build import START
+from support.objects.build import VIRTUAL_START_US
 
 
 def run(location: str, stream: str, step: int) -> None:
     """Work until all is at rest, in a process of its own."""
     store = open_store(location, create=False, durable=False)
-    clock = VirtualClock(START)
+    clock = VirtualClock(VIRTUAL_START_US)
     worker = Worker(Cluster.open(store, stream, clock=clock))
     kill_at(step)
     worker.settle(clock)

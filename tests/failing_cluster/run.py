@@ -13,7 +13,7 @@ from failing_cluster.load import RUN_END, Scenario, arrivals
 from failing_cluster.objects import DAY, HOUR
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
-from support.objects.build import START
+from support.objects.build import VIRTUAL_START_US
 
 DAYS = RUN_END // DAY
 
@@ -26,7 +26,7 @@ def simulate(seed: int, days: float = DAYS) -> "Run":
     ):
         run = Run(seed, EventLog(store, "failing"))
         try:
-            run.run_until(START + int(days * DAY))
+            run.run_until(VIRTUAL_START_US + int(days * DAY))
         except Exception as error:
             error.add_note(run.description())
             raise
@@ -39,13 +39,14 @@ class Run(FailingCluster):
         self.scenario = scenario = Scenario.draw(random)
         super().__init__(log, scenario.nodes, scenario.policy, evicts_others=scenario.has_other_scheduler)
         for at, job in arrivals(scenario, random):
-            self.plan(START + at, partial(self._submit, job))
+            self.plan(VIRTUAL_START_US + at, partial(self._submit, job))
         Faults(scenario, random, self).plan()
 
     def description(self) -> str:
         broken = "; ".join(f"{name} {fault}" for name, fault in self.kubelets.faults.items())
         return (
-            f"seed {self.seed}, day {(self.objects.now - START) / DAY:.2f}, {broken or 'no node is broken'}. "
+            f"seed {self.seed}, day {(self.objects.now - VIRTUAL_START_US) / DAY:.2f}, "
+            f"{broken or 'no node is broken'}. "
             f"To repeat it: make soak ONLY=failures SEED={self.seed} ROUNDS=1"
         )
 

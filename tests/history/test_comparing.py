@@ -9,7 +9,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.history.diff import compare
 from ganger.history.times.moments import Moment
 from ganger.store.engine import Store
-from support.objects.build import START, composite, group, node, pod
+from support.objects.build import VIRTUAL_START_US, composite, group, node, pod
 from support.running.live_cluster import Live
 
 Fields = dict[str, tuple[str | None, str | None]]
@@ -146,7 +146,9 @@ def test_lanes(live: Live) -> None:
 
 def test_time_alone_moves_between_lanes(live: Live) -> None:
     at = live.position
-    (moved,) = compare(live.cluster, Moment(at, START + SECOND // 2), Moment(at, START + 60 * SECOND)).lanes
+    (moved,) = compare(
+        live.cluster, Moment(at, VIRTUAL_START_US + SECOND // 2), Moment(at, VIRTUAL_START_US + 60 * SECOND)
+    ).lanes
 
     assert (moved.entity, moved.before, moved.after) == ("PodGroup/default/g", "backoff", "unschedulable")
 

@@ -9,7 +9,7 @@ from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.log import events as ev
 from ganger.history.kube_events import as_core, as_events_k8s_io, events_about, recent_events
 from ganger.store.engine import Store
-from support.objects.build import START, Manifest, group, node, pod
+from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
 from support.objects.strategies import priority_class
 from support.running.live_cluster import Live
 
@@ -151,7 +151,7 @@ def test_repeats_in_both_apis(live: Live) -> None:
 def test_the_cluster_shows_an_hour_and_a_pod_all(live: Live) -> None:
     _retried(live, 2 * 3600 + 1800)
     whole = events_about(live.cluster, "default/a")
-    assert [event.first.at // HOUR - START // HOUR for event in whole] == [0, 0, 1, 2]
+    assert [event.first.at // HOUR - VIRTUAL_START_US // HOUR for event in whole] == [0, 0, 1, 2]
     assert recent(live) == whole[2:]
     assert all(event.last_at > live.clock.now() - HOUR for event in recent(live))
 
@@ -191,4 +191,4 @@ def test_what_a_pods_events_cost_does_not_grow_with_the_log(live: Live) -> None:
     live.apply(*(pod(f"other-{number}", cpu="1") for number in range(50))).wait(1)
     assert events_about(cluster, "default/a") == before
     assert len(read) < 20
-    assert live.clock.now() == START + SECOND
+    assert live.clock.now() == VIRTUAL_START_US + SECOND

@@ -11,8 +11,8 @@ from ganger.domain.state.totals import MAX_NOT_OFFERED, Totals, totals_of
 from ganger.history.timeline import Timeline, TimelineMoment, timeline
 from ganger.history.times.moments import Moment
 from ganger.store.engine import Store
-from ganger.worker.past_totals import LEAST_EVENTS, ROUND
-from support.objects.build import START, Manifest, group, node, pod
+from ganger.worker.past_totals import MIN_EVENTS_PER_SAMPLE, SAMPLE_INTERVAL_US
+from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
 from support.running.live_cluster import Live
 from support.suite.rounds import rounds
 
@@ -26,11 +26,11 @@ def gang(name: str, pods: int, *, gpu: int = 8) -> list[Manifest]:
 
 
 def at(seconds: int) -> str:
-    return rfc3339_micro(START + seconds * SECOND)
+    return rfc3339_micro(VIRTUAL_START_US + seconds * SECOND)
 
 
 def until(live: Live, seconds: int) -> Moment:
-    now = START + seconds * SECOND
+    now = VIRTUAL_START_US + seconds * SECOND
     return Moment(live.cluster.log.position_at(now), now)
 
 
@@ -124,14 +124,14 @@ def busy(live: Live, seed: int) -> None:
 def test_each_moment_is_as_if_the_log_were_folded_for_it(
     sqlite_store: Store, seed: int, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("ganger.worker.past_totals.LEAST_EVENTS", 20)
+    monkeypatch.setattr("ganger.worker.past_totals.MIN_EVENTS_PER_SAMPLE", 20)
     live = Live(sqlite_store)
     busy(live, seed)
     last = live.cluster.state.at
-    assert len(live.cluster.past_totals.kept(1, live.position, every=ROUND)) > 5
+    assert len(live.cluster.past_totals.kept(1, live.position, every=SAMPLE_INTERVAL_US)) > 5
     random = Random(seed)
     for _ in range(8):
-        begin, end = sorted(random.randint(START, last) for _ in "ab")
+        begin, end = sorted(random.randint(VIRTUAL_START_US, last) for _ in "ab")
         span = [Moment(live.cluster.log.position_at(time), time) for time in (begin, end)]
 
         found = timeline(live.cluster, *span, points=random.choice([2, 5, 40]))
@@ -144,19 +144,22 @@ def test_each_moment_is_as_if_the_log_were_folded_for_it(
 
 def test_gaps_are_folded_once_and_then_kept(live: Live) -> None:
     live.wait(3 * 3600).apply(pod("late", gpu=1))
-    assert live.cluster.past_totals.kept(1, live.position, every=ROUND) == []
+    assert live.cluster.past_totals.kept(1, live.position, every=SAMPLE_INTERVAL_US) == []
 
     timeline(live.cluster)
 
-    *_, kept = live.cluster.past_totals.kept(1, live.position, every=ROUND)
-    assert (kept.at, kept.next_at) == (START + 10 * SECOND, START + (3 * 3600 + 10) * SECOND)
+    *_, kept = live.cluster.past_totals.kept(1, live.position, every=SAMPLE_INTERVAL_US)
+    assert (kept.at, kept.next_at) == (
+        VIRTUAL_START_US + 10 * SECOND,
+        VIRTUAL_START_US + (3 * 3600 + 10) * SECOND,
+    )
 
 
 def test_a_log_that_is_opened_for_the_first_time(
     sqlite_store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """As after an import: all is folded anyway, so the totals are counted, too."""
-    monkeypatch.setattr("ganger.worker.past_totals.LEAST_EVENTS", 20)
+    monkeypatch.setattr("ganger.worker.past_totals.MIN_EVENTS_PER_SAMPLE", 20)
     monkeypatch.setattr("ganger.worker.folded_log.WAYPOINT_EVERY", 100)
     live = Live(sqlite_store)
     busy(live, 1)
@@ -166,7 +169,7 @@ def test_a_log_that_is_opened_for_the_first_time(
 
     opened = Live(sqlite_store)
 
-    kept = opened.cluster.past_totals.kept(1, opened.position, every=ROUND)
+    kept = opened.cluster.past_totals.kept(1, opened.position, every=SAMPLE_INTERVAL_US)
     assert len(kept) > 5
     assert all(each.totals == totals_of(opened.cluster.state_at(each.position)) for each in kept)
 
@@ -174,9 +177,9 @@ def test_a_log_that_is_opened_for_the_first_time(
 def test_a_sample_of_another_log_is_not_used(live: Live) -> None:
     live.wait(3600).apply(pod("late", gpu=1)).wait(10)
     before = timeline(live.cluster)
-    *_, kept = live.cluster.past_totals.kept(1, live.position, every=ROUND)
+    *_, kept = live.cluster.past_totals.kept(1, live.position, every=SAMPLE_INTERVAL_US)
     wrong = kept._replace(totals=Totals({}, 9, 9, 9, 9))
-    live.cluster.past_totals.keep([wrong])
+    live.cluster.past_totals.save_samples([wrong])
     assert timeline(live.cluster) != before  # it is believed as long as it belongs to this log
 
     with live.cluster.log.store.writing() as connection:
@@ -190,8 +193,8 @@ def test_samples_follow_the_events(live: Live) -> None:
     for each in range(5):
         live.wait(600).apply(pod(f"p{each}"))
 
-    assert live.position < LEAST_EVENTS
-    assert live.cluster.past_totals.kept(1, live.position, every=ROUND) == []
+    assert live.position < MIN_EVENTS_PER_SAMPLE
+    assert live.cluster.past_totals.kept(1, live.position, every=SAMPLE_INTERVAL_US) == []
 
 
 # Which time
@@ -231,7 +234,10 @@ def test_the_last_hours_of_a_log_that_ended_long_ago(live: Live) -> None:
 
 
 def test_before_the_log_there_is_nothing(live: Live) -> None:
-    assert ends(timeline(live.cluster, Moment(0, START - 86_400 * SECOND), until(live, 5))) == (at(0), at(5))
+    assert ends(timeline(live.cluster, Moment(0, VIRTUAL_START_US - 86_400 * SECOND), until(live, 5))) == (
+        at(0),
+        at(5),
+    )
 
 
 def test_the_end_is_not_before_the_start(live: Live) -> None:

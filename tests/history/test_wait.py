@@ -14,7 +14,7 @@ from ganger.store.engine import Store
 from ganger.why.answer.explanation import Explanation
 from ganger.why.waiting import queue as queue_contention
 from ganger.why.waiting.queue import queue_of
-from support.objects.build import START, Manifest, group, node, pod
+from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
 from support.running.live_cluster import Live
 from support.suite.rounds import rounds
 
@@ -34,7 +34,7 @@ def owned(manifest: Manifest, kind: str, name: str) -> Manifest:
 
 
 def at(seconds: int) -> str:
-    return rfc3339_micro(START + seconds * SECOND)
+    return rfc3339_micro(VIRTUAL_START_US + seconds * SECOND)
 
 
 def overtakers(told: Explanation) -> dict[str, tuple[int, str, str]]:
@@ -193,7 +193,7 @@ def test_overtakers_are_the_same_after_they_were_deleted(sqlite_store: Store, se
             _again(live)
         live.settle().wait(random.randint(1, 100))
         told = live.why(BIG)
-        assert overtakers(told) == _by_reading_all(live, START + 10 * SECOND)
+        assert overtakers(told) == _by_reading_all(live, VIRTUAL_START_US + 10 * SECOND)
         assert not told.overtakers_cut_off
 
 

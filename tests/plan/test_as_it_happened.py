@@ -11,7 +11,7 @@ from ganger.plan.load import without_misfits
 from ganger.plan.node_pool import nodes_at_most, pool_like, what_nodes_counts
 from ganger.plan.withdrawals import Withdrawn
 from ganger.testing.manifests import node, pod, priority_class
-from ganger.worker.clocks import START
+from ganger.worker.clocks import VIRTUAL_START_US
 from support.objects.gpu_cluster import HIGH, job, nodes
 from support.objects.job_objects import batch_job, owned
 from tests.plan.test_runs import Story, run, run_times
@@ -103,7 +103,7 @@ def test_a_job_that_was_deleted_while_it_waited_is_deleted_then(sqlite_store, po
 
 def test_a_pod_that_ended_in_a_gap_of_the_record_ran_until_it_finished(sqlite_store):
     story = Story(sqlite_store, *nodes(1), *job("a", 8)).then(1000)
-    times, status = PodTimes(finished=START + 30 * SECOND), Raw(b'{"phase":"Succeeded"}')
+    times, status = PodTimes(finished=VIRTUAL_START_US + 30 * SECOND), Raw(b'{"phase":"Succeeded"}')
     story.cluster.append(
         [PodUpdated(key="default/a", node="n0", status=status, times=times)], actor="kubelet"
     )

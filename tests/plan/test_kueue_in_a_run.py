@@ -18,7 +18,7 @@ from ganger.plan.run import run_load
 from ganger.plan.waits import wait_seconds
 from ganger.simulate.traces import GPU, Job, Trace
 from ganger.testing.manifests import node
-from ganger.worker.clocks import START
+from ganger.worker.clocks import VIRTUAL_START_US
 from support.suite.rounds import rounds
 
 RECLAIM, BY_PRIORITY = {"reclaimWithinCohort": "Any"}, {"withinClusterQueue": "LowerPriority"}
@@ -29,7 +29,7 @@ SPOT = {"key": "spot", "effect": "NoSchedule"}
 def change(kind, name, at=0, **spec):
     manifest = canonical_json({"metadata": {"name": name, "namespace": "default"}, "spec": spec})
     return QueueChange(
-        START + at * SECOND, kind, f"default/{name}" if kind == "LocalQueue" else name, manifest
+        VIRTUAL_START_US + at * SECOND, kind, f"default/{name}" if kind == "LocalQueue" else name, manifest
     )
 
 
@@ -132,7 +132,7 @@ def test_pods_get_the_labels_and_tolerations_of_their_flavor():
 def test_a_job_in_place_holds_quota_whenever_it_was_submitted():
     load = load_of([queue("a", 8)], [job("a", 8, -50), job("a", 8, -30)])
     waiting, running = load.jobs
-    pods = replace(running.pods[0], node="n0", started_us=START - 30 * SECOND)
+    pods = replace(running.pods[0], node="n0", started_us=VIRTUAL_START_US - 30 * SECOND)
     ran = run(replace(load, jobs=(waiting, replace(running, pods=(pods,)))))
     assert (ran.jobs, ran.wait_seconds.max) == (1, 70)
 

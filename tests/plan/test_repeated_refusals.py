@@ -15,7 +15,7 @@ from ganger.plan import repeated_refusals as equal_entities
 from ganger.plan.repeated_refusals import SkippingWorker, UnloggedCluster
 from ganger.testing.actions import Apply, perform
 from ganger.testing.manifests import leaf, node, pod, priority_class, within
-from ganger.worker.clocks import START, VirtualClock
+from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cycle_worker import Limits, Worker
 from support.objects.claiming import ZONE, random_changes
 from support.suite.rounds import rounds
@@ -28,7 +28,7 @@ class Played:
     """A cluster after `play`. `events` are all but the attempts."""
 
     def __init__(self, kind, play, seed, limits):
-        self.clock, uids = VirtualClock(START), count()
+        self.clock, uids = VirtualClock(VIRTUAL_START_US), count()
         self.cluster = UnloggedCluster(self.clock, lambda: f"uid-{next(uids)}")
         self.events, self.attempts = [], 0
         self.cluster.listen(self._observe)

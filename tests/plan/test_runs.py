@@ -20,7 +20,7 @@ from ganger.report.projection import projection_of
 from ganger.simulate.simulate import simulate
 from ganger.simulate.traces import read_trace
 from ganger.testing.manifests import node, pod, priority_class
-from ganger.worker.clocks import START, VirtualClock
+from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 from reference.gpu_policy import made_up_trace, waits_of
@@ -113,7 +113,7 @@ def limits_of(load):
 
 class Story:
     def __init__(self, store, *manifests):
-        self.clock = VirtualClock(START)
+        self.clock = VirtualClock(VIRTUAL_START_US)
         self.cluster = Cluster.open(store, "default", clock=self.clock)
         self.worker = Worker(self.cluster)
         self.then(0, *manifests)
@@ -205,7 +205,9 @@ def test_a_gated_job_is_submitted_when_its_gates_go_and_has_waited_until_then(sq
         sqlite_store, *nodes(1), pod("a", gates=["example.com/x"]), pod("b", gates=["example.com/x"])
     )
     load = story.then(0, pod("orphan", group="none")).then(30, pod("a")).load()
-    assert [(each.submitted_us, each.waited_us) for each in load.jobs] == [(START + 30 * SECOND, 30 * SECOND)]
+    assert [(each.submitted_us, each.waited_us) for each in load.jobs] == [
+        (VIRTUAL_START_US + 30 * SECOND, 30 * SECOND)
+    ]
     assert run(load).wait_seconds.max == 30
     assert sorted(load.left_out.values()) == [1, 1]
 

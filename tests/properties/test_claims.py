@@ -113,4 +113,4 @@ def test_a_log_with_claims_is_replayed_and_pruned(sqlite_store: Store, seed: int
 
 def present(cluster: Cluster) -> list[object]:
     attempts = [why(cluster, POD, key, level=0).attempt for key in cluster.state.pods]
-    return [encode_state(cluster.state), [cluster.shown_all(kind) for kind in KINDS], attempts]
+    return [encode_state(cluster.state), [cluster.list_objects(kind) for kind in KINDS], attempts]

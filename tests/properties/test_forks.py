@@ -21,7 +21,7 @@ from ganger.testing.strategies import CLASSES, actions, node_manifests, waits
 from ganger.whatif.forking.forks import advance_together, forks_of
 from ganger.whatif.whatif import whatif
 from ganger.worker.batch import RequestOutcome
-from ganger.worker.object_views import as_stored, record_of
+from ganger.worker.object_views import as_admission_object, record_of
 from support.objects.build import Manifest
 from support.running.live_cluster import Live
 
@@ -42,7 +42,7 @@ class Asked:
     def stored(self, kind: str, key: str) -> Manifest | None:
         cluster = self.live.cluster
         record = record_of(cluster.state, kind, key)
-        return None if record is None else as_stored(record, cluster.manifest_at(record.manifest))
+        return None if record is None else as_admission_object(record, cluster.manifest_at(record.manifest))
 
 
 @pytest.fixture(scope="module")

@@ -91,7 +91,7 @@ def test_a_window_is_as_the_whole_log_from_there_on(
     for position in {begin, (begin + head.position) // 2, head.position}:
         of_whole, of_window = whole.state_at(position), window.state_at(position)
         for kind in KINDS:
-            assert window.shown_all(kind, state=of_window) == whole.shown_all(kind, state=of_whole)
+            assert window.list_objects(kind, state=of_window) == whole.list_objects(kind, state=of_whole)
     result = replay(StoredLog(log))
     assert (result.same, result.events) == (True, head.position - begin)
     again = io.BytesIO()

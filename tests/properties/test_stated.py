@@ -8,14 +8,14 @@ from hypothesis import strategies as st
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.state.stored_manifests import RUN_SECONDS
 from support.objects.books import MemoryCluster
-from support.objects.build import START, node, pod
+from support.objects.build import VIRTUAL_START_US, node, pod
 
 PHASES = ("Pending", "Running", "Succeeded", "Failed", "Unknown")
 SECONDS = st.integers(-100, 100)
 
 
 def _time(seconds: int) -> str:
-    return rfc3339(START + seconds * SECOND)
+    return rfc3339(VIRTUAL_START_US + seconds * SECOND)
 
 
 STATED = st.fixed_dictionaries(

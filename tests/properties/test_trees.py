@@ -20,7 +20,7 @@ from ganger.domain.state.state import State
 from ganger.why.explaining.attempt_again import RepeatedAttempt, lean_could_help
 from ganger.why.explaining.levels import look
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
-from support.objects.build import START, Manifest, MemoryLog, composite, node, pod
+from support.objects.build import VIRTUAL_START_US, Manifest, MemoryLog, composite, node, pod
 from support.objects.trees import inner, leaf, within
 
 KEYS = ("zone", "rack")
@@ -240,7 +240,7 @@ def test_what_is_seen_again_is_what_was_decided(objects: list[Manifest], sibling
 def test_lean_is_said_to_help_where_it_does(objects: list[Manifest]) -> None:
     story = MemoryLog(*objects)
     again = made_again(story)
-    lean = decide(MemoryLog(*objects).append(SchedulerConfigured(siblings="lean")).state, START)
+    lean = decide(MemoryLog(*objects).append(SchedulerConfigured(siblings="lean")).state, VIRTUAL_START_US)
     if again is None or lean is None or again.attempt.outcome not in ("unschedulable", "waitingOnPreemption"):
         return
     starts = lean.attempt.outcome == "scheduled"

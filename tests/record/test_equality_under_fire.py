@@ -120,7 +120,7 @@ def _recorded(cluster: Cluster) -> list[dict[str, Any]]:
             for kind in (NODE, POD_GROUP, POD)
         ),
         {key: (each.node, each.phase) for key, each in state.pods.items()},
-        {each["metadata"]["name"]: each["status"]["allocatable"] for each in cluster.shown_all(NODE)},
+        {each["metadata"]["name"]: each["status"]["allocatable"] for each in cluster.list_objects(NODE)},
     ]
 
 

@@ -135,5 +135,5 @@ def test_record_with_retain_forgets_what_is_gone(
         wait_for(lambda: not any(log.history("Pod/default/goes")))
         recorder.wait_for_note("pruned ")
         assert recorder.stop() == 0
-    assert cluster_of(log).shown(POD, "default/stays") is not None
+    assert cluster_of(log).get_object(POD, "default/stays") is not None
     verify(log, deep=True)

@@ -10,7 +10,7 @@ from ganger.domain.workloads.kept.kept_objects import whole
 from ganger.record.writer import Keep, RecordWriter
 from ganger.sources.api_server.watches import pod_in
 from ganger.store.engine import Store
-from ganger.worker.clocks import START, VirtualClock
+from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.build import Manifest, node, pod
 from support.running.observed import added, observed
@@ -39,7 +39,7 @@ def _resized(where: str, desired: int, allocated: int, actual: int, reason: str 
 @pytest.mark.parametrize("keep", ["scheduling", "all"])
 @pytest.mark.parametrize("where", ["container", "initContainer", "pod"])
 def test_each_step_of_a_resize(sqlite_store: Store, keep: Keep, where: str) -> None:
-    cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(START))
+    cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(VIRTUAL_START_US))
     writer = RecordWriter(cluster, "uid", keep)
     writer.write([Observation("ADDED", "", "Node", node("n1"))], {})
     for step, seen, counted in [

@@ -29,7 +29,7 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 from support.objects.books import Lines, MemoryCluster, lines_of
-from support.objects.build import START, fact, group, node, pod
+from support.objects.build import VIRTUAL_START_US, fact, group, node, pod
 from support.objects.claim_users import delayed_class, disk_user, gpu_user
 from support.objects.strategies import Action, actions, books, perform
 
@@ -83,7 +83,7 @@ def test_an_attempt_that_was_committed_after_others_wrote_decides_the_same(
 
 
 def test_a_stored_log_and_its_archive_replay_alike(store: Store, tmp_path: Path) -> None:
-    clock = VirtualClock(START)
+    clock = VirtualClock(VIRTUAL_START_US)
     cluster = Cluster.open(store, "c", clock=clock)
     cluster.apply([node("n", cpu="2"), group("g", 2), *[pod(f"g-{n}", cpu="1", group="g") for n in range(3)]])
     Worker(cluster).settle(clock)
@@ -195,7 +195,7 @@ def test_a_decision_at_another_time_is_found() -> None:
     book.apply([node("m", cpu="2")])
     book.settle()
     source, position = tampered(
-        book, "GroupAttempted", lambda payload: payload.update(at=START + SECOND), number=1
+        book, "GroupAttempted", lambda payload: payload.update(at=VIRTUAL_START_US + SECOND), number=1
     )
     found = replay(source).divergence
     assert found is not None
@@ -238,10 +238,15 @@ def test_an_attempt_at_what_was_not_due_is_found() -> None:
     book = MemoryCluster(node("n"), pod("a"))
     book.cycle()
     again = ev.GroupAttempted(
-        at=START, entity="Pod/default/a", number=2, outcome="scheduled", scheduler=SCHEDULER, snapshot=4
+        at=VIRTUAL_START_US,
+        entity="Pod/default/a",
+        number=2,
+        outcome="scheduled",
+        scheduler=SCHEDULER,
+        snapshot=4,
     )
     lines = lines_of(book)
-    lines.append(encode_line(draft_event(again, actor="test"), position=5, batch=5, at=START))
+    lines.append(encode_line(draft_event(again, actor="test"), position=5, batch=5, at=VIRTUAL_START_US))
     found = replay(Lines(lines)).divergence
     assert found is not None
     assert (found.position, found.decided) == (5, None)
@@ -338,7 +343,7 @@ def test_an_event_of_another_type_with_the_same_fields_differs():
 
 
 def test_a_snapshot_that_is_not_what_the_log_folds_to_is_found(sqlite_store: Store) -> None:
-    cluster = Cluster.open(sqlite_store, "c", clock=VirtualClock(START))
+    cluster = Cluster.open(sqlite_store, "c", clock=VirtualClock(VIRTUAL_START_US))
     cluster.apply([node("n"), pod("a")])
     snapshots = replaying.snapshots_of(cluster.log)
     for position, body in ((1, cluster.state_at(1)), (2, cluster.state_at(1))):
@@ -376,7 +381,7 @@ def test_a_gap_is_corrupt_at_its_position() -> None:
 
 
 def test_an_archive_that_is_cut_off_is_bad(sqlite_store: Store, tmp_path: Path) -> None:
-    cluster = Cluster.open(sqlite_store, "c", clock=VirtualClock(START))
+    cluster = Cluster.open(sqlite_store, "c", clock=VirtualClock(VIRTUAL_START_US))
     cluster.apply([node("n"), pod("a")])
     path = tmp_path / "log.jsonl"
     with open_archive(path, "w") as file:
@@ -392,7 +397,7 @@ def test_a_log_which_ignores_claims_is_said_to_be_older(user: dict, classes: lis
     book = MemoryCluster(node("n"), *classes, user)
     book.append(
         ev.GroupAttempted(
-            at=START,
+            at=VIRTUAL_START_US,
             entity="Pod/default/p",
             number=1,
             outcome="scheduled",

@@ -14,7 +14,7 @@ from ganger.replay.exporting.redact import redact_log
 from ganger.store.files.importing import import_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from support.objects.build import START
+from support.objects.build import VIRTUAL_START_US
 from tests.plan.test_runs import limits_of
 from tests.schedule.test_gangs_of_kueue import NO_GANG, TEMPLATE, below, job, pods_of, workload
 from tests.schedule.test_rules import Scheduled, stored
@@ -23,7 +23,7 @@ JOB = job("Job", {})
 
 
 def ago(seconds):
-    return rfc3339(START - seconds * SECOND)
+    return rfc3339(VIRTUAL_START_US - seconds * SECOND)
 
 
 def member(limit=None, started=None, annotations=()):
@@ -75,16 +75,18 @@ def test_the_deadline_of_a_pod(objects, left, sqlite_store):
     shared = Cluster.open(sqlite_store, "shared", clock=VirtualClock(0))
     for state in world.state, decode_state(encode_state(world.state)), shared.state:
         (pod,) = state.pods.values()
-        assert deadline_of(state, pod, START) == (left and START + left * SECOND)
+        assert deadline_of(state, pod, VIRTUAL_START_US) == (left and VIRTUAL_START_US + left * SECOND)
 
 
-@pytest.mark.parametrize(("limits", "last"), [([10, 30, 20], START + 30 * SECOND), ([10, None], None)])
+@pytest.mark.parametrize(
+    ("limits", "last"), [([10, 30, 20], VIRTUAL_START_US + 30 * SECOND), ([10, None], None)]
+)
 def test_a_gang_has_the_deadline_of_its_last_pod(limits, last):
     world, pods = Scheduled(), pods_of(JOB, len(limits))
     for each, limit in zip(pods, limits, strict=True):
         each["spec"]["activeDeadlineSeconds"] = limit
     world.see(*pods)
-    assert latest_end(world.state, world.state.pods.values(), START) == last
+    assert latest_end(world.state, world.state.pods.values(), VIRTUAL_START_US) == last
 
 
 def test_a_plan_gives_a_pod_the_deadline_of_its_job(sqlite_store):
@@ -105,13 +107,13 @@ def test_followed_limits_equal_those_that_are_read_anew(changes):
     world.see(member())
     for manifest, change in changes:
         fork, revision = world.state.fork(), limits_revision(world.state)
-        before = deadline_of(world.state, world.pod("x-0"), START)
+        before = deadline_of(world.state, world.pod("x-0"), VIRTUAL_START_US)
         world.see(manifest, change=change)
-        after = deadline_of(world.state, world.pod("x-0"), START)
+        after = deadline_of(world.state, world.pod("x-0"), VIRTUAL_START_US)
         anew = decode_state(encode_state(world.state))
-        assert after == deadline_of(anew, anew.pods["default/x-0"], START)
+        assert after == deadline_of(anew, anew.pods["default/x-0"], VIRTUAL_START_US)
         assert after == before or limits_revision(world.state) != revision
-        assert deadline_of(fork, fork.pods["default/x-0"], START) == before
+        assert deadline_of(fork, fork.pods["default/x-0"], VIRTUAL_START_US) == before
 
 
 def test_a_change_that_leaves_the_limit_keeps_the_revision():

@@ -29,7 +29,7 @@ from ganger.why.question import why
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects import build
-from support.objects.build import START
+from support.objects.build import VIRTUAL_START_US
 from support.objects.claiming import using
 from support.objects.devices import claim, request, resource
 
@@ -74,7 +74,7 @@ class Scheduled:
     """A log with one node, and a cycle that runs when it is asked to."""
 
     def __init__(self, gpus=4, schedules=("ganger",), evicts_others=False):
-        self.state, self.now, self.log = State(), START, []
+        self.state, self.now, self.log = State(), VIRTUAL_START_US, []
         self.observer = Observer(schedules=lambda: self.state.schedules)
         self.add(ev.ClusterObserved(source="watch", schedules=schedules, evicts_others=evicts_others))
         self.see(node("n", gpus))
@@ -300,7 +300,7 @@ def test_a_short_gang_is_retried_first_but_not_for_ever():
 
 def stored(world, store):
     """The log of `world`, in which no time has passed, as a cluster."""
-    cluster = Cluster.open(store, "default", clock=VirtualClock(START))
+    cluster = Cluster.open(store, "default", clock=VirtualClock(VIRTUAL_START_US))
     for payloads in world.log:
         if isinstance(payloads[0], ev.GroupAttempted):
             cluster.append(payloads, actor="scheduler")
@@ -369,7 +369,7 @@ def test_why_names_the_policy_that_refused_a_binding(sqlite_store):
 
 
 def test_attempts_of_another_writer_are_in_the_first_metrics_after_them(sqlite_store):
-    reader, metrics = Cluster.open(sqlite_store, "default", clock=VirtualClock(START)), Metrics()
+    reader, metrics = Cluster.open(sqlite_store, "default", clock=VirtualClock(VIRTUAL_START_US)), Metrics()
     metrics.watch(reader)
     world = Scheduled()
     world.see(*gang("g", 2))
@@ -401,14 +401,16 @@ def test_the_log_replays_also_when_redacted_and_takes_no_changes(sqlite_store):
 def test_replay_tells_a_binding_from_an_assumed_pod(sqlite_store):
     world = Scheduled()
     world.see(pod("a"))
-    world.add(decide(world.state, START).attempt, ev.PodBound(pod="default/a", uid="uid-a", node="n"))
+    world.add(
+        decide(world.state, VIRTUAL_START_US).attempt, ev.PodBound(pod="default/a", uid="uid-a", node="n")
+    )
     assert not replay(StoredLog(stored(world, sqlite_store).log)).same
 
 
 @pytest.mark.parametrize("from_the_start", [False, True])
 def test_whatif_and_remedies_start_a_gang(sqlite_store, from_the_start):
     world = Scheduled(gpus=3)
-    begin = Moment(world.state.position, START) if from_the_start else None
+    begin = Moment(world.state.position, VIRTUAL_START_US) if from_the_start else None
     world.see(pod("theirs", scheduler="other"), pod("theirs", scheduler="other", on="n"), *gang("g", 3))
     assert world.run() == []
     cluster = stored(world, sqlite_store)

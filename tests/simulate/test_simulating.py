@@ -11,7 +11,7 @@ from ganger.replay.replay import StoredLog, replay
 from ganger.simulate.simulate import SimulationSummary, Waits, simulate
 from ganger.simulate.traces import Job, Trace
 from ganger.store.engine import Store
-from ganger.worker.clocks import START, VirtualClock
+from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.build import node
 
@@ -69,7 +69,7 @@ def test_a_gang_that_has_to_wait_is_counted_from_its_arrival(run: Callable) -> N
     assert (rejected.entity, rejected.outcome, rejected.at) == (
         "PodGroup/default/b",
         "unschedulable",
-        START + 10 * SECOND,
+        VIRTUAL_START_US + 10 * SECOND,
     )
 
 
@@ -121,7 +121,7 @@ def test_progress_is_told_of_every_job(run: Callable) -> None:
 
 
 def test_a_cluster_that_is_not_empty_is_left_alone(sqlite_store: Store) -> None:
-    clock = VirtualClock(START)
+    clock = VirtualClock(VIRTUAL_START_US)
     cluster = Cluster.open(sqlite_store, "s", clock=clock)
     cluster.apply([node("n")])
     with pytest.raises(GangerError, match="is not empty; simulate in a new one"):
@@ -135,6 +135,6 @@ def test_the_same_trace_gives_the_same_figures_and_the_same_decisions(run: Calla
     assert one == other
     kind = kind_named("pod")
     placed = [
-        [each["spec"].get("nodeName") for each in cluster.shown_all(kind)] for cluster in (first, second)
+        [each["spec"].get("nodeName") for each in cluster.list_objects(kind)] for cluster in (first, second)
     ]
     assert placed[0] == placed[1]

@@ -19,14 +19,14 @@ from ganger.store.verify import verify
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
-from support.objects.build import START, group, node, pod
+from support.objects.build import VIRTUAL_START_US, group, node, pod
 from support.suite.rounds import rounds
 
 
 @pytest.fixture
 def cluster(sqlite_store: Store) -> Cluster:
     """A gang that runs, and one that has to wait."""
-    clock = VirtualClock(START)
+    clock = VirtualClock(VIRTUAL_START_US)
     cluster = Cluster.open(sqlite_store, "whole", clock=clock)
     cluster.apply([node("n", cpu="2"), group("g", 2), *[pod(f"g-{n}", cpu="1", group="g") for n in range(2)]])
     Worker(cluster).settle(clock)

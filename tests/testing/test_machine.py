@@ -14,7 +14,7 @@ from ganger.store.engine import Store
 from ganger.testing.machine import ClusterMachine
 from support.comparing.beside import Beside, WatchedBook
 from support.objects.books import times_told
-from support.objects.build import START, group, node, pod
+from support.objects.build import VIRTUAL_START_US, group, node, pod
 from support.objects.strategies import actions
 from support.suite.rounds import rounds
 
@@ -25,7 +25,7 @@ class BesideTheModel(ClusterMachine):
     asked = actions()
 
     def __init__(self, store: Store) -> None:
-        self.beside = Beside(START)
+        self.beside = Beside(VIRTUAL_START_US)
         super().__init__(store)
 
     def open(self) -> None:
@@ -49,7 +49,7 @@ class BesideTheModel(ClusterMachine):
         added = (self.cluster.event(each.position).payload for each in self.cluster.log.of_type("PodAdded"))
         keys = {payload.key for payload in added if isinstance(payload, ev.PodAdded)}
         told = [event for key in sorted(keys) for event in events_about(self.cluster, key)]
-        assert times_told(told) == times_told(recent_events(self.cluster, now=START + TTL_US - 1))
+        assert times_told(told) == times_told(recent_events(self.cluster, now=VIRTUAL_START_US + TTL_US - 1))
 
 
 def run(machine: type[ClusterMachine], store: Store) -> None:

@@ -23,7 +23,7 @@ from ganger.whatif.whatif import WhatIf, whatif
 from ganger.why.question import why
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
-from support.objects.build import START, composite, group, node, pod
+from support.objects.build import VIRTUAL_START_US, composite, group, node, pod
 from support.running.live_cluster import Live
 
 NODE = kind_named("node")
@@ -352,7 +352,7 @@ def test_a_change_that_is_refused(
 
 def test_the_future(live: Live) -> None:
     with pytest.raises(Expired):
-        whatif(live.cluster, lambda _: [], at=Moment(live.position + 1, START))
+        whatif(live.cluster, lambda _: [], at=Moment(live.position + 1, VIRTUAL_START_US))
 
 
 def test_the_log_stays_as_it_is(live: Live) -> None:

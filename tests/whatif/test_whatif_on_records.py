@@ -15,7 +15,7 @@ from ganger.whatif.whatif import Change, whatif
 from ganger.why.kept_help import HelpQuestion, KeptHelp
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
-from support.objects.build import START, Manifest, composite, group, node, pod
+from support.objects.build import VIRTUAL_START_US, Manifest, composite, group, node, pod
 from support.running.advising import Advising, bound, refused
 
 
@@ -50,10 +50,10 @@ class Night(Advising):
 
     def __init__(self, store: Store, *listed: Manifest) -> None:
         super().__init__(store, node("n1"), *listed)
-        self.begin = Moment(self.cluster.position, START)
+        self.begin = Moment(self.cluster.position, VIRTUAL_START_US)
 
     def at(self, second: int, *objects: Manifest, change: str = "MODIFIED") -> None:
-        self.clock.advance_to(START + second * SECOND)
+        self.clock.advance_to(VIRTUAL_START_US + second * SECOND)
         self.write({"type": change, "object": each} for each in objects)
 
     def run(self, manifest: Manifest, begin: int, end: int, phase: str = "Succeeded") -> None:
@@ -63,7 +63,7 @@ class Night(Advising):
     def evict(self, second: int, victim: Manifest, reason: str = "PreemptionByScheduler") -> None:
         """It takes five seconds to shut down."""
         condition = {"type": "DisruptionTarget", "status": "True", "reason": reason}
-        ends = rfc3339(START + (second + 30) * SECOND)
+        ends = rfc3339(VIRTUAL_START_US + (second + 30) * SECOND)
         victim = _with(bound(victim, "n1"), deletionTimestamp=ends, deletionGracePeriodSeconds=30)
         self.at(second, {**victim, "status": {"phase": "Running", "conditions": [condition]}})
         self.at(second + 5, _in_phase(victim, "Failed"))
@@ -73,7 +73,7 @@ class Night(Advising):
         """The phase of each Pod in a fork at that time, and its groups."""
         (fork,) = forks_of(self.cluster, self.begin, 1, head=self.cluster.position)
         change(fork.cluster)
-        advance_together([fork], until=START + second * SECOND)
+        advance_together([fork], until=VIRTUAL_START_US + second * SECOND)
         groups = (*fork.state.groups.values(), *fork.state.groups_of("CompositePodGroup").values())
         return {each.name: each.phase for each in fork.state.pods.values()} | {
             each.name: "exists" for each in groups

@@ -9,7 +9,7 @@ from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.errors import Expired, NotFound
 from ganger.domain.kube.times import SECOND
 from ganger.store.engine import Store
-from support.objects.build import START, group, node, pod
+from support.objects.build import VIRTUAL_START_US, group, node, pod
 from support.objects.strategies import priority_class
 from support.running.live_cluster import Live
 
@@ -271,10 +271,14 @@ def test_pages_make_up_the_whole(bound: Live, subject: str, size: int) -> None:
 @pytest.mark.parametrize(
     ("bounds", "expected"),
     [
-        pytest.param({"since": START + 1}, lambda entry: entry.position >= 6, id="since"),
-        pytest.param({"until": START}, lambda entry: entry.position < 6, id="until"),
-        pytest.param({"since": START, "until": START + 1000 * SECOND}, lambda entry: True, id="all"),
-        pytest.param({"since": START + 1000 * SECOND}, lambda entry: False, id="later"),
+        pytest.param({"since": VIRTUAL_START_US + 1}, lambda entry: entry.position >= 6, id="since"),
+        pytest.param({"until": VIRTUAL_START_US}, lambda entry: entry.position < 6, id="until"),
+        pytest.param(
+            {"since": VIRTUAL_START_US, "until": VIRTUAL_START_US + 1000 * SECOND},
+            lambda entry: True,
+            id="all",
+        ),
+        pytest.param({"since": VIRTUAL_START_US + 1000 * SECOND}, lambda entry: False, id="later"),
     ],
 )
 def test_history_between_two_moments(

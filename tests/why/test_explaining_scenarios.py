@@ -44,7 +44,7 @@ def objects_of(cluster: Cluster) -> list[tuple[Kind, str]]:
 
 def agrees(cluster: Cluster, kind: Kind, key: str, told: Explanation) -> bool:
     """Whether an explanation says what the object's own condition says."""
-    shown = cluster.shown(kind, key)
+    shown = cluster.get_object(kind, key)
     if shown is None:
         return told.verdict is VerdictKind.DELETED and told.before is not None
     conditions = shown.get("status", {}).get("conditions", [])

@@ -52,10 +52,10 @@ def test_twice_in_one_batch_is_created_and_then_configured() -> None:
 def test_going_back_undoes_it() -> None:
     batch = MemoryCluster()._batch()
     batch.apply(node("n"), namespace=None)
-    mark = batch.mark()
+    mark = batch.savepoint()
     batch.apply(pod("a", node="n"), namespace=None)
     batch.delete(kind_named("node"), "n")
-    batch.back_to(mark)
+    batch.roll_back_to(mark)
     assert kinds_of(batch.payloads) == ["NodeAdded"]
     assert batch.get("Node", "n") is not None
     assert batch.get("Pod", "default/a") is None

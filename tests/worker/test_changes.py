@@ -11,9 +11,9 @@ from ganger.store.engine import Store
 from ganger.testing.strategies import memory_clusters
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.object_views import all_visible
+from ganger.worker.object_views import visible_records_of
 from support.objects.books import MemoryCluster
-from support.objects.build import START, composite, group, node, pod
+from support.objects.build import VIRTUAL_START_US, composite, group, node, pod
 
 PARENT = {
     "parentCompositePodGroupName": "c",
@@ -26,7 +26,7 @@ def _revisions(state: State) -> dict[tuple[str, str], int]:
     return {
         (kind.name, key): record.revision
         for kind in KINDS
-        for key, record in all_visible(state, kind.name).items()
+        for key, record in visible_records_of(state, kind.name).items()
     }
 
 
@@ -68,7 +68,7 @@ def _by_time(kind: str) -> bool:
 def test_pods_that_have_spoken_keep_saying_so() -> None:
     book = MemoryCluster(node("n"))
     book.apply([group("g", 1, **PARENT), pod("p", cpu=1, group="g")])
-    book.now = START + 600 * SECOND
+    book.now = VIRTUAL_START_US + 600 * SECOND
     book.apply([composite("c", 5)])
     state = State()
     steps = [fold_and_compare(state, event) for event in book.events][-1]
@@ -79,7 +79,7 @@ def test_pods_that_have_spoken_keep_saying_so() -> None:
 
 
 def test_objects_as_a_user_reads_them(store: Store) -> None:
-    clock = VirtualClock(START)
+    clock = VirtualClock(VIRTUAL_START_US)
     cluster = Cluster.open(store, "default", clock=clock)
     cluster.apply([node("n"), pod("p", cpu=1)])
     changes = Changes(cluster, 0)
@@ -92,5 +92,5 @@ def test_objects_as_a_user_reads_them(store: Store) -> None:
         [(True, False), (False, True)],
     )
     assert seen[0].after == seen[1].before
-    assert seen[0].after == cluster.shown(POD, "default/p", cluster.state_at(2))
+    assert seen[0].after == cluster.get_object(POD, "default/p", cluster.state_at(2))
     assert changes.read(500) == []

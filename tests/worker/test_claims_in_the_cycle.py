@@ -17,7 +17,7 @@ from ganger.testing.manifests import Manifest, configuration, group, leaf, node,
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.whatif.whatif import whatif
 from ganger.why.explaining.proofs.feasibility import NOT_FOUND, feasibility
-from ganger.worker.object_views import as_shown
+from ganger.worker.object_views import as_api_object
 from support.objects.claiming import CLASSES, OWN_GPU, SLOW_DEVICE, disk_claim, mounting, using, volume_limit
 from support.objects.devices import claim, device, gpus, holding, pool, request
 
@@ -36,7 +36,7 @@ def condition(cluster: MemoryCluster, name: str) -> str:
 def test_an_assumed_pod_has_its_resources_but_no_node_name() -> None:
     cluster = settled(*WAITING_GANG, pod("late", cpu=1000))
     member = cluster.state.pods["default/g-0"]
-    shown = as_shown(member, cluster.manifest_at(member.manifest))
+    shown = as_api_object(member, cluster.manifest_at(member.manifest))
     assert "nodeName" not in shown["spec"]
     assert "conditions" not in shown["status"]
     assert (shown["status"]["phase"], shown["status"]["nominatedNodeName"]) == ("Pending", "n1")
@@ -117,7 +117,9 @@ def test_an_extended_resource_comes_from_the_node_or_else_from_devices() -> None
     assert [each.node for each in cluster.state.pods.values()] == ["n1", "n2", None]
     assert "1 Insufficient nvidia.com/gpu, 1 cannot allocate all claims" in condition(cluster, "g-2")
     first = cluster.state.pods["default/g-0"]
-    status = as_shown(first, cluster.manifest_at(first.manifest))["status"]["extendedResourceClaimStatus"]
+    status = as_api_object(first, cluster.manifest_at(first.manifest))["status"][
+        "extendedResourceClaimStatus"
+    ]
     assert list(cluster.state.devices.claims) == [f"default/{status['resourceClaimName']}"]
     assert [each["requestName"] for each in status["requestMappings"]] == ["container-0-request-1"]
 

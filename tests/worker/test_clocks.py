@@ -11,7 +11,7 @@ from ganger.store.engine import Store
 from ganger.worker.clocks import SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
-from support.objects.build import START, node, pod
+from support.objects.build import VIRTUAL_START_US, node, pod
 
 DAY = 86_400 * SECOND
 
@@ -20,7 +20,7 @@ DAY = 86_400 * SECOND
 class Machine:
     """A machine on which `seconds` have passed since it started; its date can be set."""
 
-    wall: int = START
+    wall: int = VIRTUAL_START_US
     steady: int = 0
 
     def clock(self) -> SystemClock:
@@ -33,23 +33,23 @@ class Machine:
 
 def test_the_clock_of_this_machine_goes_forward() -> None:
     clock = SystemClock()
-    assert START < clock.now() <= clock.now()
+    assert VIRTUAL_START_US < clock.now() <= clock.now()
 
 
 def test_a_virtual_clock_stands_still_until_moved_and_never_goes_back() -> None:
-    clock = VirtualClock(START)
-    assert clock.now() == clock.now() == START
-    clock.advance_to(START + 5)
-    clock.advance_to(START + 3)
-    assert clock.now() == START + 5
+    clock = VirtualClock(VIRTUAL_START_US)
+    assert clock.now() == clock.now() == VIRTUAL_START_US
+    clock.advance_to(VIRTUAL_START_US + 5)
+    clock.advance_to(VIRTUAL_START_US + 3)
+    assert clock.now() == VIRTUAL_START_US + 5
 
 
 @given(
     st.lists(
         st.one_of(
             st.tuples(st.just("run"), st.integers(0, DAY)),
-            st.tuples(st.just("set the date"), st.integers(START - DAY, START + DAY)),
-            st.tuples(st.just("an event of"), st.integers(START - DAY, START + DAY)),
+            st.tuples(st.just("set the date"), st.integers(VIRTUAL_START_US - DAY, VIRTUAL_START_US + DAY)),
+            st.tuples(st.just("an event of"), st.integers(VIRTUAL_START_US - DAY, VIRTUAL_START_US + DAY)),
         )
     )
 )
@@ -74,7 +74,7 @@ def test_time_goes_on_from_the_newest_event_or_is_the_machines(steps: list[tuple
 )
 def test_a_backoff_ends_whatever_the_date_was_when_it_began(sqlite_store: Store, wrong: int) -> None:
     """The machine that wrote the log had another date than the one that goes on with it."""
-    before = Machine(wall=START + wrong)
+    before = Machine(wall=VIRTUAL_START_US + wrong)
     cluster = Cluster.open(sqlite_store, "c", clock=before.clock())
     cluster.apply([node("small", cpu="1"), pod("p", cpu="8")])
     assert Worker(cluster).step()
@@ -90,4 +90,4 @@ def test_a_backoff_ends_whatever_the_date_was_when_it_began(sqlite_store: Store,
     assert cluster.state.pods["default/p"].node == "large"
     times = [event.at for event in cluster.log.read()]
     assert times == sorted(times)
-    assert cluster.clock.now() == max(START, START + wrong) + 60 * SECOND
+    assert cluster.clock.now() == max(VIRTUAL_START_US, VIRTUAL_START_US + wrong) + 60 * SECOND

@@ -32,7 +32,7 @@ from ganger.worker import folded_log
 from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster, random_uid
-from support.objects.build import START, group, node, pod
+from support.objects.build import VIRTUAL_START_US, group, node, pod
 
 POD, NODE, GROUP = (kind_named(name) for name in ("pod", "node", "podgroup"))
 
@@ -46,7 +46,7 @@ def stream() -> str:
 
 @pytest.fixture
 def clock() -> VirtualClock:
-    return VirtualClock(START)
+    return VirtualClock(VIRTUAL_START_US)
 
 
 @pytest.fixture
@@ -70,7 +70,7 @@ def test_a_request_is_one_batch(cluster: Cluster) -> None:
         ("Pod", "default/g-0", "created"),
     ]
     assert [(line.batch, line.index, line.actor, line.at) for line in lines(cluster)] == [
-        (1, index, "alice", START) for index in range(3)
+        (1, index, "alice", VIRTUAL_START_US) for index in range(3)
     ]
     assert cluster.state.position == 3
 
@@ -137,7 +137,7 @@ def test_independent_requests_share_a_transaction(cluster: Cluster) -> None:
         Request(lambda batch: batch.replace(group("g", 3), namespace=None)),
         Request(lambda batch: batch.replace(group("g", 3), namespace=None)),
     ]
-    results = cluster.answer(requests)
+    results = cluster.execute_requests(requests)
     told = [type(result).__name__ if isinstance(result, Exception) else result.change for result in results]
     assert told == ["created", "Invalid", "created", "AlreadyExists", "configured", "unchanged"]
     assert [(line.kind, line.batch) for line in lines(cluster)] == [
@@ -170,7 +170,9 @@ def test_refresh_folds_what_others_appended(cluster: Cluster, other: Cluster) ->
 def test_a_request_sees_what_others_did_first(cluster: Cluster, other: Cluster) -> None:
     other.apply([pod("a")])
     with pytest.raises(AlreadyExists):
-        cluster._request(lambda batch: batch.create(pod("a"), namespace=None), actor="user", dry_run=False)
+        cluster._execute_one(
+            lambda batch: batch.create(pod("a"), namespace=None), actor="user", dry_run=False
+        )
     cluster.apply([node("n")])
     assert encode_state(cluster.state) == encode_state(_refreshed(other))
 
@@ -185,7 +187,7 @@ def test_a_request_that_was_overtaken_is_asked_again(cluster: Cluster, other: Cl
         return asked[-1]
 
     with pytest.raises(AlreadyExists):
-        cluster._request(create, actor="user", dry_run=False)
+        cluster._execute_one(create, actor="user", dry_run=False)
     assert len(asked) == 1
     assert [line.subjects for line in lines(cluster)] == [("Pod/default/a",)]
 
@@ -200,7 +202,7 @@ def test_a_request_is_overtaken_once(cluster: Cluster, other: Cluster) -> None:
         return batch.create(pod("a"), namespace=None)
 
     with ThreadPoolExecutor() as threads:
-        cluster._request(create, actor="user", dry_run=False)
+        cluster._execute_one(create, actor="user", dry_run=False)
     assert [line.subjects for line in lines(cluster)] == [("Node/n0",), ("Pod/default/a",), ("Node/n1",)]
     assert encode_state(_refreshed(cluster)) == encode_state(_refreshed(other))
 
@@ -291,24 +293,26 @@ def test_events_and_manifests_by_position(cluster: Cluster) -> None:
 
 def test_shown(cluster: Cluster) -> None:
     cluster.apply([pod("b"), pod("a"), pod("a", namespace="prod"), node("n")])
-    assert cluster.shown(POD, "default/never") is None
-    found = cluster.shown(POD, "default/a")
+    assert cluster.get_object(POD, "default/never") is None
+    found = cluster.get_object(POD, "default/a")
     assert found is not None
     assert found["metadata"]["resourceVersion"] == "2"
-    keys = [f"{each['metadata']['namespace']}/{each['metadata']['name']}" for each in cluster.shown_all(POD)]
+    keys = [
+        f"{each['metadata']['namespace']}/{each['metadata']['name']}" for each in cluster.list_objects(POD)
+    ]
     assert keys == ["default/a", "default/b", "prod/a"]
-    assert [each["metadata"]["name"] for each in cluster.shown_all(POD, namespace="prod")] == ["a"]
-    assert cluster.shown_all(kind_named("workload")) == []
+    assert [each["metadata"]["name"] for each in cluster.list_objects(POD, namespace="prod")] == ["a"]
+    assert cluster.list_objects(kind_named("workload")) == []
 
 
 def test_shown_as_of_a_position(cluster: Cluster) -> None:
     cluster.apply([group("g", 1)])
     cluster.apply([group("g", 2), pod("a")])
     past = cluster.state_at(1)
-    found = cluster.shown(GROUP, "default/g", past)
+    found = cluster.get_object(GROUP, "default/g", past)
     assert found is not None
     assert found["spec"]["schedulingPolicy"]["gang"]["minCount"] == 1
-    assert cluster.shown_all(POD, state=past) == []
+    assert cluster.list_objects(POD, state=past) == []
 
 
 # Opening
@@ -415,10 +419,10 @@ def test_the_larger_a_cluster_the_farther_apart_its_snapshots(
 def test_a_backlog_moves_snapshots_apart(
     sqlite_store: Store, clock: VirtualClock, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(folded_log, "SMALL", 10)
+    monkeypatch.setattr(folded_log, "SMALL_CLUSTER_SIZE", 10)
     cluster = Cluster.open(sqlite_store, "backlog", clock=clock)
     cluster.apply([pod(f"waiting-{index}") for index in range(4)])
-    assert folded_log.snapshot_every(cluster.state) == 2 * folded_log.SNAPSHOT_EVERY
+    assert folded_log.snapshot_interval(cluster.state) == 2 * folded_log.SNAPSHOT_EVERY
 
 
 def test_a_log_with_a_wrong_byte_is_not_opened_where_it_is_verified(

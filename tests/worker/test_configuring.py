@@ -14,13 +14,13 @@ from ganger.testing.profiles import profiles
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.books import Lines, MemoryCluster, lines_of, missed_retries
-from support.objects.build import START, Manifest, node
+from support.objects.build import VIRTUAL_START_US, Manifest, node
 from support.objects.strategies import Action, actions, books, perform
 
 
 @pytest.fixture
 def cluster(sqlite_store: Store) -> Cluster:
-    return Cluster.open(sqlite_store, "configured", clock=VirtualClock(START))
+    return Cluster.open(sqlite_store, "configured", clock=VirtualClock(VIRTUAL_START_US))
 
 
 def document(**fields: object) -> Manifest:

@@ -29,7 +29,7 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 from support.objects.books import missed_retries
-from support.objects.build import START, Manifest, group, node, pod
+from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
 from support.objects.strategies import CLASSES, Action, actions, perform
 from support.suite.rounds import rounds
 
@@ -59,7 +59,7 @@ class SearchContext:
     def __init__(self, store: Store, *manifests: Manifest) -> None:
         self.store = store
         self.stream = f"scene-{next(_streams)}"
-        self.clock = VirtualClock(START)
+        self.clock = VirtualClock(VIRTUAL_START_US)
         self.writer = Writer(store, self.stream, self.clock)
         if manifests:
             self.writer.apply(list(manifests))
@@ -122,7 +122,7 @@ def test_a_decision_is_one_batch_by_the_scheduler_with_its_cause(
     assert [(line.batch, line.index) for line in lines] == [(5, 0), (5, 1), (5, 2)]
     assert {line.actor for line in lines} == {"scheduler"}
     assert {line.cause for line in lines} == {4}
-    assert {line.at for line in lines} == {START}
+    assert {line.at for line in lines} == {VIRTUAL_START_US}
 
 
 def test_next_due(context: Callable[..., SearchContext]) -> None:
@@ -135,11 +135,11 @@ def test_next_due(context: Callable[..., SearchContext]) -> None:
     assert at.worker.next_due() is None  # refused, and nothing has changed
     at.writer.apply([node("m", cpu="2")])
     assert not at.worker.step()  # it backs off
-    assert at.worker.next_due() == START + 2 * SECOND
+    assert at.worker.next_due() == VIRTUAL_START_US + 2 * SECOND
     at.writer.apply([pod("short", cpu="0", annotations={"ganger.dev/run-seconds": "1"})])
     assert at.worker.step()
     assert at.worker.step()
-    assert at.worker.next_due() == START + SECOND
+    assert at.worker.next_due() == VIRTUAL_START_US + SECOND
 
 
 def test_advance_does_what_falls_due_and_stops_where_it_was_told(
@@ -147,11 +147,11 @@ def test_advance_does_what_falls_due_and_stops_where_it_was_told(
 ) -> None:
     run = {"ganger.dev/run-seconds": "10"}
     at = context(node("n", cpu="1"), pod("a", cpu="1", annotations=run), pod("b", cpu="1", annotations=run))
-    at.worker.advance(at.clock, START + 15 * SECOND)
-    assert at.clock.now() == START + 15 * SECOND
+    at.worker.advance(at.clock, VIRTUAL_START_US + 15 * SECOND)
+    assert at.clock.now() == VIRTUAL_START_US + 15 * SECOND
     assert [at.state.pods[f"default/{name}"].phase for name in "ab"] == ["Succeeded", "Running"]
     at.worker.settle(at.clock)
-    assert at.clock.now() == START + 20 * SECOND
+    assert at.clock.now() == VIRTUAL_START_US + 20 * SECOND
     assert at.state.pods["default/b"].phase == "Succeeded"
     at.assert_sound()
 
@@ -159,20 +159,20 @@ def test_advance_does_what_falls_due_and_stops_where_it_was_told(
 def test_settled_is_when_time_would_move_nothing(context: Callable[..., SearchContext]) -> None:
     at = context(node("n", cpu="1"), group("g", 1), pod("g-0", cpu="2", group="g"), pod("p", gates=["x/y"]))
     at.worker.settle(at.clock)
-    assert at.clock.now() == START
+    assert at.clock.now() == VIRTUAL_START_US
     assert at.worker.next_due() is None
     assert len(at.attempts()) == 1
 
 
 def test_settled_is_when_incomplete_trees_have_spoken(context: Callable[..., SearchContext]) -> None:
     at = context(pod("g-0", group="g"))
-    assert "conditions" not in at.cluster.shown(kind_named("pod"), "default/g-0")["status"]
+    assert "conditions" not in at.cluster.get_object(kind_named("pod"), "default/g-0")["status"]
     at.worker.settle(at.clock)
-    assert at.clock.now() == START + 300 * SECOND
+    assert at.clock.now() == VIRTUAL_START_US + 300 * SECOND
     assert at.worker.next_due() is None
     for shown in (
-        at.cluster.shown(kind_named("pod"), "default/g-0"),
-        *at.cluster.shown_all(kind_named("pod")),
+        at.cluster.get_object(kind_named("pod"), "default/g-0"),
+        *at.cluster.list_objects(kind_named("pod")),
     ):
         assert shown is not None
         assert shown["status"]["conditions"] == [
@@ -191,10 +191,10 @@ def test_settled_is_when_incomplete_trees_have_spoken(context: Callable[..., Sea
 def test_time_does_not_go_back_in_the_log(context: Callable[..., SearchContext]) -> None:
     at = context(node("n"), pod("a"))
     at.worker.settle(at.clock)
-    slow = Cluster.open(at.store, at.stream, clock=VirtualClock(START - 3600 * SECOND))
+    slow = Cluster.open(at.store, at.stream, clock=VirtualClock(VIRTUAL_START_US - 3600 * SECOND))
     slow.apply([node("m"), pod("b")])
     Worker(slow).step()
-    assert [stored.at for stored in at.cluster.log.read()] == [START] * len(at.types())
+    assert [stored.at for stored in at.cluster.log.read()] == [VIRTUAL_START_US] * len(at.types())
 
 
 # While it decides, others write
@@ -255,7 +255,7 @@ def test_who_writes_of_other_things_never_makes_it_start_again(
     happens: Happening, context: Callable[..., SearchContext], meanwhile: Callable[..., list[Decision]]
 ) -> None:
     at = context(*busy())
-    at.worker._let_nodes_act()
+    at.worker._step_simulated_components()
     made = meanwhile(lambda: happens(at))
     assert at.worker.step()
     assert len(made) == 1
@@ -301,7 +301,7 @@ def test_what_it_relied_on_changed_so_it_decides_again(
     meanwhile: Callable[..., list[Decision]],
 ) -> None:
     at = context(*busy())
-    at.worker._let_nodes_act()
+    at.worker._step_simulated_components()
     made = meanwhile(lambda: happens(at))
     before = at.state.position
     assert at.worker.step()
@@ -421,7 +421,7 @@ def test_two_that_decide_the_same_commit_it_once(context: Callable[..., SearchCo
     """Without leases: the commit's own check is enough to keep the log sound."""
     at = context(node("n", cpu="2"), *GANG)
     other = Cluster.open(at.store, at.stream, clock=at.clock)
-    mine, theirs = decide(at.state, START), decide(other.state, START)
+    mine, theirs = decide(at.state, VIRTUAL_START_US), decide(other.state, VIRTUAL_START_US)
     assert mine is not None
     assert mine == theirs
     other.commit(theirs)

@@ -21,8 +21,8 @@ from ganger.worker import folded_log
 from ganger.worker.batch import Batch, RequestOutcome
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.requests import Answer, Requests
-from support.objects.build import START, node, pod
+from ganger.worker.requests import RequestBatcher, RequestReply
+from support.objects.build import VIRTUAL_START_US, node, pod
 
 TIMEOUT_S = 60
 
@@ -82,11 +82,11 @@ def test_exactly_the_good_ones_succeed(sqlite_store: Store, kinds: list[str]) ->
 
 
 def _check(store: Store, kinds: list[str]) -> None:
-    cluster = Cluster.open(store, "default", clock=VirtualClock(START))
+    cluster = Cluster.open(store, "default", clock=VirtualClock(VIRTUAL_START_US))
     before = set(cluster.state.node_records)
     names = {f"n{len(before)}-{number}": kind for number, kind in enumerate(kinds)}
     with ThreadPoolExecutor(1) as thread:
-        requests = Requests(cluster, thread)
+        requests = RequestBatcher(cluster, thread)
         with cluster.lock:
             futures = [
                 requests.submit(lambda batch, kind=kind, name=name: KINDS[kind](batch, name))
@@ -94,23 +94,23 @@ def _check(store: Store, kinds: list[str]) -> None:
             ]
         answers = [future.exception(TIMEOUT_S) or future.result() for future in futures]
         requests.close()
-    assert [isinstance(answer, Answer) for answer in answers] == [kind in GOOD for kind in kinds]
+    assert [isinstance(answer, RequestReply) for answer in answers] == [kind in GOOD for kind in kinds]
     assert not cluster.state.pods
     made = {name for name, kind in names.items() if kind not in LOST}
     assert set(cluster.state.node_records) == before | made
-    again = Cluster.open(store, "default", clock=VirtualClock(START), verify=True)
+    again = Cluster.open(store, "default", clock=VirtualClock(VIRTUAL_START_US), verify=True)
     assert encode_state(again.state) == encode_state(cluster.state)
 
 
 def test_what_no_state_could_follow_is_said(sqlite_store: Store) -> None:
-    cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(START))
+    cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(VIRTUAL_START_US))
     cluster.apply([pod("p")])
 
     def impossible(batch: Any) -> None:
         batch.payloads.append(ev.NodeDeleted(key="n", uid="u"))
 
     with pytest.raises(Unfoldable, match=r"nothing was changed: ganger cannot apply the change: .*Node n"):
-        cluster._request(impossible, actor="user", dry_run=False)
+        cluster._execute_one(impossible, actor="user", dry_run=False)
     assert cluster.log.head().position == 1
 
 
@@ -119,7 +119,7 @@ def test_a_snapshot_that_cannot_be_kept_fails_no_request(
 ) -> None:
     """The request is durable by then."""
     monkeypatch.setattr(folded_log, "SNAPSHOT_EVERY", 1)
-    cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(START))
+    cluster = Cluster.open(sqlite_store, "default", clock=VirtualClock(VIRTUAL_START_US))
 
     def full(*_: object) -> None:
         raise StoreFull("the disk is full")
@@ -134,7 +134,7 @@ def test_a_commit_that_fails_leaves_the_state_of_the_log(
     written: bool, store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Whoever loses the connection in a commit cannot know whether that was done."""
-    cluster = Cluster.open(store, "default", clock=VirtualClock(START))
+    cluster = Cluster.open(store, "default", clock=VirtualClock(VIRTUAL_START_US))
     cluster.apply([node("a")])
     heard: list[int] = []
     cluster.listen(lambda state, events: heard.extend(event.position for event in events))

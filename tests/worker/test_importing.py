@@ -214,7 +214,7 @@ def test_facts_are_imported_as_one_batch(cluster: Cluster) -> None:
         "PodDeleted",
     ]
     assert {json.loads(each.line)["batch"] for each in cluster.log.read(0)} == {1}
-    shown = cluster.shown(POD_GROUP, "default/g")
+    shown = cluster.get_object(POD_GROUP, "default/g")
     assert shown is not None
     metadata = shown["metadata"]
     assert (metadata["uid"], metadata["creationTimestamp"]) == ("g", CREATED)
@@ -226,8 +226,8 @@ def test_facts_about_what_is_not_there_are_told(cluster: Cluster) -> None:
         seen("ADDED", A, uid="a"), seen("MODIFIED", pod("b", cpu=100), uid="b"), seen("DELETED", G, uid="g")
     )
     assert take(cluster, facts) == facts[1:]
-    assert cluster.shown(POD, "default/a") is not None
-    assert cluster.shown(POD, "default/b") is None
+    assert cluster.get_object(POD, "default/a") is not None
+    assert cluster.get_object(POD, "default/b") is None
 
 
 def test_nothing_is_imported_if_something_is_refused(cluster: Cluster) -> None:

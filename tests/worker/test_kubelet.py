@@ -8,7 +8,7 @@ from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.testing.manifests import priority_class
 from ganger.worker.kubelet import Kubelet
 from support.objects.books import MemoryCluster
-from support.objects.build import START, Manifest, group, node, pod
+from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
 
 RUN = "ganger.dev/run-seconds"
 
@@ -30,13 +30,14 @@ def test_a_bound_pod_runs_at_once() -> None:
     book.now += 1_500_000
     book.decide().let_nodes_act()
     assert phase(book, "a") == "Running"
-    assert book.state.pods["default/a"].started_us == START + SECOND  # whole seconds, as in Kubernetes
+    # Whole seconds, as in Kubernetes.
+    assert book.state.pods["default/a"].started_us == VIRTUAL_START_US + SECOND
     assert book.kubelet.next_due(book.state) is None
 
 
 def test_a_pod_ends_when_its_time_is_over() -> None:
     book = MemoryCluster(node("n"), pod("a", annotations={RUN: "120"})).decide().let_nodes_act()
-    assert book.kubelet.next_due(book.state) == START + 120 * SECOND
+    assert book.kubelet.next_due(book.state) == VIRTUAL_START_US + 120 * SECOND
     assert phase(after(book, 119)) == "Running"
     assert phase(after(book, 1)) == "Succeeded"
     assert book.kubelet.next_due(book.state) is None
@@ -221,13 +222,13 @@ def test_a_grace_beyond_the_end_of_time_is_no_end(asked: int | None) -> None:
     book.delete("Pod", "default/a", grace=asked)
     assert book.kubelet.next_due(book.state) is None
     assert encode_state(decode_state(encode_state(book.state))) == encode_state(book.state)
-    assert rfc3339(START + FOREVER * SECOND) == "9999-12-31T23:59:59Z"
+    assert rfc3339(VIRTUAL_START_US + FOREVER * SECOND) == "9999-12-31T23:59:59Z"
 
 
 @pytest.mark.parametrize("seconds", ["9" * 10, "9" * 11, "9" * 5000, "1.5", "-1", "soon", "", "٣"])
 def test_a_run_time_that_cannot_be_followed_is_without_end(seconds: str) -> None:
     book = MemoryCluster(node("n"), pod("a", annotations={RUN: seconds})).decide().let_nodes_act()
-    due = START + 9_999_999_999 * SECOND if seconds == "9" * 10 else None
+    due = VIRTUAL_START_US + 9_999_999_999 * SECOND if seconds == "9" * 10 else None
     assert book.kubelet.next_due(book.state) == due
     assert (
         decode_state(encode_state(book.state)).pods["default/a"].run_us == book.state.pods["default/a"].run_us
@@ -282,7 +283,7 @@ def test_a_new_kubelet_finds_what_is_not_finished() -> None:
     fresh = Kubelet(book.state)
     assert fresh.next_due(book.state) == 0
     book.let_nodes_act()
-    assert Kubelet(book.state).next_due(book.state) == START + 60 * SECOND
+    assert Kubelet(book.state).next_due(book.state) == VIRTUAL_START_US + 60 * SECOND
 
 
 def test_what_is_due_together_is_one_batch() -> None:
@@ -291,7 +292,7 @@ def test_what_is_due_together_is_one_batch() -> None:
     book.let_nodes_act()
     updates = [event.payload for event in book.events[before:]]
     assert [type(update).__name__ for update in updates] == ["PodUpdated"] * 5
-    assert {event.at for event in book.events[before:]} == {START}
+    assert {event.at for event in book.events[before:]} == {VIRTUAL_START_US}
 
 
 def test_the_last_member_that_ends_lets_its_group_go() -> None:

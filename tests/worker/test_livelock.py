@@ -8,7 +8,7 @@ from ganger.testing import memory_cluster, memory_log
 from ganger.testing.manifests import node, pod
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.worker import cycle_worker
-from ganger.worker.clocks import START, VirtualClock
+from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Livelock
 
@@ -29,7 +29,7 @@ def always_later(_state, now):
 
 
 def worker_for(store, *manifests):
-    cluster = Cluster.open(store, "default", clock=VirtualClock(START))
+    cluster = Cluster.open(store, "default", clock=VirtualClock(VIRTUAL_START_US))
     cluster.apply(manifests)
     return cycle_worker.Worker(cluster)
 
@@ -57,6 +57,6 @@ def test_timeouts_while_a_pod_runs_are_no_livelock(sqlite_store, monkeypatch):
     monkeypatch.setattr(
         cycle_worker, "next_bind_deadline", lambda state: always_later(state, worker.cluster.clock.now())
     )
-    monkeypatch.setattr(worker, "_time_out", lambda _now: False)
+    monkeypatch.setattr(worker, "_expire_assumed_pods", lambda _now: False)
     worker.settle(worker.cluster.clock)
     assert worker.cluster.state.pods["default/p"].phase == "Succeeded"

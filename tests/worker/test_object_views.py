@@ -2,7 +2,7 @@
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.worker.object_views import as_shown, record_of, records_of
+from ganger.worker.object_views import as_api_object, record_of, records_of
 from support.objects.books import MemoryCluster
 from support.objects.build import group, node, pod
 from support.objects.strategies import priority_class
@@ -13,7 +13,7 @@ NEW_YEAR = "2026-01-01T00:00:00Z"
 def shown(book: MemoryCluster, kind: str, key: str) -> dict:
     record = record_of(book.state, kind, key)
     assert record is not None
-    return as_shown(record, book.manifest_at(record.manifest))
+    return as_api_object(record, book.manifest_at(record.manifest))
 
 
 def test_a_pod_that_waits_untried() -> None:

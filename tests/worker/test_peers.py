@@ -7,13 +7,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.worker import peers
-from ganger.worker.peers import TTL_S, Peers, has_ended, own_name
+from ganger.worker.peers import TTL_S, Peers, has_local_process_ended, new_process_name
 
 TIMEOUT_S = 60
 
 
 def _name_of(process: int) -> str:
-    host, machine, _, last = own_name().split("/")
+    host, machine, _, last = new_process_name().split("/")
     return f"{host}/{machine}/{process}/{last}"
 
 
@@ -24,34 +24,34 @@ def _dead() -> int:
 
 
 def test_each_name_is_new() -> None:
-    assert own_name() != own_name()
+    assert new_process_name() != new_process_name()
 
 
-@pytest.mark.skipif(peers.machine() is None, reason="processes cannot be told apart here")
+@pytest.mark.skipif(peers.machine_id() is None, reason="processes cannot be told apart here")
 def test_a_process_of_this_machine_is_known_to_have_ended() -> None:
-    assert has_ended(_name_of(_dead()))
-    assert not has_ended(own_name())
-    assert not has_ended(_name_of(1)), "there is one, whose signals belong to somebody else"
+    assert has_local_process_ended(_name_of(_dead()))
+    assert not has_local_process_ended(new_process_name())
+    assert not has_local_process_ended(_name_of(1)), "there is one, whose signals belong to somebody else"
 
 
 def test_of_a_clone_of_this_machine_nothing_is_known() -> None:
     """It has the same host name, and the same inode for its namespace of process ids."""
-    host, machine, _, last = own_name().split("/")
+    host, machine, _, last = new_process_name().split("/")
     boot, _, namespace = machine.rpartition("-")
     other = f"{host}/{boot[::-1]}-{namespace}/{_dead()}/{last}"
-    assert not has_ended(other)
+    assert not has_local_process_ended(other)
 
 
 @pytest.mark.parametrize("name", ["", "another", "host/machine/1", "host/machine/x/y"])
 def test_of_a_name_of_another_kind_nothing_is_known(name: str) -> None:
-    assert not has_ended(name)
+    assert not has_local_process_ended(name)
 
 
 def test_where_machines_cannot_be_told_apart_nothing_is_known(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(peers, "machine", lambda: None)
-    name = own_name()
+    monkeypatch.setattr(peers, "machine_id", lambda: None)
+    name = new_process_name()
     assert name.split("/")[1:3] == ["unknown", str(os.getpid())]
-    assert not has_ended(_name_of(_dead()))
+    assert not has_local_process_ended(_name_of(_dead()))
 
 
 @given(

@@ -26,12 +26,12 @@ from ganger.store.verify import verify
 from ganger.worker.clocks import Clock, SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
-from ganger.worker.peers import TTL_S, machine, own_name
-from ganger.worker.pool import BEAT_S, LINGER_S, LOOK_S, Pool
-from support.objects.build import START, Manifest, node, pod
+from ganger.worker.peers import TTL_S, machine_id, new_process_name
+from ganger.worker.pool import HEARTBEAT_INTERVAL_S, LINGER_S, SEARCH_INTERVAL_S, Pool
+from support.objects.build import VIRTUAL_START_US, Manifest, node, pod
 from support.stores.leasing import current_lease
 
-TAKEN_OVER_S = int(TTL_S + 2 * LOOK_S + BEAT_S)
+TAKEN_OVER_S = int(TTL_S + 2 * SEARCH_INTERVAL_S + HEARTBEAT_INTERVAL_S)
 """How long a cluster can be without a worker at most, after its process has gone."""
 
 
@@ -52,17 +52,17 @@ class Server:
         if not self.running:
             return
         self._since_beat += seconds
-        if self._since_beat >= BEAT_S:
+        if self._since_beat >= HEARTBEAT_INTERVAL_S:
             self._since_beat = 0.0
-            self.pool.beat()
-        while self.pool.turn():
+            self.pool.write_heartbeat()
+        while self.pool.process_next_item():
             pass
 
     def cluster(self, name: str) -> Cluster:
         return Cluster.open(self.store, name, clock=self.clock())
 
     def clock(self) -> Clock:
-        return VirtualClock(START)
+        return VirtualClock(VIRTUAL_START_US)
 
     def _open(self, name: str) -> Worker:
         self.opened.append(name)
@@ -74,7 +74,7 @@ class Dated(Server):
 
     def __init__(self, store: Store, *, up_s: float = 0.0, ahead_s: int = 0) -> None:
         super().__init__(store, up_s=up_s)
-        self.wall = START + ahead_s * SECOND
+        self.wall = VIRTUAL_START_US + ahead_s * SECOND
 
     def pass_time(self, seconds: float) -> None:
         self.wall += round(seconds * SECOND)
@@ -92,7 +92,7 @@ def _pass(seconds: int, *servers: Server) -> None:
 
 def _append(store: Store, name: str, *manifests: Manifest) -> None:
     """What another process appends."""
-    Cluster.open(store, name, clock=VirtualClock(START)).apply(manifests)
+    Cluster.open(store, name, clock=VirtualClock(VIRTUAL_START_US)).apply(manifests)
 
 
 def _bound(store: Store, name: str) -> Counter[str]:
@@ -111,7 +111,7 @@ def test_a_settled_cluster_is_given_back_and_opened_by_nobody(store: Store) -> N
     _pass(3, server)
     assert _bound(store, "a") == _bound(store, "b") == {"default/p": 1}
     assert current_lease(store, "a") is not None
-    _pass(int(LINGER_S + LOOK_S), server)
+    _pass(int(LINGER_S + SEARCH_INTERVAL_S), server)
     assert current_lease(store, "a") is None
     assert unsettled(store) == []
     other = Server(store)
@@ -146,7 +146,7 @@ def test_a_stopped_server_leaves_its_clusters_at_once(store: Store) -> None:
     assert (first.opened, second.opened) == (["a"], [])
     first.pool.stop()
     _append(store, "a", pod("q", cpu="1"))
-    _pass(int(2 * LOOK_S), second)
+    _pass(int(2 * SEARCH_INTERVAL_S), second)
     assert _bound(store, "a") == {"default/q": 1}
 
 
@@ -162,23 +162,23 @@ def test_a_process_for_one_cluster_waits_for_it_and_keeps_it(
     assert (sorted(first.opened), second.opened) == (["a", "b"], [])
     told = f"cluster 'a' already has a running scheduler: {first.pool.name}; waiting until it stops"
     assert [record.getMessage() for record in caplog.records] == [told]
-    _pass(int(2 * LOOK_S), first, second)
+    _pass(int(2 * SEARCH_INTERVAL_S), first, second)
     assert second.opened == ["a"]
     assert set(rests) == {None}
     _append(store, "a", pod("q", cpu="1"))
-    _pass(int(LINGER_S + LOOK_S), second, first)
+    _pass(int(LINGER_S + SEARCH_INTERVAL_S), second, first)
     assert _bound(store, "a") == {"default/p": 1, "default/q": 1}
     lease = current_lease(store, "a")
     assert lease is not None
     assert lease.holder == second.pool.name
 
 
-@pytest.mark.skipif(machine() is None, reason="processes cannot be told apart here")
+@pytest.mark.skipif(machine_id() is None, reason="processes cannot be told apart here")
 def test_nobody_waits_for_a_process_that_was_killed_on_this_machine(store: Store) -> None:
     _append(store, "a", node("n", cpu="2"), pod("p", cpu="1"))
     killed = subprocess.Popen([sys.executable, "-c", ""])
     killed.wait(60)
-    host, here, _, last = own_name().split("/")
+    host, here, _, last = new_process_name().split("/")
     acquire(store, "a", f"{host}/{here}/{killed.pid}/{last}")
     _pass(1, Server(store))
     assert _bound(store, "a") == {"default/p": 1}
@@ -312,7 +312,7 @@ def test_whatever_the_clocks_say_each_pod_is_bound_once_and_soon(
         assert _bound(store, "c") == {f"default/p{number}": 1 for number in range(pods)}
         for server in servers:
             server.running = True
-        _pass(int(LOOK_S), *servers)
+        _pass(int(SEARCH_INTERVAL_S), *servers)
         log = EventLog(store, "c")
         verify(log)
         assert replay(StoredLog(log)).same

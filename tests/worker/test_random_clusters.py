@@ -63,7 +63,7 @@ def test_ganger_decides_as_kube_scheduler_did(store: Store, path: Path) -> None:
     assert faults == []
     cluster, recorded = _tried_again(store, name), RECORDED[name]
     assert _differences(cluster, recorded) == []
-    bound = {pod["metadata"]["name"]: pod["spec"].get("nodeName") for pod in cluster.shown_all(POD)}
+    bound = {pod["metadata"]["name"]: pod["spec"].get("nodeName") for pod in cluster.list_objects(POD)}
     there = {pod: said["node"] for pod, said in recorded["pods"].items()}
     assert _domains(cluster, bound) == _domains(cluster, there)
 
@@ -94,7 +94,7 @@ def _differences(cluster: Cluster, recorded: Mapping[str, Any]) -> list[str]:
 
     In which order the recorded scheduler saw the members of a group is unknown, so they count together.
     """
-    groups = {group["metadata"]["name"]: group for group in cluster.shown_all(POD_GROUP)}
+    groups = {group["metadata"]["name"]: group for group in cluster.list_objects(POD_GROUP)}
     chance = _groups_of_chance(cluster)
     found = []
     for name, said in recorded["groups"].items():
@@ -109,7 +109,7 @@ def _differences(cluster: Cluster, recorded: Mapping[str, Any]) -> list[str]:
         if ours != theirs:
             found.append(f"{name} was told {theirs}, and is {ours}")
     told, was_told = Counter[tuple[str, str, bool]](), Counter[tuple[str, str, bool]]()
-    for pod in cluster.shown_all(POD):
+    for pod in cluster.list_objects(POD):
         name, group = pod["metadata"]["name"], pod["spec"].get("schedulingGroup", {}).get("podGroupName", "")
         if group in chance:
             continue
@@ -125,11 +125,11 @@ def _differences(cluster: Cluster, recorded: Mapping[str, Any]) -> list[str]:
 
 def _domains(cluster: Cluster, nodes: Mapping[str, str | None]) -> dict[str, set[str]]:
     """In which domains each group with a topology constraint is if its Pods are on these `nodes`."""
-    bodies = [*cluster.shown_all(COMPOSITE_POD_GROUP), *cluster.shown_all(POD_GROUP)]
+    bodies = [*cluster.list_objects(COMPOSITE_POD_GROUP), *cluster.list_objects(POD_GROUP)]
     specs = {body["metadata"]["name"]: body["spec"] for body in bodies}
-    labels = {body["metadata"]["name"]: body["metadata"]["labels"] for body in cluster.shown_all(NODE)}
+    labels = {body["metadata"]["name"]: body["metadata"]["labels"] for body in cluster.list_objects(NODE)}
     found: dict[str, set[str]] = {}
-    for pod in cluster.shown_all(POD):
+    for pod in cluster.list_objects(POD):
         node = nodes[pod["metadata"]["name"]]
         group = pod["spec"].get("schedulingGroup", {}).get("podGroupName")
         while node is not None and group in specs:
@@ -145,7 +145,7 @@ def _groups_of_chance(cluster: Cluster) -> set[str]:
     Which of them a refusal tells about is the first in a random order. What they say of their groups
     differs in the numbers of members only.
     """
-    bodies = [*cluster.shown_all(COMPOSITE_POD_GROUP), *cluster.shown_all(POD_GROUP)]
+    bodies = [*cluster.list_objects(COMPOSITE_POD_GROUP), *cluster.list_objects(POD_GROUP)]
     specs = {body["metadata"]["name"]: body["spec"] for body in bodies}
 
     def constrained(name: str) -> bool:

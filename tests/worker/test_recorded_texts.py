@@ -16,7 +16,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.simulate.scenarios import loose, translated
 from ganger.store.engine import Store
 from ganger.testing.manifests import priority_class
-from ganger.worker.clocks import START, VirtualClock
+from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 from support.comparing.recorded import FOLDER, condition, is_plain
@@ -468,14 +468,14 @@ def _translated(line: str, *, plain: bool) -> str:
 
 
 def lines_of(cluster: Cluster) -> list[str]:
-    groups = {group["metadata"]["name"]: group for group in cluster.shown_all(POD_GROUP)}
+    groups = {group["metadata"]["name"]: group for group in cluster.list_objects(POD_GROUP)}
     found = []
     for name, body in groups.items():
         said = condition(body, "PodGroupInitiallyScheduled")
         if said is not None:
             text = said.message if is_plain(body) else loose(said.message)
             found.append(f"PodGroup/{name} PodGroupInitiallyScheduled={said.status} {said.reason}: {text}")
-    for body in cluster.shown_all(POD):
+    for body in cluster.list_objects(POD):
         group = groups.get(body["spec"].get("schedulingGroup", {}).get("podGroupName"))
         found.append(_line(body, plain=group is None or is_plain(group)))
     return sorted(found)
@@ -495,7 +495,7 @@ def _line(body: Manifest, *, plain: bool) -> str:
 
 
 def run(store: Store, situation: Situation) -> Cluster:
-    clock = VirtualClock(START)
+    clock = VirtualClock(VIRTUAL_START_US)
     cluster = Cluster.open(store, "s", clock=clock)
     worker = Worker(cluster)
     for number, batch in enumerate(situation.batches, 1):

@@ -13,15 +13,15 @@ from ganger.store.engine import Store
 from ganger.store.errors import StoreFull, StoreUnavailable
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from ganger.worker.requests import Answer, Requests
-from support.objects.build import START, node, pod
+from ganger.worker.requests import RequestBatcher, RequestReply
+from support.objects.build import VIRTUAL_START_US, node, pod
 
 TIMEOUT_S = 60
 
 
 @pytest.fixture
 def cluster(sqlite_store: Store) -> Cluster:
-    return Cluster.open(sqlite_store, "default", clock=VirtualClock(START))
+    return Cluster.open(sqlite_store, "default", clock=VirtualClock(VIRTUAL_START_US))
 
 
 @pytest.fixture
@@ -31,22 +31,22 @@ def threads() -> Iterator[Executor]:
 
 
 @pytest.fixture
-def requests(cluster: Cluster, threads: Executor) -> Iterator[Requests]:
-    requests = Requests(cluster, threads)
+def requests(cluster: Cluster, threads: Executor) -> Iterator[RequestBatcher]:
+    requests = RequestBatcher(cluster, threads)
     yield requests
     requests.close()
 
 
-def _create(requests: Requests, manifest: dict[str, Any], **options: Any) -> Future[Answer]:
+def _create(requests: RequestBatcher, manifest: dict[str, Any], **options: Any) -> Future[RequestReply]:
     return requests.submit(lambda batch: batch.create(manifest, namespace=None), **options)
 
 
-def _answers(futures: Sequence[Future[Answer]]) -> list[Answer | BaseException]:
+def _answers(futures: Sequence[Future[RequestReply]]) -> list[RequestReply | BaseException]:
     return [future.exception(TIMEOUT_S) or future.result() for future in futures]
 
 
 def test_those_that_wait_are_committed_together(
-    cluster: Cluster, requests: Requests, monkeypatch: pytest.MonkeyPatch
+    cluster: Cluster, requests: RequestBatcher, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     transactions = []
     append_all = cluster.log.append_all
@@ -67,26 +67,26 @@ def test_those_that_wait_are_committed_together(
         assert object_["metadata"]["resourceVersion"] == str(position)
 
 
-def test_a_refusal_leaves_the_others_as_they_are(cluster: Cluster, requests: Requests) -> None:
+def test_a_refusal_leaves_the_others_as_they_are(cluster: Cluster, requests: RequestBatcher) -> None:
     with cluster.lock:
         futures = [_create(requests, each) for each in (node("a"), node("a"), node("Bad_Name"), node("b"))]
     first, second, third, fourth = _answers(futures)
     assert isinstance(second, AlreadyExists)
     assert type(third).__name__ == "Invalid"
     for answer, name in ((first, "a"), (fourth, "b")):
-        assert isinstance(answer, Answer)
+        assert isinstance(answer, RequestReply)
         assert answer.outcome.key == name
     assert [event.type for event in cluster.log.read()] == ["NodeAdded", "NodeAdded"]
 
 
-def test_a_dry_run_is_not_seen_by_the_next(cluster: Cluster, requests: Requests) -> None:
+def test_a_dry_run_is_not_seen_by_the_next(cluster: Cluster, requests: RequestBatcher) -> None:
     with cluster.lock:
         futures = [_create(requests, node("a"), dry_run=True), _create(requests, node("a"))]
-    assert [type(answer) for answer in _answers(futures)] == [Answer, Answer]
+    assert [type(answer) for answer in _answers(futures)] == [RequestReply, RequestReply]
     assert cluster.log.head().position == 1
 
 
-def test_two_about_one_object_do_not_share_a_version(cluster: Cluster, requests: Requests) -> None:
+def test_two_about_one_object_do_not_share_a_version(cluster: Cluster, requests: RequestBatcher) -> None:
     created = _create(requests, node("n")).result(TIMEOUT_S).shown
     assert created is not None
     changed = [created | {"spec": {"unschedulable": value}} for value in (True, False)]
@@ -96,23 +96,23 @@ def test_two_about_one_object_do_not_share_a_version(cluster: Cluster, requests:
             for each in changed
         ]
     first, second = _answers(futures)
-    assert isinstance(first, Answer)
+    assert isinstance(first, RequestReply)
     assert isinstance(second, Conflict)
-    assert cluster.shown(NODE, "n") == first.shown
+    assert cluster.get_object(NODE, "n") == first.shown
 
 
-def test_an_answer_is_what_a_reader_sees(cluster: Cluster, requests: Requests) -> None:
+def test_an_answer_is_what_a_reader_sees(cluster: Cluster, requests: RequestBatcher) -> None:
     requests.submit(lambda batch: batch.create(pod("p", node="n"), namespace=None)).result(TIMEOUT_S)
     kind = next(iter(cluster.apply([pod("q")]))).kind
     going = requests.submit(lambda batch: batch.delete(kind, "default/p", grace=5)).result(TIMEOUT_S)
     assert going.outcome.change == "terminating"
-    assert going.shown == cluster.shown(kind, "default/p")
+    assert going.shown == cluster.get_object(kind, "default/p")
     gone = requests.submit(lambda batch: batch.delete(kind, "default/q")).result(TIMEOUT_S)
     assert (gone.outcome.change, gone.shown) == ("deleted", None)
 
 
 def test_a_transaction_that_fails_fails_for_all(
-    cluster: Cluster, requests: Requests, monkeypatch: pytest.MonkeyPatch
+    cluster: Cluster, requests: RequestBatcher, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     def full(*_: object, **__: object) -> None:
         raise StoreFull("the store x cannot grow")
@@ -126,7 +126,7 @@ def test_a_transaction_that_fails_fails_for_all(
 
 
 def test_what_was_taken_is_answered_before_the_end(cluster: Cluster, threads: Executor) -> None:
-    requests = Requests(cluster, threads)
+    requests = RequestBatcher(cluster, threads)
     closing = threading.Thread(target=requests.close)
     with cluster.lock:
         futures = [_create(requests, node(f"n{number}")) for number in range(5)]
@@ -139,8 +139,8 @@ def test_what_was_taken_is_answered_before_the_end(cluster: Cluster, threads: Ex
 
 
 def test_two_servers_of_one_store_lose_nothing(store: Store, threads: Executor) -> None:
-    clusters = [Cluster.open(store, "default", clock=VirtualClock(START)) for _ in range(2)]
-    servers = [Requests(cluster, threads) for cluster in clusters]
+    clusters = [Cluster.open(store, "default", clock=VirtualClock(VIRTUAL_START_US)) for _ in range(2)]
+    servers = [RequestBatcher(cluster, threads) for cluster in clusters]
     futures = [
         _create(server, node(f"n{number}-{index}"))
         for number in range(30)

@@ -37,7 +37,7 @@ def present(cluster: Cluster) -> list[object]:
     return [
         verify(fresh.log, deep=True),
         encode_state(state),
-        [fresh.shown_all(kind) for kind in KINDS],
+        [fresh.list_objects(kind) for kind in KINDS],
         [refusal_of(fresh, state, each) for each in state.pods.values()],
         [
             (refusal_of(fresh, state, each), admission_of(fresh, state, each))

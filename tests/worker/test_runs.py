@@ -33,7 +33,7 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Limits, Worker
 from support.objects.books import missed_retries
-from support.objects.build import START, Manifest, group, node, pod
+from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
 from support.objects.strategies import CLASSES, Action, actions, perform, priority_class
 from support.suite.rounds import rounds
 
@@ -62,7 +62,7 @@ class SearchContext(Asking):
     def __init__(self, store: Store, *manifests: Manifest) -> None:
         self.store = store
         self.stream = f"run-{next(_streams)}"
-        self.clock = VirtualClock(START)
+        self.clock = VirtualClock(VIRTUAL_START_US)
         self.uids = count(1)
         super().__init__(self.open())
         if manifests:
@@ -247,7 +247,7 @@ def test_nothing_of_a_run_stands_if_the_first_does_not(
 def test_after_a_run_in_vain_decisions_go_one_by_one_for_a_while(
     context: Callable[..., SearchContext], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(cycle_worker, "PATIENCE", 2)
+    monkeypatch.setattr(cycle_worker, "CONFLICT_COOLDOWN", 2)
     at = context(node("n", cpu="8"), *[pod(f"p-{n}", cpu="1") for n in range(6)])
     in_the_run(monkeypatch, 1, lambda: at.open().apply([node("m", cpu="1")]))
     worker = Worker(at.cluster)
@@ -337,7 +337,7 @@ def test_a_run_leaves_the_log_of_single_commits(shared_store: Store) -> None:
             _in_runs(together.cluster, data.draw(st.lists(st.integers(1, 4), max_size=3), "lengths"))
             assert together.lines() == single.lines()
             for at in (single, together):
-                Worker(at.cluster)._let_nodes_act()
+                Worker(at.cluster)._step_simulated_components()
                 at.clock.advance_to(at.clock.now() + seconds * SECOND)
         together.assert_sound()
         assert encode_state(together.cluster.state) == encode_state(single.cluster.state)

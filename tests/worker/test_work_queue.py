@@ -32,7 +32,7 @@ def test_each_is_taken_at_the_earliest_moment_that_was_planned(plans: list[tuple
     time = Time()
     work_queue = WorkQueue[str](time)
     for item, delay in plans:
-        work_queue.plan(item, delay)
+        work_queue.add_after(item, delay)
     found = {}
     for time.now in range(10):
         for item in _taken(work_queue):
@@ -43,24 +43,24 @@ def test_each_is_taken_at_the_earliest_moment_that_was_planned(plans: list[tuple
 
 def test_who_always_has_more_to_do_keeps_nobody_waiting() -> None:
     work_queue = WorkQueue[str](Time())
-    work_queue.plan("busy")
-    work_queue.plan("other")
+    work_queue.add_after("busy")
+    work_queue.add_after("other")
     taken = []
     for _ in range(4):
         item = work_queue.take(wait=False)
         assert item is not None
         taken.append(item)
-        work_queue.plan(item)
+        work_queue.add_after(item)
         work_queue.done(item)
     assert taken == ["busy", "other", "busy", "other"]
 
 
 def test_what_somebody_has_is_taken_by_nobody_else_and_once_more_after_that() -> None:
     work_queue = WorkQueue[str](Time())
-    work_queue.plan("a")
+    work_queue.add_after("a")
     assert work_queue.take(wait=False) == "a"
-    work_queue.plan("a")
-    work_queue.plan("a")
+    work_queue.add_after("a")
+    work_queue.add_after("a")
     assert work_queue.take(wait=False) is None
     assert not work_queue.claim("a")
     work_queue.done("a")
@@ -71,26 +71,26 @@ def test_what_somebody_has_is_taken_by_nobody_else_and_once_more_after_that() ->
 def test_what_is_postponed_is_not_brought_forward() -> None:
     time = Time()
     work_queue = WorkQueue[str](time)
-    work_queue.plan("a")
+    work_queue.add_after("a")
     assert work_queue.take(wait=False) == "a"
-    work_queue.plan("a")
+    work_queue.add_after("a")
     work_queue.postpone("a", 5)
     work_queue.done("a")
-    work_queue.plan("a", 1)
+    work_queue.add_after("a", 1)
     time.now = 4
     assert _taken(work_queue) == []
     time.now = 5
     assert _taken(work_queue) == ["a"]
-    work_queue.plan("a")
+    work_queue.add_after("a")
     assert _taken(work_queue) == ["a"]
 
 
 def test_plans_that_changed_are_forgotten() -> None:
     work_queue = WorkQueue[str](Time())
     for _ in range(1_000):
-        work_queue.plan("busy")
+        work_queue.add_after("busy")
         assert _taken(work_queue) == ["busy"]
-        work_queue.plan("busy", 1_000_000)
+        work_queue.add_after("busy", 1_000_000)
     assert len(work_queue._heap) < 100
 
 
@@ -110,8 +110,8 @@ def test_a_thread_is_ready_for_the_next_while_another_is_at_work() -> None:
     threads = [threading.Thread(target=work) for _ in range(2)]
     for thread in threads:
         thread.start()
-    work_queue.plan("later", 0.2)
-    work_queue.plan("slow", 0.1)
+    work_queue.add_after("later", 0.2)
+    work_queue.add_after("slow", 0.1)
     assert slow.wait(TIMEOUT_S)
     assert taken.wait(TIMEOUT_S)
     over.set()

@@ -108,7 +108,9 @@ def _delete(
 
     with open_for_reading(settings, writable=not dry_run) as cluster:
         if ignore_not_found:
-            targets = [target for target in targets if cluster.shown(target.kind, target.key) is not None]
+            targets = [
+                target for target in targets if cluster.get_object(target.kind, target.key) is not None
+            ]
         keys = existing(cluster, targets)
         outcomes = cluster.delete(keys, grace=grace, dry_run=dry_run)
     return [RequestResult(each.kind, each.key.rpartition("/")[2], each.change) for each in outcomes]

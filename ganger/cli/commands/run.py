@@ -31,8 +31,8 @@ def _work(settings: Settings, ending: Ending, *, until_settled: bool, virtual_ti
     from ganger.cli.open_cluster import open_for_writing
     from ganger.domain.describing.queue_listing import list_queue
     from ganger.worker.clocks import SystemClock, VirtualClock
-    from ganger.worker.cycle_worker import LIVE, UNHURRIED, Worker
-    from ganger.worker.pool import FINAL, Pool
+    from ganger.worker.cycle_worker import SERVER_LIMITS, VIRTUAL_TIME_LIMITS, Worker
+    from ganger.worker.pool import FATAL_ERRORS, Pool
 
     virtual = VirtualClock(SystemClock().now()) if virtual_time else None
 
@@ -53,15 +53,17 @@ def _work(settings: Settings, ending: Ending, *, until_settled: bool, virtual_ti
         open_for_writing(settings, clock=virtual, verify=True) as cluster,
     ):
         if cluster.is_observed:
-            raise CannotDo(f"{cluster.whose_record()}: there is nothing for `ganger run` to schedule in it")
+            raise CannotDo(
+                f"{cluster.describe_observed_cluster()}: there is nothing for `ganger run` to schedule in it"
+            )
         cluster.listen(print_attempts)
-        limits = LIVE if virtual is None else UNHURRIED
+        limits = SERVER_LIMITS if virtual is None else VIRTUAL_TIME_LIMITS
         store, name = cluster.log.store, cluster.log.stream
         pool = Pool(
             store,
             lambda _: Worker(cluster, limits=limits),
             only=name,
-            final=(*FINAL, PluginError),
+            final=(*FATAL_ERRORS, PluginError),
             on_rest=rest,
             on_end=ending.end,
         )

@@ -32,7 +32,7 @@ class LocalObjects:
         """The object of this name. Raises NotFound."""
         if kind is EVENT:
             return self._event(namespace, name)
-        shown = self._cluster.shown(kind, kind.key_of(namespace, name), self._state, self._now)
+        shown = self._cluster.get_object(kind, kind.key_of(namespace, name), self._state, self._now)
         if shown is None:
             raise missing(self._state, kind, kind.key_of(namespace, name))
         return shown
@@ -50,7 +50,7 @@ class LocalObjects:
         if kind is EVENT:
             return self._recent_events(namespace)
         wanted = namespace if kind.namespaced else None
-        return self._cluster.shown_all(kind, namespace=wanted, state=self._state, now=self._now)
+        return self._cluster.list_objects(kind, namespace=wanted, state=self._state, now=self._now)
 
     def table(self, kind: Kind, namespace: str | None, name: str = "") -> tuple[Sequence[Shown], Table]:
         """The object of this name, or else all of a kind as `all` gives them, and their table."""

@@ -11,7 +11,7 @@ from ganger.domain.kube.wording import number_of
 from ganger.domain.state.state import State
 from ganger.history.history import history
 from ganger.worker.cluster import Cluster
-from ganger.worker.object_views import all_visible
+from ganger.worker.object_views import visible_records_of
 
 MOST_LISTED: Final = 10
 
@@ -42,7 +42,7 @@ def namespaces_with(state: State, kind: Kind, name: str) -> list[str]:
     """The namespaces that have an object of this kind and name, sorted."""
     if not kind.namespaced:
         return []
-    keys = (key.partition("/") for key in all_visible(state, kind.name))
+    keys = (key.partition("/") for key in visible_records_of(state, kind.name))
     return sorted({namespace for namespace, _, found in keys if found == name})
 
 

@@ -26,7 +26,7 @@ from ganger.history.lookup.find import (
 )
 from ganger.history.lookup.made_by import as_gangs, deleted_gangs
 from ganger.worker.cluster import Cluster
-from ganger.worker.object_views import all_visible, record_of
+from ganger.worker.object_views import record_of, visible_records_of
 
 _Named = TypeVar("_Named", FoundObject, Ref)
 
@@ -187,5 +187,5 @@ def _without_members(state: State, found: Sequence[FoundObject]) -> list[FoundOb
 
 def _candidates(state: State) -> Iterator[FoundObject]:
     for kind in (COMPOSITE_POD_GROUP, POD_GROUP, POD, NODE):
-        for key in all_visible(state, kind.name):
+        for key in visible_records_of(state, kind.name):
             yield FoundObject(kind, key, "")

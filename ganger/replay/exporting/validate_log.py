@@ -53,7 +53,7 @@ from ganger.store.beginnings import Start
 from ganger.store.chain import StoredEvent
 from ganger.why.explaining.explain import explain
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
-from ganger.worker.object_views import Record, as_shown, manifest_in, record_of, records_of
+from ganger.worker.object_views import Record, as_api_object, manifest_in, record_of, records_of
 
 Progress = Callable[[int], None]
 """Called with the position that was reached, from time to time."""
@@ -242,7 +242,7 @@ def _check_shown(event: Event, kind: str, record: Record) -> None:
     """Raise CorruptLog if `event` does not have the manifest of `record`, whose kind is `kind`."""
     if kind_of(event.payload) != kind or getattr(event.payload, "key", None) != record.key:
         raise CorruptLog(f"expected the manifest of {kind} {record.key}")
-    as_shown(record, manifest_in(event))
+    as_api_object(record, manifest_in(event))
 
 
 def _check_envelope(event: Event, envelope: Envelope) -> None:

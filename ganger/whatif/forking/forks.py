@@ -56,7 +56,7 @@ class Fork:
     @property
     def keeps_waiting(self) -> bool:
         """Whether an entity is due to be scheduled."""
-        due = self._worker.next_decision()
+        due = self._worker.next_decision_time()
         return due is not None and due <= self.clock.now()
 
     def work(self, attempts: int = LIMITS.decisions) -> bool:
@@ -80,7 +80,7 @@ class Fork:
     @property
     def has_settled(self) -> bool:
         """Whether nothing is left to come but timeouts of assumed Pods."""
-        return self.requests.next_due is None and self._worker.next_progress() is None
+        return self.requests.next_due is None and self._worker.next_progress_time() is None
 
     def _count(self, _: State, events: Iterable[Event]) -> None:
         self.attempts += sum(isinstance(event.payload, GroupAttempted) for event in events)

@@ -28,9 +28,9 @@ from ganger.store.log import EventLog
 from ganger.whatif.forking.requests_again import RequestsAgain, update_pod
 from ganger.worker.batch import Batch
 from ganger.worker.cluster import Cluster
-from ganger.worker.controllers.controller import existing
+from ganger.worker.controllers.controller import existing_manifest
 from ganger.worker.cycle_worker import earliest
-from ganger.worker.kubelet import status_of
+from ganger.worker.kubelet import pod_status_of
 
 
 class PodLife(msgspec.Struct, kw_only=True):
@@ -234,7 +234,7 @@ class RecordedPods:
         recorded.replacement = None  # it was not needed
         pod, phase = self._fork.state.pods[recorded.key], recorded.ends_like.phase
         if phase is not None and recorded.goes_on(self._fork.state):
-            batch.observe_pod(pod.key, status_of(pod, phase, batch.now))
+            batch.set_pod_status(pod.key, pod_status_of(pod, phase, batch.now))
         else:
             batch.remove(POD, pod.key)
 
@@ -438,7 +438,7 @@ def _as_requested(pod: msgspec.Raw, *, deleted: bool) -> msgspec.Raw:
 
 def _delete_when_empty(batch: Batch, kind: Kind, key: str) -> None:
     """Delete a group so that only its members keep it. The fork has nothing that removes other finalizers."""
-    group = existing(batch, kind, key)
+    group = existing_manifest(batch, kind, key)
     metadata = {**group["metadata"], "finalizers": [PROTECTION] if kind is POD_GROUP else []}
     metadata.pop("deletionTimestamp", None)
     batch.overwrite(kind, key, {**group, "metadata": metadata})

@@ -24,8 +24,8 @@ from ganger.worker import kubelet, podgc
 from ganger.worker.batch import Batch
 from ganger.worker.cluster import Cluster
 from ganger.worker.controllers import manager
-from ganger.worker.controllers.controller import existing
-from ganger.worker.controllers.volume_claims import protected
+from ganger.worker.controllers.controller import existing_manifest
+from ganger.worker.controllers.volume_claims import with_finalizer
 from ganger.worker.object_views import record_of
 
 _Update = TypeVar("_Update", bound=ev.Updated)
@@ -156,14 +156,14 @@ def _with_own_allocation(batch: Batch, updated: _Update) -> _Update:
     """A ResourceClaim keeps the devices that it has in this fork, not those from the scheduler of the log."""
     if not isinstance(updated, ev.ResourceClaimUpdated) or updated.object is UNSET:
         return updated
-    own, asked = existing(batch, RESOURCE_CLAIM, updated.key), msgspec.json.decode(updated.object)
+    own, asked = existing_manifest(batch, RESOURCE_CLAIM, updated.key), msgspec.json.decode(updated.object)
     here, there = (DELETE_PROTECTION in (each["metadata"].get("finalizers") or ()) for each in (own, asked))
     if not here and not there:
         return updated
     status = dict(own.get("status") or {})
     if reported := (asked.get("status") or {}).get("devices"):
         status["devices"] = reported
-    manifest = protected({**asked, "status": status}, DELETE_PROTECTION, needed=here)
+    manifest = with_finalizer({**asked, "status": status}, DELETE_PROTECTION, needed=here)
     return msgspec.structs.replace(updated, object=msgspec.Raw(canonical_json(manifest)))
 
 

@@ -29,7 +29,7 @@ from ganger.why.explaining.levels import as_logged, decided_again, eviction_in_d
 from ganger.why.explaining.question import Binding, Evicted, ref_of
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
 from ganger.worker.cluster import Cluster
-from ganger.worker.object_views import Record, SystemClass, record_of, visible_of
+from ganger.worker.object_views import Record, SystemClass, record_of, visible_record_of
 
 _UNREAD_PODS: Final = "the Pods of other namespaces were not read and are not counted, so less may be free"
 
@@ -123,7 +123,7 @@ class PastCluster:
 
     def gone(self, kind: Kind, key: str) -> "tuple[Analysis, PastCluster | None]":
         """What is not in the State, and the cluster at its last moment. Raises NotFound."""
-        system = visible_of(self.state, kind.name, key)
+        system = visible_record_of(self.state, kind.name, key)
         if isinstance(system, SystemClass):
             return explain_system_class(self.state, key, system.body, now=self.now), None
         return self._deleted(kind, key)

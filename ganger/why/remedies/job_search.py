@@ -34,7 +34,7 @@ from ganger.why.counterfactuals.would_help import (
 )
 from ganger.why.trial.setbacks import relies_on_healing
 from ganger.why.trial.trial import Trial, interrupted_by
-from ganger.worker.object_views import SystemClass, as_stored, visible_of
+from ganger.worker.object_views import SystemClass, as_admission_object, visible_record_of
 
 _EDITS_FOR_ONE_TRY: Final = 100
 """A fork takes longer with more edits to make, so it uses more of the budget."""
@@ -163,12 +163,12 @@ def help_on(
     state = trial.state
 
     def stored(of: str, name: str) -> dict[str, Any]:
-        record = visible_of(state, of, name)
+        record = visible_record_of(state, of, name)
         assert record is not None, "the search asks for existing objects only"
         assert not isinstance(record, SystemClass), (
             "the search does not ask for PriorityClasses of the system"
         )
-        return dict(as_stored(record, trial.manifest_at(record.manifest)))
+        return dict(as_admission_object(record, trial.manifest_at(record.manifest)))
 
     def workload_of(pod: Pod) -> str | None:
         return f"{kind}/{key}" if pod.key in job else owner_of(trial.manifest_at(pod.manifest)["metadata"])

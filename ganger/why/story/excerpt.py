@@ -49,7 +49,7 @@ class Excerpt:
     @cached_property
     def subjects(self) -> list[str]:
         """The objects whose events it has; none if the log never had `ref`."""
-        self.cluster.read_beginning()
+        self.cluster.refresh_if_empty()
         if known_kind(self.ref.kind) is None:
             from ganger.why.story.job_subjects import subjects_of_job
 

@@ -70,7 +70,7 @@ class PastJob:
         if state is None or state.position > position:
             state = self._state = cluster.state_at(position)
         else:
-            state = self._state = cluster.moved_on(state, position)
+            state = self._state = cluster.advance_state(state, position)
         if known_kind(ref.kind) is None or isinstance(record_of(state, ref.kind, ref.key), Pod | Group):
             return Case(cluster, state, state.at, ref).for_its_scheduler()
         members = state.members_of(ref.key).pending if ref.kind == POD_GROUP.name else ()

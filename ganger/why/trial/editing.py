@@ -67,7 +67,7 @@ def make(batch: Batch, edit: Edit, *, at_once: bool = False) -> list[Edit]:
         case RecreateObjects(pods, others, rewrite):
             members = [("Pod", key) for key in pods]
             made = [as_asked(_stored(batch, *each)) for each in others]
-            made += [as_asked(batch.with_group(key, _stored(batch, "Pod", key))) for key in pods]
+            made += [as_asked(batch.with_scheduling_group(key, _stored(batch, "Pod", key))) for key in pods]
             deletions = [DeleteObject(*each) for each in (*members, *reversed(others))]
             for deletion in deletions:
                 make(batch, deletion, at_once=at_once)

@@ -129,9 +129,9 @@ class Trial:
 
         controllers = ControllerManager(self.state, [ClaimsFromTemplates])
         while controllers.has_work:
-            controllers.act(self.state, batch := self.new_batch())
+            controllers.reconcile_next(self.state, batch := self.new_batch())
             events = self._append(batch.payloads)
-            controllers.observe(self.state, events)
+            controllers.enqueue_for_events(self.state, events)
 
     def decide(self, entity: Entity) -> Decision:
         """Try `entity` of `state`, which nothing gates. Nothing changes.
@@ -169,9 +169,9 @@ class Trial:
         while not goal.reached(state):
             batch, due = self.new_batch(), kubelet.next_due(state)
             if due is not None and due <= self.now:
-                kubelet.act(state, batch, self.now)
+                kubelet.run_due_transitions(state, batch, self.now)
             elif controllers.has_work:
-                controllers.act(state, batch)
+                controllers.reconcile_next(state, batch)
             elif refused_at != (state.position, self.now):
                 if (entity := waiting_entity(state, goal.kind, goal.key)) is not None and entity.gate is None:
                     budget.spend()
@@ -189,8 +189,8 @@ class Trial:
                     evicted.append(each.pod)
                 elif isinstance(each, PodAdded | PodUpdated) and each.key in state.pods:
                     _run_on(state, each.key)
-            kubelet.observe(state, events)
-            controllers.observe(state, events)
+            kubelet.plan_for_events(state, events)
+            controllers.enqueue_for_events(state, events)
         return tuple(evicted)
 
     def _is_stuck(self, key: str) -> bool:

@@ -62,7 +62,7 @@ def overview_at(
 
     The oldest jobs are checked first, and no further job after `within_s` seconds of checking.
     """
-    cluster.read_beginning()
+    cluster.refresh_if_empty()
     if moment is None:
         with cluster.lock:
             cluster.refresh()

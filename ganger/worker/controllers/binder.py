@@ -11,22 +11,22 @@ from ganger.domain.state.state import State
 from ganger.worker.batch import Batch
 from ganger.worker.controllers.controller import Controller
 
-_ALL = ("assumed Pods",)
+_SINGLE_KEY = ("assumed Pods",)
 
 
-class Binder(Controller):
-    """It has one key for all Pods, so that members of a gang which are ready together are bound together."""
+class SimulatedBinder(Controller):
+    """Binds assumed Pods. One key stands for all, so members that are ready together bind together."""
 
     @staticmethod
     def is_needed(state: State) -> bool:
         return bool(state.assumed)
 
-    def start(self, state: State) -> Iterable[str]:
-        return _ALL
+    def initial_keys(self, state: State) -> Iterable[str]:
+        return _SINGLE_KEY
 
-    def concerned(self, state: State, payload: ev.Payload) -> Iterable[str]:
+    def keys_for_event(self, state: State, payload: ev.Payload) -> Iterable[str]:
         kinds = (ev.Added, ev.Updated, ev.Deleted, ev.PodAssumed, ev.ClaimChange, ev.SchedulerConfigured)
-        return _ALL if state.assumed and isinstance(payload, kinds) else ()
+        return _SINGLE_KEY if state.assumed and isinstance(payload, kinds) else ()
 
     def reconcile(self, state: State, batch: Batch, key: str) -> None:
         batch.payloads.extend(binding_events(state, batch.now))

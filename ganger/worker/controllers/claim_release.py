@@ -19,16 +19,16 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.worker.batch import Batch
-from ganger.worker.controllers.claims_from_templates import is_done
-from ganger.worker.controllers.controller import Controller, Dependents, existing
+from ganger.worker.controllers.claims_from_templates import is_done_with_devices
+from ganger.worker.controllers.controller import Controller, Dependents, existing_manifest
 from ganger.worker.object_views import record_of
 
-_KINDS: Final = {("", "pods"): POD.name, ("scheduling.k8s.io", "podgroups"): POD_GROUP.name}
-"""The consumers that it follows, by API group and resource. Others keep a claim for ever."""
+_CONSUMER_KINDS: Final = {("", "pods"): POD.name, ("scheduling.k8s.io", "podgroups"): POD_GROUP.name}
+"""The consumers that it follows, by API group and resource. Others never release a claim."""
 
 
 class ClaimRelease(Controller):
-    """Its keys are those of ResourceClaims."""
+    """Releases ResourceClaims that no consumer needs. Its keys are those of the claims."""
 
     def __init__(self) -> None:
         self._dependents = Dependents()
@@ -41,45 +41,55 @@ class ClaimRelease(Controller):
     def is_needed(state: State) -> bool:
         return bool(state.devices.claims)
 
-    def start(self, state: State) -> Iterable[str]:
+    def initial_keys(self, state: State) -> Iterable[str]:
         for claim in state.devices.claims.values() if state.observed is not None else ():
-            users = filter(None, (claim.owner, *map(_as_user, claim.reserved_for)))
-            self._unread.update(user for user in users if _record(state, claim, user) is None)
+            users = filter(None, (claim.owner, *map(_consumer_as_owner, claim.reserved_for)))
+            self._unread.update(user for user in users if _user_record(state, claim, user) is None)
         return sorted(state.devices.claims)
 
-    def concerned(self, state: State, payload: ev.Payload) -> Iterator[str]:
+    def keys_for_event(self, state: State, payload: ev.Payload) -> Iterator[str]:
         yield from self._deferred
         if isinstance(payload, ev.ResourceClaimAdded | ev.ResourceClaimUpdated | ev.ResourceClaimDeleted):
             yield payload.key
         elif isinstance(payload, ev.ClaimReserved | ev.DevicesDeallocated):
             yield payload.claim
         else:
-            yield from self._dependents.of(payload)
+            yield from self._dependents.keys_affected_by(payload)
 
     def reconcile(self, state: State, batch: Batch, key: str) -> None:
         self._dependents.forget(key)
         claim, since = state.devices.claims.get(key), self._deferred.pop(key, state.position)
         if claim is None:
             return
-        left = [each for each in claim.reserved_for if self._stays(state, claim, _as_user(each))]
-        if claim.reserved_for and not left and _preemptor_is_first(state, claim, since):
+        left = [
+            each
+            for each in claim.reserved_for
+            if self._still_needs_claim(state, claim, _consumer_as_owner(each))
+        ]
+        if claim.reserved_for and not left and _awaits_preemptor_attempt(state, claim, since):
             self._deferred[key] = since
             return
         if len(left) < len(claim.reserved_for) or (claim.deleting and not left):
-            batch.overwrite(RESOURCE_CLAIM, key, _reserved_for(existing(batch, RESOURCE_CLAIM, key), left))
-        if claim.owner is not None and not claim.deleting and not self._stays(state, claim, claim.owner):
+            batch.overwrite(
+                RESOURCE_CLAIM, key, _with_consumers(existing_manifest(batch, RESOURCE_CLAIM, key), left)
+            )
+        if (
+            claim.owner is not None
+            and not claim.deleting
+            and not self._still_needs_claim(state, claim, claim.owner)
+        ):
             batch.delete(RESOURCE_CLAIM, key)
 
-    def _stays(self, state: State, claim: ResourceClaimFacts, user: ClaimOwner) -> bool:
+    def _still_needs_claim(self, state: State, claim: ResourceClaimFacts, user: ClaimOwner) -> bool:
         """Whether `user` may still need `claim`, which is looked at again when `user` changes."""
-        if user.kind not in _KINDS.values() or user in self._unread:
+        if user.kind not in _CONSUMER_KINDS.values() or user in self._unread:
             return True
-        self._dependents.add(claim.key, user.kind, _key_of(claim, user))
-        record = _record(state, claim, user)
-        return record is not None and not is_done(record)
+        self._dependents.add(claim.key, user.kind, _user_key(claim, user))
+        record = _user_record(state, claim, user)
+        return record is not None and not is_done_with_devices(record)
 
 
-def _preemptor_is_first(state: State, claim: ResourceClaimFacts, since: int) -> bool:
+def _awaits_preemptor_attempt(state: State, claim: ResourceClaimFacts, since: int) -> bool:
     """Whether a single Pod that is nominated to a node of `claim` awaits its first attempt after `since`.
 
     kube-scheduler tries it as soon as its victim is deleted, which is faster than this controller. So it does
@@ -95,23 +105,25 @@ def _preemptor_is_first(state: State, claim: ResourceClaimFacts, since: int) -> 
     return False
 
 
-def _as_user(consumer: ClaimConsumer) -> ClaimOwner:
-    return ClaimOwner(_KINDS.get((consumer.api_group, consumer.resource), ""), consumer.name, consumer.uid)
+def _consumer_as_owner(consumer: ClaimConsumer) -> ClaimOwner:
+    return ClaimOwner(
+        _CONSUMER_KINDS.get((consumer.api_group, consumer.resource), ""), consumer.name, consumer.uid
+    )
 
 
-def _key_of(claim: ResourceClaimFacts, user: ClaimOwner) -> str:
+def _user_key(claim: ResourceClaimFacts, user: ClaimOwner) -> str:
     return f"{claim.key.partition('/')[0]}/{user.name}"
 
 
-def _record(state: State, claim: ResourceClaimFacts, user: ClaimOwner) -> Pod | Group | None:
-    record = record_of(state, user.kind, _key_of(claim, user))
+def _user_record(state: State, claim: ResourceClaimFacts, user: ClaimOwner) -> Pod | Group | None:
+    record = record_of(state, user.kind, _user_key(claim, user))
     return record if isinstance(record, Pod | Group) and record.uid == user.uid else None
 
 
-def _reserved_for(claim: Mapping[str, Any], consumers: Sequence[ClaimConsumer]) -> dict[str, Any]:
+def _with_consumers(claim: Mapping[str, Any], consumers: Sequence[ClaimConsumer]) -> dict[str, Any]:
     """`claim` with these consumers. With none, it loses its protection and its devices.
 
-    A claim without the finalizer was not allocated by a scheduler. It keeps its devices, as in Kubernetes.
+    A claim without the finalizer was not allocated by a scheduler. It retains its devices, as in Kubernetes.
     """
     metadata = dict(claim["metadata"])
     status = {name: value for name, value in claim.get("status", {}).items() if name != "reservedFor"}

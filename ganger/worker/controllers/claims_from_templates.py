@@ -14,12 +14,12 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.worker.batch import Batch
-from ganger.worker.controllers.controller import Controller, Dependents, derived_uid, existing
+from ganger.worker.controllers.controller import Controller, Dependents, derived_uid, existing_manifest
 from ganger.worker.object_views import record_of
 
 
 class ClaimsFromTemplates(Controller):
-    """Its keys are the subjects of Pods and PodGroups. Their status gets the names of the claims."""
+    """Creates claims, and names them in their owner's status. Keys are subjects of Pods and PodGroups."""
 
     def __init__(self) -> None:
         self._dependents = Dependents()
@@ -28,11 +28,11 @@ class ClaimsFromTemplates(Controller):
     def is_needed(state: State) -> bool:
         return bool(state.devices.templates)
 
-    def start(self, state: State) -> Iterator[str]:
+    def initial_keys(self, state: State) -> Iterator[str]:
         yield from (group.subject for group in state.groups.values() if group.entries)
         yield from (pod.subject for pod in state.pods.values() if pod.spec.entries)
 
-    def concerned(self, state: State, payload: ev.Payload) -> Iterator[str]:
+    def keys_for_event(self, state: State, payload: ev.Payload) -> Iterator[str]:
         if isinstance(
             payload,
             ev.PodAdded
@@ -43,26 +43,26 @@ class ClaimsFromTemplates(Controller):
             | ev.PodGroupDeleted,
         ):
             yield f"{ev.kind_of(payload)}/{payload.key}"
-        yield from self._dependents.of(payload)
+        yield from self._dependents.keys_affected_by(payload)
 
     def reconcile(self, state: State, batch: Batch, key: str) -> None:
         self._dependents.forget(key)
         owner = record_of(state, *key.split("/", 1))
-        if not isinstance(owner, Pod | Group) or is_done(owner):
+        if not isinstance(owner, Pod | Group) or is_done_with_devices(owner):
             return
-        made = dict(owner.generated)
+        claim_names = dict(owner.generated)
         for entry in owner.spec.entries if isinstance(owner, Pod) else owner.entries:
             if (
                 entry.template
                 and self._lacks_claim(state, owner, entry)
-                and (name := self._claim_for(state, batch, owner, entry))
+                and (name := self._resolve_claim_name(state, batch, owner, entry))
             ):
-                made[entry.name] = name
-        if made != dict(owner.generated):
-            _write_names(batch, owner, made)
+                claim_names[entry.name] = name
+        if claim_names != dict(owner.generated):
+            _write_claim_statuses(batch, owner, claim_names)
 
     def _lacks_claim(self, state: State, owner: Pod | Group, entry: ClaimEntry) -> bool:
-        """A claim that was deleted is made again. In an observed cluster it may only be unread."""
+        """Return True if `entry` has no claim, or it was deleted. An observed one may only be unread."""
         made = dict(owner.generated)
         if made.get(entry.name) is None or state.observed is not None:
             return entry.name not in made
@@ -70,7 +70,9 @@ class ClaimsFromTemplates(Controller):
         self._dependents.add(owner.subject, RESOURCE_CLAIM.name, key)
         return key not in state.devices.claims
 
-    def _claim_for(self, state: State, batch: Batch, owner: Pod | Group, entry: ClaimEntry) -> str | None:
+    def _resolve_claim_name(
+        self, state: State, batch: Batch, owner: Pod | Group, entry: ClaimEntry
+    ) -> str | None:
         """The name of the claim for `entry`; None while its template or the group of the Pod is missing."""
         if isinstance(owner, Pod) and owner.group is not None:
             self._dependents.add(owner.subject, POD_GROUP.name, owner.group)
@@ -80,15 +82,15 @@ class ClaimsFromTemplates(Controller):
         key = f"{owner.namespace}/{entry.template}"
         self._dependents.add(owner.subject, RESOURCE_CLAIM_TEMPLATE.name, key)
         template = batch.get(RESOURCE_CLAIM_TEMPLATE.name, key)
-        return None if template is None else _make(batch, owner, entry, template.get("spec") or {})
+        return None if template is None else _ensure_claim(batch, owner, entry, template.get("spec") or {})
 
 
-def is_done(user: Pod | Group) -> bool:
-    """Whether it will never use a device again. A group keeps its devices for as long as it exists."""
+def is_done_with_devices(user: Pod | Group) -> bool:
+    """Whether it will never use a device again. A group retains its devices for as long as it exists."""
     return isinstance(user, Pod) and (user.terminal or (user.deletion is not None and user.node is None))
 
 
-def _make(batch: Batch, owner: Pod | Group, entry: ClaimEntry, template: Mapping[str, Any]) -> str:
+def _ensure_claim(batch: Batch, owner: Pod | Group, entry: ClaimEntry, template: Mapping[str, Any]) -> str:
     """Create the claim unless it exists, and return its name. A name that another claim has is left out."""
     uids = (derived_uid(owner.uid, f"{entry.name}/{attempt}") for attempt in count())
     while True:
@@ -96,12 +98,14 @@ def _make(batch: Batch, owner: Pod | Group, entry: ClaimEntry, template: Mapping
         name = generated_name(f"{owner.name}-{entry.name}-", uid)
         found = batch.get(RESOURCE_CLAIM.name, f"{owner.namespace}/{name}")
         if found is None:
-            batch.create(_claim(owner, entry, template, name=name, uid=uid), namespace=owner.namespace)
+            batch.create(
+                _claim_manifest(owner, entry, template, name=name, uid=uid), namespace=owner.namespace
+            )
         if found is None or found["metadata"]["uid"] == uid:
             return name
 
 
-def _claim(
+def _claim_manifest(
     owner: Pod | Group, entry: ClaimEntry, template: Mapping[str, Any], *, name: str, uid: str
 ) -> dict[str, Any]:
     kind, given = _kind_of(owner), template.get("metadata") or {}
@@ -120,9 +124,9 @@ def _claim(
     }
 
 
-def _write_names(batch: Batch, owner: Pod | Group, made: Mapping[str, str | None]) -> None:
+def _write_claim_statuses(batch: Batch, owner: Pod | Group, made: Mapping[str, str | None]) -> None:
     kind = _kind_of(owner)
-    stored = existing(batch, kind, owner.key)
+    stored = existing_manifest(batch, kind, owner.key)
     names = [
         {"name": entry} | ({"resourceClaimName": claim} if claim else {}) for entry, claim in made.items()
     ]

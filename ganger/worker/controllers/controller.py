@@ -1,4 +1,4 @@
-"""What a simulated controller must do. Decision 42 has the reasons.
+"""The interface of a simulated controller. Decision 42 has the reasons.
 
 A controller is level-triggered, like those of Kubernetes. An event only says which objects to look at. What
 to write follows from the State alone, so a controller that starts anew does what the old one had left.
@@ -37,11 +37,11 @@ class Controller(ABC):
         """Whether it can have work in `state`. Called after each batch until it is, so it must be fast."""
 
     @abstractmethod
-    def start(self, state: State) -> Iterable[str]:
+    def initial_keys(self, state: State) -> Iterable[str]:
         """All keys that may need work. Called once, before the methods below."""
 
     @abstractmethod
-    def concerned(self, state: State, payload: Payload) -> Iterable[str]:
+    def keys_for_event(self, state: State, payload: Payload) -> Iterable[str]:
         """The keys that may need work after an event, also one of its own. `state` may have later events."""
 
     @abstractmethod
@@ -50,32 +50,32 @@ class Controller(ABC):
 
 
 class Dependents:
-    """Which keys of a controller depend on which other objects. `reconcile` notes what it has read."""
+    """An index from objects to the controller keys that depend on them. `reconcile` fills it."""
 
     def __init__(self) -> None:
         self._keys: dict[tuple[str, str], set[str]] = {}
         self._objects: dict[str, set[tuple[str, str]]] = {}
 
     def add(self, key: str, kind: str, other: str) -> None:
-        """`key` depends on the object of `kind` with the key `other`, which need not exist."""
+        """Note that `key` depends on the object of `kind` with the key `other`, which need not exist."""
         self._keys.setdefault((kind, other), set()).add(key)
         self._objects.setdefault(key, set()).add((kind, other))
 
     def forget(self, key: str) -> None:
-        """`key` depends on nothing."""
+        """Remove all dependencies of `key`."""
         for other in self._objects.pop(key, ()):
             self._keys[other].remove(key)
             if not self._keys[other]:
                 del self._keys[other]
 
-    def of(self, payload: Payload) -> list[str]:
+    def keys_affected_by(self, payload: Payload) -> list[str]:
         """The keys that depend on the object which `payload` adds, updates or deletes, sorted."""
         if not isinstance(payload, (Added, Updated, Deleted, PodAdded, PodUpdated, PodDeleted)):
             return []
         return sorted(self._keys.get((kind_of(payload), payload.key), ()))
 
 
-def existing(batch: Batch, kind: Kind, key: str) -> Mapping[str, Any]:
+def existing_manifest(batch: Batch, kind: Kind, key: str) -> Mapping[str, Any]:
     """The manifest of an object that the State has, with the changes of `batch`."""
     manifest = batch.get(kind.name, key)
     assert manifest is not None, f"{kind.name} {key} was deleted in this batch"

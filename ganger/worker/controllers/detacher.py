@@ -9,11 +9,11 @@ from ganger.domain.kube.kinds import POD, VOLUME_ATTACHMENT
 from ganger.domain.log import events as ev
 from ganger.domain.state.state import State
 from ganger.worker.batch import Batch
-from ganger.worker.controllers.controller import Controller, Dependents, existing
+from ganger.worker.controllers.controller import Controller, Dependents, existing_manifest
 
 
 class Detacher(Controller):
-    """Its keys are the names of VolumeAttachments."""
+    """Deletes VolumeAttachments that lose their last Pod. Its keys are their names."""
 
     def __init__(self) -> None:
         self._users = Dependents()
@@ -22,17 +22,17 @@ class Detacher(Controller):
     def is_needed(state: State) -> bool:
         return state.observed is not None and bool(state.volumes.attachments)
 
-    def start(self, state: State) -> Iterable[str]:
+    def initial_keys(self, state: State) -> Iterable[str]:
         for key in sorted(state.volumes.attachments):
             self._note_users(state, key)
         return ()
 
-    def concerned(self, state: State, payload: ev.Payload) -> Iterable[str]:
-        return self._users.of(payload)
+    def keys_for_event(self, state: State, payload: ev.Payload) -> Iterable[str]:
+        return self._users.keys_affected_by(payload)
 
     def reconcile(self, state: State, batch: Batch, key: str) -> None:
         if key in state.volumes.attachments and not self._note_users(state, key):
-            manifest = existing(batch, VOLUME_ATTACHMENT, key)
+            manifest = existing_manifest(batch, VOLUME_ATTACHMENT, key)
             metadata = {**manifest["metadata"], "finalizers": []}
             batch.overwrite(VOLUME_ATTACHMENT, key, {**manifest, "metadata": metadata})
             if batch.get(VOLUME_ATTACHMENT.name, key) is not None:

@@ -13,7 +13,7 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import Json
 from ganger.worker.batch import Batch
-from ganger.worker.controllers.controller import Controller, derived_uid, existing
+from ganger.worker.controllers.controller import Controller, derived_uid, existing_manifest
 
 
 class EphemeralVolumeController(Controller):
@@ -27,18 +27,21 @@ class EphemeralVolumeController(Controller):
     def is_needed(state: State) -> bool:
         return bool(state.volumes.claims) or state.claims.any_in_use or state.observed is not None
 
-    def start(self, state: State) -> Iterable[str]:
+    def initial_keys(self, state: State) -> Iterable[str]:
         wanted = [
-            key for pod in state.pods.values() if pod.spec.volumes is not None for key in self._note(pod)
+            key
+            for pod in state.pods.values()
+            if pod.spec.volumes is not None
+            for key in self._track_pod_claims(pod)
         ]
         if state.observed is not None:  # a claim or an owner that is missing may only be unread
             return ()
         return sorted({*wanted, *(key for key, claim in state.volumes.claims.items() if claim.owner_uid)})
 
-    def concerned(self, state: State, payload: ev.Payload) -> Iterable[str]:
+    def keys_for_event(self, state: State, payload: ev.Payload) -> Iterable[str]:
         match payload:
             case ev.PodAdded() if payload.key in state.pods:
-                return self._note(state.pods[payload.key])
+                return self._track_pod_claims(state.pods[payload.key])
             case ev.PodDeleted():
                 return self._claims_of.pop(payload.key, ())
             case ev.PersistentVolumeClaimDeleted():
@@ -46,7 +49,7 @@ class EphemeralVolumeController(Controller):
             case _:
                 return ()
 
-    def _note(self, pod: Pod) -> list[str]:
+    def _track_pod_claims(self, pod: Pod) -> list[str]:
         uses = () if pod.spec.volumes is None else pod.spec.volumes.claims
         if keys := [use.key_for(pod.key) for use in uses if use.ephemeral]:
             self._claims_of[pod.key] = keys
@@ -60,10 +63,11 @@ class EphemeralVolumeController(Controller):
             asking = (pod for pod in pods if key in self._claims_of.get(pod.key, ()) and pod.deletion is None)
             if (owner := next(asking, None)) is not None:
                 batch.create(
-                    _claim_for(batch, owner, key.removeprefix(f"{owner.key}-")), namespace=owner.namespace
+                    _ephemeral_claim_manifest(batch, owner, key.removeprefix(f"{owner.key}-")),
+                    namespace=owner.namespace,
                 )
         elif not claim.deleting and _is_orphan(
-            state, existing(batch, PERSISTENT_VOLUME_CLAIM, key)["metadata"]
+            state, existing_manifest(batch, PERSISTENT_VOLUME_CLAIM, key)["metadata"]
         ):
             batch.delete(PERSISTENT_VOLUME_CLAIM, key)
 
@@ -78,8 +82,8 @@ def _is_orphan(state: State, metadata: Json) -> bool:
             return False
 
 
-def _claim_for(batch: Batch, pod: Pod, volume: str) -> dict[str, Any]:
-    volumes = existing(batch, POD, pod.key)["spec"]["volumes"]
+def _ephemeral_claim_manifest(batch: Batch, pod: Pod, volume: str) -> dict[str, Any]:
+    volumes = existing_manifest(batch, POD, pod.key)["spec"]["volumes"]
     source = next(
         each["ephemeral"] for each in volumes if "ephemeral" in each and (each.get("name") or "") == volume
     )

@@ -1,4 +1,4 @@
-"""Runs the simulated controllers: keeps a work queue for each, and starts one only when it is needed."""
+"""Runs the simulated controllers: has a work queue for each, and starts one only when it is needed."""
 
 import logging
 from collections import OrderedDict
@@ -8,7 +8,7 @@ from ganger.domain.errors import Refused
 from ganger.domain.log.events import Event
 from ganger.domain.state.state import State
 from ganger.worker.batch import Batch
-from ganger.worker.controllers.binder import Binder
+from ganger.worker.controllers.binder import SimulatedBinder
 from ganger.worker.controllers.claim_release import ClaimRelease
 from ganger.worker.controllers.claims_from_templates import ClaimsFromTemplates
 from ganger.worker.controllers.controller import Controller
@@ -26,7 +26,7 @@ CONTROLLERS: tuple[type[Controller], ...] = (
     VolumeClaimController,
     Provisioner,
     Detacher,
-    Binder,
+    SimulatedBinder,
 )
 """In the order in which they act."""
 
@@ -41,26 +41,29 @@ class ControllerManager:
     def __init__(self, state: State, controllers: Sequence[type[Controller]] = CONTROLLERS) -> None:
         self._controllers = controllers
         self._started: dict[type[Controller], _StartedController] = {}
-        self.observe(state, ())
+        self.enqueue_for_events(state, ())
 
-    def observe(self, state: State, events: Sequence[Event]) -> None:
-        """Note what may need work after `events`, which led to `state`."""
+    def enqueue_for_events(self, state: State, events: Sequence[Event]) -> None:
+        """Enqueue the keys that may need work after `events`, which led to `state`."""
         for controller in self._controllers:
             if controller in self._started:
-                self._started[controller].observe(state, events)
+                self._started[controller].enqueue_for_events(state, events)
             elif controller.is_needed(state):
                 self._started[controller] = _StartedController(controller(), state)
 
     @property
     def has_work(self) -> bool:
-        """Whether `act` has something to look at. Controllers take no time, so it is due at once."""
+        """Whether `reconcile_next` has something to look at.
+
+        Controllers take no time, so it is due at once.
+        """
         return any(started.keys for started in self._started.values())
 
-    def act(self, state: State, batch: Batch) -> None:
+    def reconcile_next(self, state: State, batch: Batch) -> None:
         """Put the next writes of one controller into the empty `batch`. It stays empty if all is done."""
         for started in filter(None, map(self._started.get, self._controllers)):
             while started.keys and not batch.payloads:
-                started.act(state, batch)
+                started.reconcile_keys(state, batch)
 
 
 class _StartedController:
@@ -68,19 +71,19 @@ class _StartedController:
 
     def __init__(self, controller: Controller, state: State) -> None:
         self._controller = controller
-        self.keys = OrderedDict.fromkeys(controller.start(state))
+        self.keys = OrderedDict.fromkeys(controller.initial_keys(state))
 
-    def observe(self, state: State, events: Iterable[Event]) -> None:
+    def enqueue_for_events(self, state: State, events: Iterable[Event]) -> None:
         for event in events:
-            for key in self._controller.concerned(state, event.payload):
+            for key in self._controller.keys_for_event(state, event.payload):
                 self.keys[key] = None
 
-    def act(self, state: State, batch: Batch) -> None:
+    def reconcile_keys(self, state: State, batch: Batch) -> None:
         for _ in range(min(len(self.keys), self._controller.keys_per_batch)):
             key, _ = self.keys.popitem(last=False)
-            mark = batch.mark()
+            mark = batch.savepoint()
             try:
                 self._controller.reconcile(state, batch, key)
             except Refused as error:  # it is tried again after the next event that concerns it
-                batch.back_to(mark)
+                batch.roll_back_to(mark)
                 log.warning("%s: %s: %s", type(self._controller).__name__, key, error)

@@ -13,11 +13,11 @@ from ganger.domain.volumes.facts import (
 )
 from ganger.domain.volumes.objects import VolumeObjects
 from ganger.worker.batch import Batch
-from ganger.worker.controllers.controller import Controller, existing
-from ganger.worker.controllers.provisioner import is_simulated
-from ganger.worker.controllers.volume_claims import protected, with_phase
+from ganger.worker.controllers.controller import Controller, existing_manifest
+from ganger.worker.controllers.provisioner import is_simulated_volume
+from ganger.worker.controllers.volume_claims import with_finalizer, with_phase
 
-PROTECTION = "kubernetes.io/pv-protection"
+PV_PROTECTION = "kubernetes.io/pv-protection"
 
 
 class PersistentVolumeController(Controller):
@@ -27,10 +27,10 @@ class PersistentVolumeController(Controller):
     def is_needed(state: State) -> bool:
         return bool(state.volumes.volumes)
 
-    def start(self, state: State) -> Iterable[str]:
+    def initial_keys(self, state: State) -> Iterable[str]:
         return sorted(state.volumes.volumes)
 
-    def concerned(self, state: State, payload: ev.Payload) -> Iterable[str]:
+    def keys_for_event(self, state: State, payload: ev.Payload) -> Iterable[str]:
         match payload:
             case ev.PersistentVolumeAdded() | ev.PersistentVolumeUpdated():
                 return (payload.key,)
@@ -43,19 +43,22 @@ class PersistentVolumeController(Controller):
         volume = state.volumes.volumes.get(key)
         if volume is None:
             return
-        stored, phase = existing(batch, PERSISTENT_VOLUME, key), _phase(state.volumes, volume)
+        stored, phase = (
+            existing_manifest(batch, PERSISTENT_VOLUME, key),
+            _desired_phase(state.volumes, volume),
+        )
         needed = phase == "Bound" or not volume.deleting
         batch.overwrite(
-            PERSISTENT_VOLUME, key, protected(with_phase(stored, phase), PROTECTION, needed=needed)
+            PERSISTENT_VOLUME, key, with_finalizer(with_phase(stored, phase), PV_PROTECTION, needed=needed)
         )
         reclaimed = phase == "Released" and stored["spec"].get("persistentVolumeReclaimPolicy") == "Delete"
         # A volume from a dump stays: its claim may only be missing in the dump, or be applied later.
-        if reclaimed and not volume.deleting and is_simulated(stored):
+        if reclaimed and not volume.deleting and is_simulated_volume(stored):
             batch.delete(PERSISTENT_VOLUME, key)
 
 
-def _phase(objects: VolumeObjects, volume: VolumeFacts) -> str:
-    """A volume becomes Bound together with its claim, and not here."""
+def _desired_phase(objects: VolumeObjects, volume: VolumeFacts) -> str:
+    """Return the phase that `volume` should have. It becomes Bound with its claim, and not here."""
     if volume.claim is None or not volume.claim_uid:
         return "Available"
     claim = objects.claims.get(volume.claim)

@@ -20,11 +20,11 @@ from ganger.domain.volumes.facts import (
 from ganger.domain.volumes.objects import VolumeObjects
 from ganger.domain.volumes.topology import ZONE
 from ganger.worker.batch import Batch
-from ganger.worker.controllers.controller import Controller, derived_uid, existing
+from ganger.worker.controllers.controller import Controller, derived_uid, existing_manifest
 
-_SILENT = "broken."
-_PURPOSE = "volume"
-_LONGEST_NAME = 253
+_BROKEN_PREFIX = "broken."
+_UID_PURPOSE = "volume"
+_MAX_NAME_LENGTH = 253
 
 
 class Provisioner(Controller):
@@ -40,20 +40,20 @@ class Provisioner(Controller):
     def is_needed(state: State) -> bool:
         return bool(state.volumes.classes) or state.observed is not None
 
-    def start(self, state: State) -> Iterable[str]:
+    def initial_keys(self, state: State) -> Iterable[str]:
         for claim in state.volumes.claims.values() if state.observed is not None else ():
             if state.volumes.class_of(claim) and (claim.selected_node or not state.volumes.is_delayed(claim)):
                 self._unanswered.add(claim.uid)
-        return _without_volume(state)
+        return _claims_without_volume(state)
 
-    def concerned(self, state: State, payload: ev.Payload) -> Iterable[str]:
+    def keys_for_event(self, state: State, payload: ev.Payload) -> Iterable[str]:
         match payload:
             case ev.PersistentVolumeClaimAdded() | ev.PersistentVolumeClaimUpdated():
                 return (payload.key,)
             case ev.VolumeChosen():
                 return (payload.claim,)
             case ev.StorageClassAdded():
-                return _without_volume(state)
+                return _claims_without_volume(state)
             case ev.NodeAdded():
                 return self._without_node.pop(payload.key, ())
             case _:
@@ -67,26 +67,26 @@ class Provisioner(Controller):
         if (
             storage_class is None
             or not storage_class.provisions
-            or storage_class.provisioner.startswith(_SILENT)
+            or storage_class.provisioner.startswith(_BROKEN_PREFIX)
         ):
             return
         node = claim.selected_node
         if node is None:
             if not storage_class.waits_for_consumer:
-                _provision(batch, claim, storage_class, _first_zone(storage_class))
+                _provision_volume(batch, claim, storage_class, _first_zone(storage_class))
         elif node in state.nodes:
             zone = state.nodes.facts(node).labels.get(ZONE)
-            _provision(batch, claim, storage_class, None if zone is None else (ZONE, zone))
+            _provision_volume(batch, claim, storage_class, None if zone is None else (ZONE, zone))
         else:
             self._without_node.setdefault(node, {})[key] = None
 
 
-def is_simulated(volume: Json) -> bool:
+def is_simulated_volume(volume: Json) -> bool:
     """Whether a simulated provisioner has made `volume`, which has a claim."""
-    return bool(volume["metadata"].get("uid") == derived_uid(volume["spec"]["claimRef"]["uid"], _PURPOSE))
+    return bool(volume["metadata"].get("uid") == derived_uid(volume["spec"]["claimRef"]["uid"], _UID_PURPOSE))
 
 
-def _without_volume(state: State) -> list[str]:
+def _claims_without_volume(state: State) -> list[str]:
     return sorted(key for key, claim in state.volumes.claims.items() if claim.volume is None)
 
 
@@ -103,14 +103,14 @@ def _first_zone(storage_class: StorageClassFacts) -> tuple[str, str] | None:
     )
 
 
-def _provision(
+def _provision_volume(
     batch: Batch, claim: VolumeClaimFacts, storage_class: StorageClassFacts, zone: tuple[str, str] | None
 ) -> None:
     name = f"pvc-{claim.name}"
-    if len(name) > _LONGEST_NAME or batch.get(PERSISTENT_VOLUME.name, name) is not None:
+    if len(name) > _MAX_NAME_LENGTH or batch.get(PERSISTENT_VOLUME.name, name) is not None:
         name = f"pvc-{claim.uid}"
-    asked = existing(batch, PERSISTENT_VOLUME_CLAIM, claim.key)["spec"]
-    policy = existing(batch, STORAGE_CLASS, storage_class.name).get("reclaimPolicy")
+    asked = existing_manifest(batch, PERSISTENT_VOLUME_CLAIM, claim.key)["spec"]
+    policy = existing_manifest(batch, STORAGE_CLASS, storage_class.name).get("reclaimPolicy")
     spec = {
         "accessModes": list(claim.request.access_modes),
         "capacity": {"storage": asked.get("resources", {}).get("requests", {}).get("storage")},
@@ -126,6 +126,6 @@ def _provision(
         term = {"matchExpressions": [{"key": zone[0], "operator": "In", "values": [zone[1]]}]}
         spec["nodeAffinity"] = {"required": {"nodeSelectorTerms": [term]}}
     made_by = {"pv.kubernetes.io/provisioned-by": storage_class.provisioner}
-    metadata = {"name": name, "uid": derived_uid(claim.uid, _PURPOSE), "annotations": made_by}
+    metadata = {"name": name, "uid": derived_uid(claim.uid, _UID_PURPOSE), "annotations": made_by}
     volume = {"apiVersion": "v1", "kind": PERSISTENT_VOLUME.name, "metadata": metadata, "spec": spec}
     batch.create(with_claim_ref(volume, claim), namespace=None)

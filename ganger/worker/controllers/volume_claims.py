@@ -1,4 +1,4 @@
-"""The simulated PV controller for claims: binds them to volumes, and keeps those that Pods use.
+"""The simulated PV controller for claims: binds them to volumes, and protects those that Pods use.
 
 Source: Kubernetes 1.37, persistentvolume (syncClaim) and pvcprotection.
 """
@@ -23,9 +23,9 @@ from ganger.domain.volumes.facts import (
 from ganger.domain.volumes.objects import VolumeObjects
 from ganger.domain.volumes.supply import VolumeFlaw, available_volumes, flaw_of, volume_set_aside
 from ganger.worker.batch import Batch
-from ganger.worker.controllers.controller import Controller, existing
+from ganger.worker.controllers.controller import Controller, existing_manifest
 
-PROTECTION = "kubernetes.io/pvc-protection"
+PVC_PROTECTION = "kubernetes.io/pvc-protection"
 
 
 class VolumeClaimController(Controller):
@@ -42,10 +42,10 @@ class VolumeClaimController(Controller):
     def is_needed(state: State) -> bool:
         return bool(state.volumes.claims)
 
-    def start(self, state: State) -> Iterable[str]:
-        return _oldest_first(state, state.volumes.claims)
+    def initial_keys(self, state: State) -> Iterable[str]:
+        return _claims_oldest_first(state, state.volumes.claims)
 
-    def concerned(self, state: State, payload: ev.Payload) -> Iterable[str]:
+    def keys_for_event(self, state: State, payload: ev.Payload) -> Iterable[str]:
         match payload:
             case (
                 ev.PersistentVolumeClaimAdded()
@@ -56,15 +56,15 @@ class VolumeClaimController(Controller):
             case ev.VolumeChosen():
                 return (payload.claim,)
             case ev.PersistentVolumeAdded() | ev.PersistentVolumeUpdated() | ev.PersistentVolumeDeleted():
-                return self._waiting_for(state, payload.key)
+                return self._claims_awaiting_volume(state, payload.key)
             case ev.StorageClassAdded() | ev.StorageClassUpdated() | ev.StorageClassDeleted():
-                return self.start(state)
+                return self.initial_keys(state)
             case ev.PodUpdated() | ev.PodDeleted():
-                return [key for key in self._deleting if not _is_in_use(state, key)]
+                return [key for key in self._deleting if not _is_claim_in_use(state, key)]
             case _:
                 return ()
 
-    def _waiting_for(self, state: State, name: str) -> Iterator[str]:
+    def _claims_awaiting_volume(self, state: State, name: str) -> Iterator[str]:
         if name in self._claim_of:
             yield self._claim_of.pop(name)
         if (volume := state.volumes.volumes.get(name)) is None:
@@ -72,7 +72,7 @@ class VolumeClaimController(Controller):
         if volume.claim is not None:
             yield volume.claim
         else:
-            yield from _oldest_first(state, self._searching)
+            yield from _claims_oldest_first(state, self._searching)
             self._searching.clear()
 
     def reconcile(self, state: State, batch: Batch, key: str) -> None:
@@ -83,27 +83,29 @@ class VolumeClaimController(Controller):
             return
         if claim.deleting:
             self._deleting[key] = None
-        needed = not claim.deleting or _is_in_use(state, key)
-        manifest = protected(existing(batch, PERSISTENT_VOLUME_CLAIM, key), PROTECTION, needed=needed)
+        needed = not claim.deleting or _is_claim_in_use(state, key)
+        manifest = with_finalizer(
+            existing_manifest(batch, PERSISTENT_VOLUME_CLAIM, key), PVC_PROTECTION, needed=needed
+        )
         # In an observed cluster, a claim is not Lost because its volume was not read.
         is_unread = state.observed is not None and claim.is_bound and state.volumes.volume_of(claim) is None
         if needed and not is_unread:
-            manifest = self._synced(state.volumes, batch, claim, manifest)
+            manifest = self._sync_claim(state.volumes, batch, claim, manifest)
         batch.overwrite(PERSISTENT_VOLUME_CLAIM, key, manifest)
 
-    def _synced(
+    def _sync_claim(
         self, objects: VolumeObjects, batch: Batch, claim: VolumeClaimFacts, manifest: Json
     ) -> dict[str, Any]:
         """Bind a volume to `claim` if there is one, and return the claim as it must be then."""
-        for candidate in _candidates(objects, claim):
-            volume = existing(batch, PERSISTENT_VOLUME, candidate.name)
+        for candidate in _candidate_volumes(objects, claim):
+            volume = existing_manifest(batch, PERSISTENT_VOLUME, candidate.name)
             # An earlier claim of this batch may have taken it, which the State does not show.
             if not volume["spec"].get("claimRef") or volume_facts(candidate.name, volume).names(claim):
                 if not (candidate.claim_uid and candidate.phase == "Bound"):
                     bound = with_phase(with_claim_ref(volume, claim), "Bound")
                     batch.overwrite(PERSISTENT_VOLUME, candidate.name, bound)
                 self._claim_of[candidate.name] = claim.key
-                return _bound_to(volume, claim, manifest)
+                return _bound_claim_manifest(volume, claim, manifest)
         if not objects.is_delayed(claim):
             self._searching[claim.key] = None
         spec = manifest.get("spec") or {}
@@ -113,17 +115,17 @@ class VolumeClaimController(Controller):
         return with_phase(manifest, "Lost" if claim.bind_completed else "Pending")
 
 
-def _is_in_use(state: State, key: str) -> bool:
-    """A Pod which still waits for its binding has no `nodeName`, so it does not protect the claim."""
+def _is_claim_in_use(state: State, key: str) -> bool:
+    """Return True if a bound Pod uses the claim. An assumed Pod has no `nodeName` yet."""
     return any(pod not in state.assumed for pod in state.claims.cluster.users.get(key, ()))
 
 
-def _oldest_first(state: State, keys: Iterable[str]) -> list[str]:
+def _claims_oldest_first(state: State, keys: Iterable[str]) -> list[str]:
     records = state.other_objects.get(PERSISTENT_VOLUME_CLAIM.name, {})
     return sorted(filter(records.__contains__, keys), key=lambda key: records[key].arrival)
 
 
-def _candidates(objects: VolumeObjects, claim: VolumeClaimFacts) -> list[VolumeFacts]:
+def _candidate_volumes(objects: VolumeObjects, claim: VolumeClaimFacts) -> list[VolumeFacts]:
     """The volumes that `claim` may be bound to, the best first."""
     if claim.volume is not None or claim.bind_completed:
         named = objects.volume_of(claim)
@@ -139,7 +141,7 @@ def _candidates(objects: VolumeObjects, claim: VolumeClaimFacts) -> list[VolumeF
     return sorted(available, key=lambda volume: len(volume.access_modes))
 
 
-def _bound_to(volume: Json, claim: VolumeClaimFacts, manifest: Json) -> dict[str, Any]:
+def _bound_claim_manifest(volume: Json, claim: VolumeClaimFacts, manifest: Json) -> dict[str, Any]:
     if claim.is_bound and claim.phase == "Bound":
         return dict(manifest)
     if claim.volume is None:
@@ -156,7 +158,7 @@ def with_phase(manifest: Json, phase: str) -> dict[str, Any]:
     return {**manifest, "status": {**(manifest.get("status") or {}), "phase": phase}}
 
 
-def protected(manifest: Json, finalizer: str, *, needed: bool) -> dict[str, Any]:
+def with_finalizer(manifest: Json, finalizer: str, *, needed: bool) -> dict[str, Any]:
     """`manifest` with `finalizer` if that is `needed`, else without it."""
     finalizers = manifest["metadata"].get("finalizers") or []
     if needed == (finalizer in finalizers):

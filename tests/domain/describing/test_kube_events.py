@@ -26,7 +26,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from support.objects.books import MemoryCluster, times_told
-from support.objects.build import START, Manifest, group, node, pod
+from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
 from support.objects.strategies import books, priority_class
 
 NO_ROOM = "0/1 nodes are available: 1 Insufficient cpu."
@@ -169,7 +169,10 @@ def test_repeats_are_counted_while_the_pod_is_unchanged() -> None:
     assert (first.count, again.count) == (1, 3)
     assert first.first.note == again.first.note
     assert first.first.regarding.revision < again.first.regarding.revision == first.first.position
-    assert (again.first.at, again.last_at) == (START + 60 * SECOND, START + 180 * SECOND)
+    assert (again.first.at, again.last_at) == (
+        VIRTUAL_START_US + 60 * SECOND,
+        VIRTUAL_START_US + 180 * SECOND,
+    )
     assert again.last == book.state.position
 
 

@@ -10,13 +10,13 @@ from ganger.domain.describing.event_summaries import summary_of
 from ganger.domain.kube.kinds import CLAIM_KINDS
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
-from support.objects.build import START, Manifest, MemoryLog, fact, group, node, pod
+from support.objects.build import VIRTUAL_START_US, Manifest, MemoryLog, fact, group, node, pod
 from support.objects.claim_kinds import example
 
 POD = "Pod/default/a"
 GROUP = "PodGroup/default/trainer"
 NODE = "Node/n1"
-DELETION = ev.Deletion(at=START, grace=30)
+DELETION = ev.Deletion(at=VIRTUAL_START_US, grace=30)
 
 
 def raw(value: Any) -> msgspec.Raw:
@@ -29,7 +29,13 @@ def updated(manifest: Manifest) -> ev.Payload:
 
 def attempt(number: int = 1, outcome: str = "unschedulable", **fields: Any) -> ev.GroupAttempted:
     return ev.GroupAttempted(
-        at=START, entity=GROUP, number=number, outcome=outcome, scheduler="ganger", snapshot=1, **fields
+        at=VIRTUAL_START_US,
+        entity=GROUP,
+        number=number,
+        outcome=outcome,
+        scheduler="ganger",
+        snapshot=1,
+        **fields,
     )
 
 
@@ -43,7 +49,7 @@ def refused(subject: str) -> ev.VerdictObserved:
         message="no room",
         reason="Unschedulable",
         scheduler="volcano",
-        since=START,
+        since=VIRTUAL_START_US,
         subject=subject,
         uid="u",
     )
@@ -98,7 +104,13 @@ CASES = [
     ),
     pytest.param(
         ev.PodEvicted(
-            at=START, grace=0, message="preempted", node="n1", pod="default/a", preemptor="default/b", uid="u"
+            at=VIRTUAL_START_US,
+            grace=0,
+            message="preempted",
+            node="n1",
+            pod="default/a",
+            preemptor="default/b",
+            uid="u",
         ),
         POD,
         "preempted on n1 by default/b: preempted",
@@ -149,14 +161,14 @@ CASES = [
     ),
     pytest.param(ev.NodesHeld(entity=POD), POD, "no longer reserves nodes", id="a hold ends"),
     pytest.param(
-        ev.HoldPaused(entity=POD, until=START),
+        ev.HoldPaused(entity=POD, until=VIRTUAL_START_US),
         POD,
         "keeps losing its reserved nodes to higher priorities; "
         "it reserves no nodes until 2026-01-01T00:00:00Z",
         id="HoldPaused",
     ),
     pytest.param(
-        ev.PreemptionPaused(entity=POD, until=START),
+        ev.PreemptionPaused(entity=POD, until=VIRTUAL_START_US),
         POD,
         "has lost the capacity that its victims freed; its preemption is paused until 2026-01-01T00:00:00Z",
         id="PreemptionPaused",

@@ -4,7 +4,7 @@ import pytest
 
 from ganger.domain.describing.queue_listing import list_queue
 from ganger.domain.kube.times import SECOND
-from support.objects.build import START, Manifest, MemoryLog, composite, group, node, pod
+from support.objects.build import VIRTUAL_START_US, Manifest, MemoryLog, composite, group, node, pod
 from support.objects.trees import leaf, rack
 
 
@@ -30,12 +30,12 @@ def test_what_is_told_of_one() -> None:
     members = [pod(f"g-{number}", gpu=1, group="g") for number in range(2)]
     story = MemoryLog(node("n1", gpu=1), group("g", 2), *members).decide()
 
-    (waiter,) = list_queue(story.state, START).waiters
+    (waiter,) = list_queue(story.state, VIRTUAL_START_US).waiters
 
     assert (waiter.lane, waiter.place, waiter.pods, waiter.attempts) == ("backoff", 1, 2, 1)
     assert waiter.since == "2026-01-01T00:00:00.000000Z"
     assert waiter.due == "2026-01-01T00:00:02.000000Z"
-    (later,) = list_queue(story.state, START + 60 * SECOND).waiters
+    (later,) = list_queue(story.state, VIRTUAL_START_US + 60 * SECOND).waiters
     assert (later.lane, later.due) == ("unschedulable", None)
 
 

@@ -40,7 +40,7 @@ from ganger.worker.cycle_worker import Worker
 from ganger.worker.pool import Pool
 from support.comparing.placing import place_plainly
 from support.objects.books import Lines, MemoryCluster, lines_of, missed_retries
-from support.objects.build import START, Manifest, group, node, pod
+from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
 from support.objects.clusters import Cluster as Drawn
 from support.objects.clusters import clusters
 from support.objects.strategies import actions, books
@@ -226,17 +226,17 @@ def test_what_cannot_be_enabled(wanted: Manifest, fault: str) -> None:
 
 
 def test_a_server_goes_on_once_what_is_missing_is_disabled(sqlite_store: Store) -> None:
-    cluster = Cluster.open(sqlite_store, "a", clock=VirtualClock(START))
+    cluster = Cluster.open(sqlite_store, "a", clock=VirtualClock(VIRTUAL_START_US))
     cluster.append([SchedulerConfigured(profiles=(Profile(added_filters=("Gone",)),))], actor="test")
     cluster.apply([node("n"), pod("p")])
     seconds = 0.0
     pool = Pool(sqlite_store, lambda _: Worker(cluster), steady=lambda: seconds)
-    while pool.turn():
+    while pool.process_next_item():
         pass
     assert "enables plugin Gone, which is not installed here" in str(pool.paused["a"])
     cluster.configure(configuration())
     seconds = 60.0
-    while pool.turn():
+    while pool.process_next_item():
         pass
     assert (pool.paused, cluster.state.pods["default/p"].node) == ({}, "n")
 

@@ -140,6 +140,6 @@ def test_keep_all_is_recorded_and_tells_only_changes(sqlite_store: Store) -> Non
         "PodUpdated a/p",
     ]
     assert json.loads(next(log.read()).line)["payload"]["keep"] == "all"
-    shown = cluster_of(log).shown(POD, "a/p")
+    shown = cluster_of(log).get_object(POD, "a/p")
     assert shown is not None
     assert shown["metadata"]["annotations"] == {"note": "new"}

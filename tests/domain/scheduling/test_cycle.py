@@ -5,7 +5,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.decision import Decision
-from support.objects.build import START, MemoryLog, fact, group, node, pod
+from support.objects.build import VIRTUAL_START_US, MemoryLog, fact, group, node, pod
 
 
 def decided(story: MemoryLog) -> Decision:
@@ -23,8 +23,8 @@ def bindings(decision: Decision) -> dict[str, str]:
 
 
 def test_nothing_is_due() -> None:
-    assert decide(MemoryLog().state, START) is None
-    assert decide(MemoryLog(node("n"), group("g", 1)).state, START) is None
+    assert decide(MemoryLog().state, VIRTUAL_START_US) is None
+    assert decide(MemoryLog(node("n"), group("g", 1)).state, VIRTUAL_START_US) is None
 
 
 def test_a_single_pod_goes_to_the_best_node() -> None:
@@ -32,11 +32,16 @@ def test_a_single_pod_goes_to_the_best_node() -> None:
     decision = decided(story)
     assert decision.payloads == (
         ev.GroupAttempted(
-            at=START, entity="Pod/default/a", number=1, outcome="scheduled", scheduler=SCHEDULER, snapshot=3
+            at=VIRTUAL_START_US,
+            entity="Pod/default/a",
+            number=1,
+            outcome="scheduled",
+            scheduler=SCHEDULER,
+            snapshot=3,
         ),
         ev.PodBound(pod="default/a", uid="uid-of-a", node="n2"),
     )
-    assert (decision.snapshot, decision.at, decision.cause) == (3, START, 3)
+    assert (decision.snapshot, decision.at, decision.cause) == (3, VIRTUAL_START_US, 3)
     assert (decision.pods, decision.nodes, decision.groups) == ({"default/a"}, {"n2"}, frozenset())
 
 

@@ -10,7 +10,7 @@ from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.queue import LastOutcome
-from ganger.worker.object_views import as_shown
+from ganger.worker.object_views import as_api_object
 from support.objects.books import MemoryCluster
 from support.objects.build import Manifest, composite, group, node, pod
 from support.objects.trees import inner, leaf
@@ -690,7 +690,7 @@ def test_what_victims_and_their_groups_show() -> None:
 
     def conditions(kind: str, key: str) -> list[Manifest]:
         record = state.pods[key] if kind == "Pod" else state.groups[key]
-        shown = as_shown(record, book.manifest_at(record.manifest)).get("status", {})
+        shown = as_api_object(record, book.manifest_at(record.manifest)).get("status", {})
         return [each for each in shown.get("conditions", ()) if each["type"] == "DisruptionTarget"]
 
     assert conditions("Pod", "default/w-0") == [condition | {"observedGeneration": 1}]

@@ -15,7 +15,7 @@ from ganger.domain.state.queue import Lane
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
-from support.objects.build import START, MemoryLog, composite, fact, group, node, pod
+from support.objects.build import VIRTUAL_START_US, MemoryLog, composite, fact, group, node, pod
 from support.objects.strategies import ForestStep, forests, take_step
 
 
@@ -375,7 +375,7 @@ def test_a_root_that_came_as_missing_is_a_new_entity_of_its_priority() -> None:
     assert (entity.name, entity.priority, entity.timestamp) == (
         "CompositePodGroup/default/root",
         5,
-        START + 7_000_000,
+        VIRTUAL_START_US + 7_000_000,
     )
 
 

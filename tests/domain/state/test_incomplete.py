@@ -9,7 +9,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.conditions import with_current_condition
 from ganger.domain.state.objects import StatusCondition
-from support.objects.build import START, MemoryLog, composite, fact, group, node, pod
+from support.objects.build import VIRTUAL_START_US, MemoryLog, composite, fact, group, node, pod
 
 SILENCE = 300 * SECOND
 
@@ -61,12 +61,14 @@ def said(story: MemoryLog, name: str, now: int) -> StatusCondition | None:
 )
 def test_what_is_said_after_five_minutes(objects: Sequence[dict], message: str | None) -> None:
     story = MemoryLog(node("n"), *objects, pod("p", group="g"))
-    assert said(story, "p", START + SILENCE - 1) is None
+    assert said(story, "p", VIRTUAL_START_US + SILENCE - 1) is None
     reported = (
-        None if message is None else StatusCondition("False", "Unschedulable", message, START + SILENCE)
+        None
+        if message is None
+        else StatusCondition("False", "Unschedulable", message, VIRTUAL_START_US + SILENCE)
     )
-    assert said(story, "p", START + SILENCE) == reported
-    assert said(story, "p", START + 10 * SILENCE) == reported
+    assert said(story, "p", VIRTUAL_START_US + SILENCE) == reported
+    assert said(story, "p", VIRTUAL_START_US + 10 * SILENCE) == reported
 
 
 def test_the_silence_begins_when_the_tree_became_incomplete() -> None:
@@ -161,8 +163,10 @@ def test_the_next_moment_at_which_somebody_speaks() -> None:
         MemoryLog(pod("p", group="g")).wait(10).add(pod("q", group="h"), pod("r", gates=["a/b"], group="i"))
     )
     queue = story.state.queue
-    assert queue.next_incomplete_report(START) == START + SILENCE
-    assert queue.next_incomplete_report(START + SILENCE - 1) == START + SILENCE
-    assert queue.next_incomplete_report(START + SILENCE) == START + SILENCE + 10 * SECOND
+    assert queue.next_incomplete_report(VIRTUAL_START_US) == VIRTUAL_START_US + SILENCE
+    assert queue.next_incomplete_report(VIRTUAL_START_US + SILENCE - 1) == VIRTUAL_START_US + SILENCE
+    assert (
+        queue.next_incomplete_report(VIRTUAL_START_US + SILENCE) == VIRTUAL_START_US + SILENCE + 10 * SECOND
+    )
     story.add(group("h", 1))
-    assert queue.next_incomplete_report(START + SILENCE) is None
+    assert queue.next_incomplete_report(VIRTUAL_START_US + SILENCE) is None

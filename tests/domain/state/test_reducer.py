@@ -15,7 +15,7 @@ from ganger.domain.state.objects import StatusCondition
 from ganger.domain.state.queue import Lane, LastOutcome
 from ganger.domain.state.reducer import REDUCERS, fold
 from ganger.domain.state.state import State
-from support.objects.build import START, MemoryLog, fact, group, node, pod
+from support.objects.build import VIRTUAL_START_US, MemoryLog, fact, group, node, pod
 
 GANG = "PodGroup/default/g"
 
@@ -32,7 +32,13 @@ def attempted(
     entity: str, number: int = 1, outcome: str = "scheduled", **fields: object
 ) -> ev.GroupAttempted:
     return ev.GroupAttempted(
-        at=START, entity=entity, number=number, outcome=outcome, scheduler="s", snapshot=1, **fields
+        at=VIRTUAL_START_US,
+        entity=entity,
+        number=number,
+        outcome=outcome,
+        scheduler="s",
+        snapshot=1,
+        **fields,
     )
 
 
@@ -139,7 +145,7 @@ def test_what_cannot_have_happened_is_refused_with_its_position(
     story = MemoryLog(node("n"), pod("a"), pod("runs", node="n"), group("g", 1), NAMESPACE)
     position = story.state.position + 1
     with pytest.raises(CorruptLog) as caught:
-        fold(story.state, [Event(position, START, payload())])
+        fold(story.state, [Event(position, VIRTUAL_START_US, payload())])
     assert str(caught.value).startswith(f"position {position}: ")
     assert text in str(caught.value)
     assert caught.value.position == position
@@ -152,7 +158,7 @@ NAMESPACE = {"kind": "Namespace", "metadata": {"name": "prod"}}
 def test_positions_follow_each_other(position: int) -> None:
     story = MemoryLog(node("a"), node("b"))
     with pytest.raises(CorruptLog, match=f"position {position}: follows position 2"):
-        fold(story.state, [Event(position, START, fact(node("c")))])
+        fold(story.state, [Event(position, VIRTUAL_START_US, fact(node("c")))])
 
 
 # Conditions
@@ -169,8 +175,10 @@ def group_condition(story: MemoryLog) -> StatusCondition | None:
 def test_a_new_pod_has_a_condition_only_if_it_is_gated_or_bound() -> None:
     story = MemoryLog(pod("a"), pod("gated", gates=["x/y"]), pod("runs", node="n"))
     assert condition(story, "a") is None
-    assert condition(story, "gated") == StatusCondition("False", "SchedulingGated", GATED_MESSAGE, START)
-    assert condition(story, "runs") == StatusCondition("True", "", "", START)
+    assert condition(story, "gated") == StatusCondition(
+        "False", "SchedulingGated", GATED_MESSAGE, VIRTUAL_START_US
+    )
+    assert condition(story, "runs") == StatusCondition("True", "", "", VIRTUAL_START_US)
 
 
 def test_a_refusal_names_what_became_of_each_member() -> None:
@@ -183,12 +191,20 @@ def test_a_refusal_names_what_became_of_each_member() -> None:
     ).decide()
     stopped = "minCount (4) cannot be satisfied: 2 scheduled, 1 remaining"
     assert [condition(story, f"g-{number}") for number in range(4)] == [
-        StatusCondition("False", "Unschedulable", f"pod group is unschedulable, {stopped}{tail}", START),
-        StatusCondition("False", "Unschedulable", f"pod group is unschedulable, {stopped}{tail}", START),
-        StatusCondition("False", "Unschedulable", "0/1 nodes are available: 1 Insufficient cpu.", START),
-        StatusCondition("False", "Unschedulable", stopped, START),
+        StatusCondition(
+            "False", "Unschedulable", f"pod group is unschedulable, {stopped}{tail}", VIRTUAL_START_US
+        ),
+        StatusCondition(
+            "False", "Unschedulable", f"pod group is unschedulable, {stopped}{tail}", VIRTUAL_START_US
+        ),
+        StatusCondition(
+            "False", "Unschedulable", "0/1 nodes are available: 1 Insufficient cpu.", VIRTUAL_START_US
+        ),
+        StatusCondition("False", "Unschedulable", stopped, VIRTUAL_START_US),
     ]
-    assert group_condition(story) == StatusCondition("False", "Unschedulable", stopped + tail, START)
+    assert group_condition(story) == StatusCondition(
+        "False", "Unschedulable", stopped + tail, VIRTUAL_START_US
+    )
 
 
 def test_since_when_it_is_false_stays_while_it_is_false() -> None:
@@ -197,12 +213,12 @@ def test_since_when_it_is_false_stays_while_it_is_false() -> None:
     told = condition(story, "a")
     assert told is not None
     assert told.message.startswith("0/2 nodes are available: 2 Insufficient cpu.")
-    assert told.since == START
+    assert told.since == VIRTUAL_START_US
 
 
 def test_once_true_the_condition_of_a_group_stays_true() -> None:
     story = MemoryLog(node("n", cpu="1"), group("g", 1), pod("g-0", cpu="1", group="g")).decide()
-    scheduled = StatusCondition("True", "Scheduled", "", START)
+    scheduled = StatusCondition("True", "Scheduled", "", VIRTUAL_START_US)
     assert group_condition(story) == scheduled
     story.wait(1).add(pod("g-1", cpu="1", group="g")).decide()
     assert condition(story, "g-1") is not None
@@ -216,7 +232,7 @@ def test_an_error_is_told_to_every_member_and_the_group() -> None:
     ).decide()
     same = "all pods in a single pod group should have the same priority as the pod group's priority"
     text = f"{same}, got 5 and 0"
-    error = StatusCondition("False", "SchedulerError", text, START)
+    error = StatusCondition("False", "SchedulerError", text, VIRTUAL_START_US)
     assert (condition(story, "g-0"), condition(story, "g-1"), group_condition(story)) == (error, error, error)
 
 
@@ -254,7 +270,7 @@ def test_who_came_while_some_were_placed_joins_those_that_are_left() -> None:
     assert decision is not None
     story.wait(3).add(pod("g-late", cpu="1", group="g")).append(*decision.payloads)
     entity = story.state.queue.entities[GANG]
-    assert (entity.attempts, entity.timestamp) == (1, START)
+    assert (entity.attempts, entity.timestamp) == (1, VIRTUAL_START_US)
 
 
 # Bindings that fail
@@ -317,7 +333,7 @@ def test_a_pod_that_runs_on_wakes_nobody_and_decides_nothing_anew() -> None:
     last_changes = list(story.state.queue.last_changes)
     story.append(status("runs", '{"phase":"Running","startTime":"2026-01-01T00:00:07Z"}', node="n"))
     assert story.state.queue.last_changes == last_changes
-    assert story.state.pods["default/runs"].started_us == START + 7 * SECOND
+    assert story.state.pods["default/runs"].started_us == VIRTUAL_START_US + 7 * SECOND
 
 
 def test_gates_are_gone_with_the_update_that_removes_them() -> None:
@@ -353,7 +369,7 @@ def test_an_evicted_pod_is_being_deleted() -> None:
     story = MemoryLog(node("n"), pod("a", node="n"))
     story.append(
         ev.PodEvicted(
-            at=START,
+            at=VIRTUAL_START_US,
             grace=7,
             message="",
             node="n",
@@ -362,7 +378,7 @@ def test_an_evicted_pod_is_being_deleted() -> None:
             uid="uid-of-a",
         )
     )
-    assert story.state.pods["default/a"].deletion == ev.Deletion(at=START, grace=7)
+    assert story.state.pods["default/a"].deletion == ev.Deletion(at=VIRTUAL_START_US, grace=7)
 
 
 # Configuration

@@ -7,7 +7,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import StatusCondition
 from ganger.domain.state.queue import LastOutcome
-from support.objects.build import START, MemoryLog, composite, fact, group, node, pod
+from support.objects.build import VIRTUAL_START_US, MemoryLog, composite, fact, group, node, pod
 
 ROOT = "CompositePodGroup/default/root"
 
@@ -62,12 +62,16 @@ def test_every_level_gets_its_condition() -> None:
         bound("a-0"),
     )
     state = story.state
-    scheduled = StatusCondition("True", "Scheduled", "", START)
+    scheduled = StatusCondition("True", "Scheduled", "", VIRTUAL_START_US)
     assert state.composites["default/root"].condition == scheduled
     assert state.composites["default/root"].revision == story.state.position - 1
     assert state.groups["default/a"].condition == scheduled
-    assert state.groups["default/b"].condition == StatusCondition("False", "Unschedulable", "why", START)
-    assert state.pods["default/b-0"].condition == StatusCondition("False", "Unschedulable", "short", START)
+    assert state.groups["default/b"].condition == StatusCondition(
+        "False", "Unschedulable", "why", VIRTUAL_START_US
+    )
+    assert state.pods["default/b-0"].condition == StatusCondition(
+        "False", "Unschedulable", "short", VIRTUAL_START_US
+    )
 
 
 def test_a_composite_that_was_scheduled_stays_so() -> None:
@@ -162,7 +166,7 @@ def test_all_groups_of_a_unit_say_that_it_goes_and_none_above_it() -> None:
     story.add(pod("a-0", group="a", node="n"))
     story.append(
         ev.PodEvicted(
-            at=START,
+            at=VIRTUAL_START_US,
             grace=0,
             group="default/a",
             message="gone",
@@ -172,7 +176,7 @@ def test_all_groups_of_a_unit_say_that_it_goes_and_none_above_it() -> None:
             uid="uid-of-a-0",
         )
     )
-    goes = StatusCondition("True", "PreemptionByScheduler", "gone", START)
+    goes = StatusCondition("True", "PreemptionByScheduler", "gone", VIRTUAL_START_US)
     assert story.state.groups["default/a"].disruption == goes
     assert story.state.composites["default/root"].disruption == goes
     assert story.state.composites["default/top"].disruption is None

@@ -8,7 +8,7 @@ from ganger.history.times.moments import moment_of
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from support.objects.build import START, pod
+from support.objects.build import VIRTUAL_START_US, pod
 
 HOUR = 3600 * SECOND
 
@@ -16,10 +16,10 @@ HOUR = 3600 * SECOND
 @pytest.fixture
 def cluster(sqlite_store: Store) -> Cluster:
     """A Pod at each full hour from 2026-01-01T00:00:00Z on, three in all; now the third has come."""
-    clock = VirtualClock(START)
+    clock = VirtualClock(VIRTUAL_START_US)
     cluster = Cluster.open(sqlite_store, "c", clock=clock)
     for number in range(3):
-        clock.advance_to(START + number * HOUR)
+        clock.advance_to(VIRTUAL_START_US + number * HOUR)
         cluster.apply([pod(f"p{number}")])
     return cluster
 
@@ -27,14 +27,14 @@ def cluster(sqlite_store: Store) -> Cluster:
 @pytest.mark.parametrize(
     ("text", "position", "now"),
     [
-        pytest.param("2", 2, START + HOUR, id="a position"),
+        pytest.param("2", 2, VIRTUAL_START_US + HOUR, id="a position"),
         pytest.param("0", 0, 0, id="before the first"),
-        pytest.param("2026-01-01T00:00:00Z", 1, START, id="the time of the first"),
-        pytest.param("2026-01-01T00:59:59Z", 1, START + HOUR - SECOND, id="between"),
-        pytest.param("2026-01-01T01:00:00+00:00", 2, START + HOUR, id="the time of the second"),
-        pytest.param("-1h", 2, START + HOUR, id="an age"),
-        pytest.param("-61m", 1, START + HOUR - 60 * SECOND, id="an older one"),
-        pytest.param("-3600s", 2, START + HOUR, id="in seconds"),
+        pytest.param("2026-01-01T00:00:00Z", 1, VIRTUAL_START_US, id="the time of the first"),
+        pytest.param("2026-01-01T00:59:59Z", 1, VIRTUAL_START_US + HOUR - SECOND, id="between"),
+        pytest.param("2026-01-01T01:00:00+00:00", 2, VIRTUAL_START_US + HOUR, id="the time of the second"),
+        pytest.param("-1h", 2, VIRTUAL_START_US + HOUR, id="an age"),
+        pytest.param("-61m", 1, VIRTUAL_START_US + HOUR - 60 * SECOND, id="an older one"),
+        pytest.param("-3600s", 2, VIRTUAL_START_US + HOUR, id="in seconds"),
     ],
 )
 def test_what_a_text_names(text: str, position: int, now: int, cluster: Cluster) -> None:
@@ -44,7 +44,7 @@ def test_what_a_text_names(text: str, position: int, now: int, cluster: Cluster)
 def test_only_the_start_of_a_range_can_be_before_the_log_begins(cluster: Cluster) -> None:
     with pytest.raises(Expired, match="-1d is before the log begins, at 2026-01-01T00:00:00"):
         moment_of(cluster, "-1d")
-    assert moment_of(cluster, "-1d", may_precede=True) == (0, START - 22 * HOUR)
+    assert moment_of(cluster, "-1d", may_precede=True) == (0, VIRTUAL_START_US - 22 * HOUR)
 
 
 @pytest.mark.parametrize(

@@ -12,7 +12,7 @@ from ganger.domain.admission.pods import DEFAULT_GRACE_SECONDS
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.schedule.requests import ServerAnswer, no_answer
 from ganger.worker.clocks import VirtualClock
-from support.objects.build import START
+from support.objects.build import VIRTUAL_START_US
 from support.running.record_writing import seen
 
 
@@ -29,7 +29,7 @@ class BindingRequest(NamedTuple):
 
 class UnreliableApiServer:
     def __init__(self):
-        self.clock = VirtualClock(START)
+        self.clock = VirtualClock(VIRTUAL_START_US)
         self.objects = {}
         """By kind and key."""
         self.watch = deque()

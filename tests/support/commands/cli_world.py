@@ -15,7 +15,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
-from support.objects.build import START, Manifest, group, node, pod
+from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
 from support.stores.empty_store import open_new_store
 
 SETTINGS = (
@@ -75,7 +75,7 @@ class MemoryCluster:
     def __init__(self, folder: Path) -> None:
         uids = count(1)
         self.store = open_new_store(folder / "ganger.db")
-        self.clock = VirtualClock(START)
+        self.clock = VirtualClock(VIRTUAL_START_US)
         self.cluster = Cluster.open(
             self.store, "default", clock=self.clock, new_uid=lambda: f"uid-{next(uids)}"
         )

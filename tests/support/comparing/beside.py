@@ -20,7 +20,7 @@ from reference.tree import ERROR, SUCCESS, UNSCHEDULABLE
 from reference.trials import is_deleting
 from support.comparing.promises import check_not_in_vain, check_started
 from support.objects.books import MemoryCluster
-from support.objects.build import START, Manifest
+from support.objects.build import VIRTUAL_START_US, Manifest
 
 VERDICTS = {
     SUCCESS: "scheduled",
@@ -260,7 +260,7 @@ class WatchedBook(MemoryCluster):
     """A Book with the model beside it, which checks whatever happens."""
 
     def __init__(self, *manifests: Manifest) -> None:
-        self.beside = Beside(START)
+        self.beside = Beside(VIRTUAL_START_US)
         super().__init__(*manifests)
 
     def append(self, *payloads: ev.Payload) -> "WatchedBook":

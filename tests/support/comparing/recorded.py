@@ -25,7 +25,7 @@ from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
-from ganger.worker.object_views import as_shown
+from ganger.worker.object_views import as_api_object
 from support.comparing.recorded_changes import Observation, RecordedChange, facts_in, take
 from support.paths import TESTS
 
@@ -129,8 +129,8 @@ class Ganger:
 
     def rest(self) -> Rest:
         rest = Rest(victims=dict(self._victims))
-        groups = {_key(group): group for group in self.cluster.shown_all(POD_GROUP)}
-        for pod in self.cluster.shown_all(POD):
+        groups = {_key(group): group for group in self.cluster.list_objects(POD_GROUP)}
+        for pod in self.cluster.list_objects(POD):
             group = groups.get(f"{pod['metadata']['namespace']}/{_group_of(pod)}")
             plain = group is None or is_plain(group)
             rest.fates[_key(pod)] = _victims_outcome(pod)
@@ -150,7 +150,7 @@ class Ganger:
             match event.payload:
                 case PodEvicted() as evicted:
                     pod = state.pods[evicted.pod]
-                    said = condition(as_shown(pod, {"metadata": {}, "spec": {}}), "DisruptionTarget")
+                    said = condition(as_api_object(pod, {"metadata": {}, "spec": {}}), "DisruptionTarget")
                     assert said is not None
                     self._victims[pod.uid] = said
 

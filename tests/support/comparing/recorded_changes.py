@@ -110,7 +110,7 @@ def take(
                 missing.append(fact)
         return missing
 
-    (result,) = cluster.answer([Request(admit)], actor=IMPORT)
+    (result,) = cluster.execute_requests([Request(admit)], actor=IMPORT)
     if isinstance(result, Exception):
         raise result
     return result

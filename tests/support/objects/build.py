@@ -3,6 +3,17 @@
 from ganger.testing.manifests import GPU, Manifest, composite, group, key_of, node, pod
 from ganger.testing.memory_log import MemoryLog as MemoryLog
 from ganger.testing.memory_log import fact
-from ganger.worker.clocks import START
+from ganger.worker.clocks import VIRTUAL_START_US
 
-__all__ = ["GPU", "START", "Manifest", "MemoryLog", "composite", "fact", "group", "key_of", "node", "pod"]
+__all__ = [
+    "GPU",
+    "VIRTUAL_START_US",
+    "Manifest",
+    "MemoryLog",
+    "composite",
+    "fact",
+    "group",
+    "key_of",
+    "node",
+    "pod",
+]

@@ -64,7 +64,7 @@ class GpuCluster(MemoryCluster):
 
     def end(self, name, phase="Failed"):
         batch = self._batch()
-        batch.observe_pod(f"default/{name}", {"phase": phase})
+        batch.set_pod_status(f"default/{name}", {"phase": phase})
         self.append(*batch.payloads)
         return self.run(0)
 

@@ -7,9 +7,9 @@ from ganger.domain.admission.admit import Admitted, apply, create, update
 from ganger.domain.admission.deletion import Removal, delete
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.state.objects import PriorityClassFacts
-from ganger.worker.clocks import START
+from ganger.worker.clocks import VIRTUAL_START_US
 
-NOW = START
+NOW = VIRTUAL_START_US
 BORN = "2026-01-01T00:00:00Z"
 
 Manifest = dict[str, Any]

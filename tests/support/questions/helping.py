@@ -18,7 +18,7 @@ from ganger.worker.cycle_worker import Worker
 def starts(cluster: Cluster, clock: VirtualClock, kind: str, key: str, proved: Remedy) -> bool:
     """Whether the object starts once a user has made the change."""
     goal = goal_for(cluster.state, kind, key)
-    (made,) = cluster.answer([Request(lambda batch: [make(batch, edit) for edit in proved.edits])])
+    (made,) = cluster.execute_requests([Request(lambda batch: [make(batch, edit) for edit in proved.edits])])
     assert isinstance(made, list), f"the change is refused: {made}"
     worker, end = Worker(cluster), clock.now() + LONGEST
     while not goal.reached(cluster.state):

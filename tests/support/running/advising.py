@@ -10,7 +10,7 @@ from ganger.domain.observing.observer import Observation
 from ganger.domain.workloads.needed_kinds import is_read
 from ganger.record.writer import RecordWriter
 from ganger.store.engine import Store
-from ganger.worker.clocks import START, VirtualClock
+from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.build import Manifest
 from support.running.observed import Change, added
@@ -22,7 +22,7 @@ class Advising:
     """The cluster `default` of `store`, as it is recorded. `listed` are the objects of its first list."""
 
     def __init__(self, store: Store, *listed: Manifest) -> None:
-        self.clock = VirtualClock(START)
+        self.clock = VirtualClock(VIRTUAL_START_US)
         self.cluster = Cluster.open(store, "default", clock=self.clock)
         self.writer = RecordWriter(self.cluster, "uid-of-kube-system")
         self.adviser = Adviser(self.cluster)

@@ -14,7 +14,7 @@ from ganger.api.concurrency_limits import AllSlots
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cycle_worker import Worker
-from support.objects.build import START
+from support.objects.build import VIRTUAL_START_US
 
 CORE = "/api/v1"
 PODS = f"{CORE}/namespaces/default/pods"
@@ -28,7 +28,7 @@ class Api:
     """A client of the application, and what stands behind it."""
 
     def __init__(self, store: Store) -> None:
-        self.clock = VirtualClock(START)
+        self.clock = VirtualClock(VIRTUAL_START_US)
         self.clusters = Clusters(store, "default", clock=lambda: self.clock, work=False)
         self.clusters.metrics.fresh_s, self.clusters.metrics.patience_s = 0, 60
         self.app = application(self.clusters)

@@ -11,15 +11,15 @@ from ganger.why.question import why
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
-from support.objects.build import START, Manifest
+from support.objects.build import VIRTUAL_START_US, Manifest
 
 
 class Live:
-    """The cluster `name` of `store`; it begins at `START`, and uids count from 1."""
+    """The cluster `name` of `store`; it begins at `VIRTUAL_START_US`, and uids count from 1."""
 
     def __init__(self, store: Store, name: str = "default") -> None:
         uids = count(1)
-        self.clock = VirtualClock(START)
+        self.clock = VirtualClock(VIRTUAL_START_US)
         self.cluster = Cluster.open(
             store, name, clock=self.clock, new_uid=lambda: f"00000000-0000-4000-8000-{next(uids):012x}"
         )

@@ -11,9 +11,9 @@ from ganger.record.writer import RecordWriter
 from ganger.store.log import EventLog
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
-from support.objects.build import START
+from support.objects.build import VIRTUAL_START_US
 
-NOW = START
+NOW = VIRTUAL_START_US
 NODE = {
     "apiVersion": "v1",
     "kind": "Node",

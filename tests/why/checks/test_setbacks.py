@@ -20,7 +20,7 @@ from ganger.testing.manifests import group, node, pod
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.explaining.map_of_nodes import node_map
 from ganger.why.question import why, why_job
-from support.objects.build import START
+from support.objects.build import VIRTUAL_START_US
 from support.objects.devices import gpus, pool, resource
 from support.objects.gpu_cluster import GpuCluster, job, nodes
 from support.questions.asking import answer, in_log
@@ -396,7 +396,7 @@ def test_a_pause_is_read_from_its_event_until_it_ends(until, code):
 def test_no_job_of_a_failing_cluster_is_said_to_fit_while_it_waits(sqlite_store, seed):
     run, asked_at, codes = Run(seed, EventLog(sqlite_store, "failing")), {}, set()
     world = run.world
-    while (now := run.objects.now) < START + DAY // 2:
+    while (now := run.objects.now) < VIRTUAL_START_US + DAY // 2:
         run._step()
         for key, each in run.jobs.jobs.items():
             if each.runs_since is not None or now < asked_at.get(key, 0) + HOUR:

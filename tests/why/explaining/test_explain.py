@@ -13,7 +13,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.why.answer.explanation import at_level
-from support.objects.build import GPU, START, MemoryLog, composite, group, node, pod
+from support.objects.build import GPU, VIRTUAL_START_US, MemoryLog, composite, group, node, pod
 
 GROUP = "PodGroup/default/trainer"
 
@@ -77,7 +77,7 @@ def finished() -> MemoryLog:
 
 
 def dying_group() -> MemoryLog:
-    deletion = ev.Deletion(at=START, grace=0)
+    deletion = ev.Deletion(at=VIRTUAL_START_US, grace=0)
     return running().append(ev.PodGroupUpdated(key="default/trainer", deletion=deletion))
 
 
@@ -307,7 +307,7 @@ SHORT_OF_GPUS = "0/3 nodes are available: 3 Insufficient nvidia.com/gpu."
         ),
         pytest.param(
             lambda: running().append(
-                ev.PodUpdated(key="default/trainer-0", deletion=ev.Deletion(at=START, grace=30))
+                ev.PodUpdated(key="default/trainer-0", deletion=ev.Deletion(at=VIRTUAL_START_US, grace=30))
             ),
             "Pod/default/trainer-0",
             VerdictKind.SCHEDULED,
@@ -495,7 +495,10 @@ def test_who_is_ahead_and_why() -> None:
         EntityAhead(entity="PodGroup/default/urgent", because="has priority 10, this one has 0"),
         EntityAhead(
             entity="PodGroup/default/early",
-            because=f"queued at {rfc3339_micro(START)}, this one at {rfc3339_micro(START + 1_000_000)}",
+            because=(
+                f"queued at {rfc3339_micro(VIRTUAL_START_US)}, "
+                f"this one at {rfc3339_micro(VIRTUAL_START_US + 1_000_000)}"
+            ),
         ),
     )
 
@@ -526,7 +529,7 @@ def test_what_is_missing_and_what_would_wake_it(
 def test_where_members_are_by_node() -> None:
     told = one_left_over().why(GROUP)
     assert told.bound == (OnNode(node="n1", pods=("trainer-0",)), OnNode(node="n2", pods=("trainer-1",)))
-    assert told.since == rfc3339_micro(START)
+    assert told.since == rfc3339_micro(VIRTUAL_START_US)
 
 
 def test_what_a_node_has_and_holds() -> None:

@@ -10,7 +10,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
 from ganger.testing.manifests import priority_class
 from support.objects.books import MemoryCluster
-from support.objects.build import START, MemoryLog, composite, group, node, pod
+from support.objects.build import VIRTUAL_START_US, MemoryLog, composite, group, node, pod
 from support.objects.trees import leaf, within
 
 GANG = "PodGroup/default/g"
@@ -316,7 +316,10 @@ def test_a_member_that_is_being_deleted_is_still_there() -> None:
     story = MemoryLog(node("n1", cpu="2"), group("g", 2), *members(2)).decide()
     story.append(
         ev.PodUpdated(
-            key="default/g-1", group="default/g", node="n1", deletion=ev.Deletion(at=START, grace=9)
+            key="default/g-1",
+            group="default/g",
+            node="n1",
+            deletion=ev.Deletion(at=VIRTUAL_START_US, grace=9),
         )
     )
     gone = "Pod g-1 is being deleted"

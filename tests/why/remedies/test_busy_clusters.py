@@ -48,7 +48,7 @@ def test_where_ganger_schedules_new_nodes_start_the_job_or_one_of_its_rivals(num
     with closing(open_new_store(tmp_path / "log.db")) as store:
         live = Live(store)
         settings = configuration(ganger={"policy": policy})
-        live.cluster.answer([Request(lambda batch: batch.configure(settings))])
+        live.cluster.execute_requests([Request(lambda batch: batch.configure(settings))])
         live.apply(*(as_asked(each) | {"status": each["status"]} for each in busy.of_kind("Node")))
         live.apply(*(as_asked(each) for each in busy.objects if each["kind"] not in ("Job", "Node"))).settle()
         assert (live.cluster.state.policy is not None) == (policy == "gpu")

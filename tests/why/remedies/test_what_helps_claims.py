@@ -177,7 +177,7 @@ def test_a_recreated_pod_needs_its_device_also_if_its_template_was_not_read(
         *CLASSES, *ONE_GPU, *claiming(2)[:2], pod("g-1", group="g", cpu=7, resourceClaims=OWN_GPU)
     ).settle()
     read = (kind for kind in KINDS if kind not in (RESOURCE_CLAIM_TEMPLATE, PRIORITY_CLASS))
-    dump = added(*(each for kind in read for each in live.cluster.shown_all(kind)))
+    dump = added(*(each for kind in read for each in live.cluster.list_objects(kind)))
     with observed(tmp_path, dump, listed=True) as cluster:
         found = help_for(cluster, cluster.state, *GANG, now=cluster.state.at, budget=SearchBudget())
     assert [proved.kind for proved in found.changes] == ["addNodes", "lowerMinimum"]

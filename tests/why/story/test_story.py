@@ -21,7 +21,7 @@ from ganger.testing.manifests import leaf
 from ganger.why.question import why
 from ganger.why.story.excerpt import Excerpt
 from ganger.why.story.story import story_of
-from ganger.worker.clocks import START, VirtualClock
+from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 from support.objects.build import composite, group, node, pod
@@ -37,7 +37,7 @@ HIGH = {
 
 class World:
     def __init__(self, store):
-        self.clock = VirtualClock(START)
+        self.clock = VirtualClock(VIRTUAL_START_US)
         self.cluster = Cluster.open(store, "default", clock=self.clock)
 
     def apply(self, *manifests, wait=0):

@@ -10,7 +10,7 @@ from ganger.history.times.moments import Moment
 from ganger.store.engine import Store
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.whatif.whatif import whatif
-from ganger.worker.clocks import START, VirtualClock
+from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.controllers.manager import ControllerManager
 from ganger.worker.cycle_worker import Worker
@@ -125,10 +125,10 @@ def test_a_restart_loses_nothing_and_repeats_nothing() -> None:
 
 
 def test_a_fork_runs_its_own_controllers(store: Store) -> None:
-    clock = VirtualClock(START)
+    clock = VirtualClock(VIRTUAL_START_US)
     cluster = Cluster.open(store, "s", clock=clock)
     cluster.apply([*GPU_NODE, TEMPLATE])
-    before = Moment(cluster.position, START)
+    before = Moment(cluster.position, VIRTUAL_START_US)
     cluster.apply([gpu_user(name) for name in "abc"])
     Worker(cluster).settle(clock)
     again = whatif(cluster, lambda _: [], at=before).recorded
@@ -141,14 +141,14 @@ def test_a_fork_runs_its_own_controllers(store: Store) -> None:
 
 
 def test_a_repeated_change_of_a_claim_brings_no_devices_into_a_fork(store: Store) -> None:
-    clock = VirtualClock(START)
+    clock = VirtualClock(VIRTUAL_START_US)
     cluster = Cluster.open(store, "s", clock=clock)
     cluster.apply([*GPU_NODE, claim("c"), gpu_user("p", "c")])
-    before = Moment(cluster.position, START)
+    before = Moment(cluster.position, VIRTUAL_START_US)
     Worker(cluster).settle(clock)
     cluster.apply([{**claim("c"), "metadata": {"name": "c", "labels": {"team": "a"}}}])
     whatif(cluster, lambda fork: fork.apply([holding("first", "d0")]), at=before, save="fork")
-    shown = Cluster.open(store, "fork", clock=clock).shown(RESOURCE_CLAIM, "default/c")
+    shown = Cluster.open(store, "fork", clock=clock).get_object(RESOURCE_CLAIM, "default/c")
     assert shown is not None
     assert shown["metadata"]["labels"] == {"team": "a"}
     assert [each["device"] for each in shown["status"]["allocation"]["devices"]["results"]] == ["d1"]

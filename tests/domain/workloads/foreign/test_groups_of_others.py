@@ -17,7 +17,7 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.kept.kept_objects import COUNTED_ANNOTATIONS
 from ganger.domain.workloads.needed_kinds import is_read
 from ganger.why.question import why
-from support.objects.build import START
+from support.objects.build import VIRTUAL_START_US
 from support.running.observed import FOREIGN, Change, added, as_listed, observed, read_changes
 
 POD_GROUP = kind_named("podgroup")
@@ -325,9 +325,13 @@ def _folded(changes: Sequence[Change]) -> State:
         body = change["object"]
         api_group = body["apiVersion"].rpartition("/")[0]
         if is_read(api_group, body["kind"]):
-            payloads += observer.observe(Observation(change["type"], api_group, body["kind"], body), START)
+            payloads += observer.observe(
+                Observation(change["type"], api_group, body["kind"], body), VIRTUAL_START_US
+            )
     assert not any(isinstance(payload, NotUnderstood) for payload in payloads)
-    return fold(State(), [Event(position, START, each) for position, each in enumerate(payloads, 1)])
+    return fold(
+        State(), [Event(position, VIRTUAL_START_US, each) for position, each in enumerate(payloads, 1)]
+    )
 
 
 ODD_TEXTS = ["", "a/b", "a b", "\0", "0", "9" * 30, "9" * 9000]
