@@ -22,9 +22,9 @@ from ganger.api.tenants.names import NameIndex
 from ganger.domain.errors import NotFound
 from ganger.store.engine import Store
 from ganger.store.errors import StoreUnavailable, StoreWentBack
-from ganger.store.health import Health, check_readable, check_writable
+from ganger.store.health import HealthChecker, check_readable, check_writable
 from ganger.store.log import EventLog
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from ganger.whatif.tried_help import HelpTrials
 from ganger.why.kept_help import KeptHelp
 from ganger.worker.clocks import Clock, steady_us, wall_us
@@ -94,7 +94,7 @@ class Clusters:
         self._open = {} if saved is None else {default: self._serve(saved)}
         self._closed = False
         self.open(default)
-        self.health = Health(self._check_store)
+        self.health = HealthChecker(self._check_store)
         self.workers = Pool(store, self._worker) if work else None
         if self.workers is not None:
             self.workers.start()
@@ -122,7 +122,7 @@ class Clusters:
             elif served.log.seen.loss is not None:
                 served.tail.close()
                 served.cluster.start_over()
-                self.store.change_feed.rewind()
+                self.store.change_feed.reset_rewound_streams()
                 served = self._open[name] = self._following(served.cluster, served.requests)
             return served
 
@@ -154,7 +154,7 @@ class Clusters:
     def _notice_losses(self) -> None:
         """End the watches of clusters whose store went back, also if no request comes."""
         try:
-            behind = self.store.change_feed.rewind()
+            behind = self.store.change_feed.reset_rewound_streams()
             check_readable(self.store)
         except StoreWentBack:
             behind = list(self._open)
@@ -166,7 +166,7 @@ class Clusters:
                 self.open(served.log.stream)
 
     def _checked(self, name: str) -> Cluster:
-        verify(EventLog(self.store, name), progress=self._check_open)
+        verify_log(EventLog(self.store, name), progress=self._check_open)
         cluster = Cluster.open(self.store, name, clock=self._clock())
         if cluster.state.position == 0 and not CLUSTER_NAME.fullmatch(name):
             raise bad_value("cluster", name, CLUSTER_NAME_RULE)

@@ -15,7 +15,7 @@ from ganger.domain.errors import Expired
 from ganger.store.chain import StoredEvent
 from ganger.store.engine import Store
 from ganger.store.errors import StoreLocked, StoreUnavailable, StoreWentBack
-from ganger.store.log import EventLog, before_beginning
+from ganger.store.log import EventLog, before_log_start_error
 
 MEDIA_TYPE: Final = "text/event-stream"
 
@@ -166,7 +166,7 @@ def _of_types(
     for first in range(after, head, SEARCHED_AT_ONCE):
         until = min(first + SEARCHED_AT_ONCE, head)
         yield from heapq.merge(
-            *(events.of_type(each, after=first, until=until, limit=count) for each in set(types))
+            *(events.events_of_type(each, after=first, until=until, limit=count) for each in set(types))
         )
 
 
@@ -174,7 +174,7 @@ def first_kept(events: EventLog, after: int) -> int:
     """`after`, or the position before the first event for 0. Raises Expired if the log begins later."""
     begins = events.begins_after()
     if 0 < after < begins:
-        raise before_beginning(after, begins)
+        raise before_log_start_error(after, begins)
     return after or begins
 
 

@@ -144,13 +144,13 @@ def first_pass(ganger: subprocess.Popen[bytes], log: EventLog, entities: int) ->
     position = 0
     for _ in polls(ganger, "read the cluster"):
         head = log.head().position
-        if any(log.of_type(SchedulerConfigured.__name__, after=position, until=head)):
+        if any(log.events_of_type(SchedulerConfigured.__name__, after=position, until=head)):
             break
         position = head
     tried: set[str] = set()
     cpu, clock = cpu_s(ganger.pid), time.perf_counter()
     for _ in polls(ganger, "tried all Jobs"):
-        for each in log.of_type(GroupAttempted.__name__, after=position):
+        for each in log.events_of_type(GroupAttempted.__name__, after=position):
             attempt, position = EVENT_READER.decode_event(each.type, each.line).payload, each.position
             assert isinstance(attempt, GroupAttempted)
             tried.add(attempt.entity)
@@ -161,7 +161,7 @@ def first_pass(ganger: subprocess.Popen[bytes], log: EventLog, entities: int) ->
 
 def held_node(log: EventLog) -> str:
     """The node of the hold that lasts. Raises if there is none."""
-    events = log.of_type(NodesHeld.__name__, newest_first=True, limit=1)
+    events = log.events_of_type(NodesHeld.__name__, newest_first=True, limit=1)
     held = next((EVENT_READER.decode_event(each.type, each.line).payload for each in events), None)
     if not isinstance(held, NodesHeld) or not held.room:
         raise RuntimeError("the scheduler holds no node")

@@ -129,7 +129,7 @@ def _seconds_over_http() -> float:
         with serving(path) as (_, port):
             start = time.perf_counter()
             asyncio.run(_create_all(port))
-            while sum(1 for _ in EventLog(store, "default").of_type("GroupAttempted")) < GANGS:
+            while sum(1 for _ in EventLog(store, "default").events_of_type("GroupAttempted")) < GANGS:
                 time.sleep(0.01)
             seconds = time.perf_counter() - start
         cluster = Cluster.open(store, "default", clock=SystemClock())

@@ -96,10 +96,10 @@ def _planned(stream: StreamRow, batches: int) -> list[Rows]:
 class _EmptyHistory:
     """An empty stream."""
 
-    def key_use(self, key: str) -> None:
+    def find_idempotency_key(self, key: str) -> None:
         raise NotImplementedError
 
-    def tail(self, after: int) -> list[Any]:
+    def events_after(self, after: int) -> list[Any]:
         raise NotImplementedError
 
 

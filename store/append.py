@@ -9,12 +9,12 @@ import msgspec
 from ganger.domain.errors import PositionConflict
 from ganger.domain.log.envelope import Draft, encode_line, is_utf8_encodable
 from ganger.domain.log.hash_chain import chained_hash
-from ganger.store.chain import Head, StoredEvent
+from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.errors import CommitConflict, IdempotencyMismatch, StaleEpoch
 from ganger.store.rows import EventRow, KeyRow, KeyUse, ObjectRow, Rows, StreamRow, SubjectRow
 
 Guard = Callable[[Sequence[StoredEvent]], bool]
-"""Whether a decision still holds after these events, which were appended since its snapshot."""
+"""A test of whether a decision is still valid after the events appended since its snapshot."""
 
 
 class EventBatch(msgspec.Struct, frozen=True, kw_only=True):
@@ -49,7 +49,7 @@ class EventBatch(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Appended(NamedTuple):
-    """Where a batch is in the log. An empty batch has `last = first - 1`. `head_hash` is the hash of `last`.
+    """The positions of a batch. An empty batch has `last = first - 1`. `head_hash` is the hash of `last`.
 
     `replayed`: nothing was appended now; this is the result of an earlier append with the same key.
     """
@@ -63,12 +63,12 @@ class Appended(NamedTuple):
 class StreamHistory(Protocol):
     """Events and keys that are already stored, as far as an append needs them."""
 
-    def key_use(self, key: str) -> KeyUse | None:
+    def find_idempotency_key(self, key: str) -> KeyUse | None:
         """The batch that was appended with `key`, None if there is none."""
         ...
 
-    def tail(self, after: int) -> Sequence[StoredEvent]:
-        """The events after position `after`."""
+    def events_after(self, after: int) -> Sequence[StoredEvent]:
+        """Return the events after position `after`."""
         ...
 
 
@@ -105,22 +105,21 @@ class PendingRows:
             self._keys,
         )
 
-    def add(self, event: StoredEvent, subjects: Sequence[str]) -> None:
+    def add_stored_event(self, event: StoredEvent, subjects: Sequence[str]) -> None:
         """Add an event that was stored elsewhere, without a change. The caller has checked that it is the
         next one."""
-        objects = self._index(event.position, subjects, self.head.objects)
+        objects = self._index_subjects(event.position, subjects, self.head.objects)
         self._events.append((self.head.id, *event))
-        self.head = self.head.moved(
+        self.head = self.head.with_head(
             position=event.position, chain_hash=event.hash, at_us=event.at, objects=objects
         )
 
-    def begin(self, head: Head) -> None:
-        """Continue after `head`."""
-        self.head = self.head.moved(
+    def start_after(self, head: LogHead) -> None:
+        self.head = self.head.with_head(
             position=head.position, chain_hash=head.hash, at_us=head.at, objects=self.head.objects
         )
 
-    def _index(self, position: int, subjects: Sequence[str], objects: int) -> int:
+    def _index_subjects(self, position: int, subjects: Sequence[str], objects: int) -> int:
         """Index an event by subject. New subjects get the ids after `objects`. Returns the newest id."""
         stream_id, known, new_ids = self.head.id, self._known, self.new_ids
         for subject in subjects:
@@ -146,14 +145,14 @@ class PendingAppends(PendingRows):
         Raises IdempotencyMismatch, StaleEpoch, PositionConflict or CommitConflict, and adds nothing.
         """
         key = batch.idempotency_key
-        digest = b"" if key is None else digest_of(batch.drafts)
+        digest = b"" if key is None else hash_drafts(batch.drafts)
         if key is not None:
-            used = self._key_use(key)
+            used = self._find_idempotency_key(key)
             if used is not None:
                 if used.digest != digest:
                     raise IdempotencyMismatch(self.stream, key)
                 return Appended(used.first, used.last, used.head_hash, replayed=True)
-        self._check(batch)
+        self._check_preconditions(batch)
         first = self.head.position + 1
         if batch.drafts:
             self._add_drafts(batch.drafts, max(batch.at, self.head.at_us))
@@ -161,33 +160,35 @@ class PendingAppends(PendingRows):
                 self._keys.append((self.head.id, key, first, self.head.position, digest))
         return Appended(first, self.head.position, self.head.hash)
 
-    def _check(self, batch: EventBatch) -> None:
+    def _check_preconditions(self, batch: EventBatch) -> None:
         head = self.head
         if batch.epoch is not None and batch.epoch != head.lease_epoch:
             raise StaleEpoch(self.stream, epoch=batch.epoch, current=head.lease_epoch)
         if batch.expected is not None and batch.expected != head.position:
             raise PositionConflict(self.stream, expected=batch.expected, head=head.position)
         if batch.guard is not None and batch.snapshot_position is not None:
-            tail = self._tail(batch.snapshot_position)
+            tail = self._events_after(batch.snapshot_position)
             pruned = len(tail) < head.position - batch.snapshot_position
             if pruned or (tail and not batch.guard(tail)):
                 raise CommitConflict(
                     self.stream, snapshot_position=batch.snapshot_position, head=head.position
                 )
 
-    def _key_use(self, key: str) -> KeyUse | None:
+    def _find_idempotency_key(self, key: str) -> KeyUse | None:
         for _, used, first, last, digest in self._keys:
             if used == key:
-                return KeyUse(first, last, digest, self._event(last).hash)
-        return self._past.key_use(key)
+                return KeyUse(first, last, digest, self._event_at(last).hash)
+        return self._past.find_idempotency_key(key)
 
-    def _tail(self, after: int) -> Sequence[StoredEvent]:
+    def _events_after(self, after: int) -> Sequence[StoredEvent]:
         """The events after `after`: those stored before, then those of this transaction."""
         start = self._before.position
-        added = [self._event(position) for position in range(max(after, start) + 1, self.head.position + 1)]
-        return added if after >= start else [*self._past.tail(after), *added]
+        added = [
+            self._event_at(position) for position in range(max(after, start) + 1, self.head.position + 1)
+        ]
+        return added if after >= start else [*self._past.events_after(after), *added]
 
-    def _event(self, position: int) -> StoredEvent:
+    def _event_at(self, position: int) -> StoredEvent:
         return StoredEvent(*self._events[position - self._before.position - 1][1:])
 
     def _add_drafts(self, drafts: Sequence[Draft], at: int) -> None:
@@ -199,11 +200,10 @@ class PendingAppends(PendingRows):
             line = encode_line(draft, position=position, batch=batch, at=at)
             chain_hash = chained_hash(chain_hash, line)
             self._events.append((stream_id, position, draft.type, at, line, chain_hash))
-            objects = self._index(position, draft.subjects, objects)
-        self.head = head.moved(position=position, chain_hash=chain_hash, at_us=at, objects=objects)
+            objects = self._index_subjects(position, draft.subjects, objects)
+        self.head = head.with_head(position=position, chain_hash=chain_hash, at_us=at, objects=objects)
 
 
-def digest_of(drafts: Sequence[Draft]) -> bytes:
-    """A hash over all fields of the drafts, which shows whether an idempotency key is used for the same
-    request."""
+def hash_drafts(drafts: Sequence[Draft]) -> bytes:
+    """Hash all fields of the drafts, to detect an idempotency key that is reused for another request."""
     return hashlib.sha256(msgspec.json.encode(drafts)).digest()

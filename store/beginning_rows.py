@@ -1,6 +1,6 @@
-"""Reads and writes the rows that say where a stream begins: in a longer log, or as a fork of another stream.
+"""Reads and writes the rows that record where a stream begins: in a longer log, or as a fork.
 
-`beginnings.py` has what a beginning is.
+`beginnings.py` defines a beginning.
 """
 
 from collections.abc import Mapping
@@ -11,19 +11,19 @@ from sqlalchemy import Connection, insert, select
 
 from ganger.domain.errors import CorruptLog
 from ganger.store.beginnings import Start
-from ganger.store.chain import Head
+from ganger.store.chain import LogHead
 from ganger.store.tables import beginnings, origins, streams
 
-_OF_STREAM = beginnings.join(streams, streams.c.id == beginnings.c.stream_id)
+_WITH_STREAMS = beginnings.join(streams, streams.c.id == beginnings.c.stream_id)
 
 
 def read_start(connection: Connection, stream: str) -> tuple[Start, bytes] | None:
-    """Where `stream` begins, and its start hash; None if it begins at position 1."""
-    query = select(beginnings).select_from(_OF_STREAM).where(streams.c.name == stream)
+    """Return the Start of `stream` and its start hash; None if it begins at position 1."""
+    query = select(beginnings).select_from(_WITH_STREAMS).where(streams.c.name == stream)
     row = connection.execute(query).one_or_none()
     if row is None:
         return None
-    return Start(Head(row.position, row.chain_hash, row.at_us), row.line), row.start_hash
+    return Start(LogHead(row.position, row.chain_hash, row.at_us), row.line), row.start_hash
 
 
 def read_checksums(connection: Connection, stream: str) -> dict[int, int] | None:
@@ -31,7 +31,7 @@ def read_checksums(connection: Connection, stream: str) -> dict[int, int] | None
 
     Other events before its beginning are about to be deleted. Raises CorruptLog.
     """
-    query = select(beginnings.c.carried).select_from(_OF_STREAM).where(streams.c.name == stream)
+    query = select(beginnings.c.carried).select_from(_WITH_STREAMS).where(streams.c.name == stream)
     listed = connection.scalar(query)
     try:
         return None if listed is None else msgspec.msgpack.decode(listed, type=dict[int, int])
@@ -68,7 +68,7 @@ class Origin(NamedTuple):
     hash: bytes
 
 
-def read_origin(connection: Connection, stream: str) -> Origin | None:
+def read_fork_origin(connection: Connection, stream: str) -> Origin | None:
     """The origin of `stream`; None if it is not a fork."""
     query = (
         select(origins.c.parent, origins.c.position, origins.c.hash)
@@ -79,6 +79,5 @@ def read_origin(connection: Connection, stream: str) -> Origin | None:
     return None if row is None else Origin._make(row)
 
 
-def write_origin(connection: Connection, stream_id: int, origin: Origin) -> None:
-    """Write the origin of a stream."""
+def write_fork_origin(connection: Connection, stream_id: int, origin: Origin) -> None:
     connection.execute(insert(origins).values(stream_id=stream_id, **origin._asdict()))

@@ -16,7 +16,7 @@ import msgspec
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.hash_chain import GENESIS, chained_hash
-from ganger.store.chain import Head, StoredEvent
+from ganger.store.chain import LogHead, StoredEvent
 
 
 class StateLine(msgspec.Struct, frozen=True, kw_only=True):
@@ -41,13 +41,13 @@ class Start(msgspec.Struct, frozen=True):
     """The State at which a log begins: `head` is the last event before the window, `line` the canonical
     StateLine."""
 
-    head: Head
+    head: LogHead
     line: bytes
 
     @property
     def state(self) -> StateLine:
         """The decoded `line`."""
-        return read_state_line(self.line)
+        return parse_state_line(self.line)
 
 
 class Beginning(Start, frozen=True):
@@ -55,7 +55,7 @@ class Beginning(Start, frozen=True):
 
     carried: Sequence[bytes] = ()
 
-    def chained(self) -> Iterator[tuple[bytes, bytes]]:
+    def lines_with_hashes(self) -> Iterator[tuple[bytes, bytes]]:
         """Every line with its hash in the chain of the beginning, the State first."""
         digest = GENESIS
         for line in (self.line, *self.carried):
@@ -65,12 +65,12 @@ class Beginning(Start, frozen=True):
     @property
     def start_hash(self) -> bytes:
         """The hash over the whole beginning."""
-        *_, (_, digest) = self.chained()
+        *_, (_, digest) = self.lines_with_hashes()
         return digest
 
 
-def read_state_line(line: bytes) -> StateLine:
-    """The decoded `line`. Raises CorruptLog if it is not a StateLine in canonical form."""
+def parse_state_line(line: bytes) -> StateLine:
+    """Decode `line`. Raises CorruptLog if it is not a StateLine in canonical form."""
     try:
         state = msgspec.json.decode(line, type=StateLine)
     except msgspec.DecodeError as error:
@@ -81,5 +81,5 @@ def read_state_line(line: bytes) -> StateLine:
 
 
 def checksum_of(event: StoredEvent) -> int:
-    """Shows which carried event is damaged. The start hash shows whether any is."""
+    """Return a CRC that shows which carried event is damaged. The start hash shows whether any is."""
     return zlib.crc32(event.line + event.hash)

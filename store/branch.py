@@ -11,11 +11,11 @@ from operator import attrgetter
 
 from ganger.domain.errors import PositionConflict
 from ganger.store.append import EventBatch, PendingAppends
-from ganger.store.chain import Head, StoredEvent
+from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.errors import StoreError
-from ganger.store.log import Alongside, AppendOutcome, CatchUp, Check, EventLog, outcome_of
+from ganger.store.log import AppendOutcome, CatchUp, EventLog, ExtraWrite, OutcomeCheck, try_append
 from ganger.store.rows import KeyUse, StreamRow
-from ganger.store.snapshots import Loaded, Snapshot, Snapshots
+from ganger.store.snapshots import LoadedSnapshot, Snapshot, Snapshots
 
 _time = attrgetter("at")
 
@@ -29,19 +29,18 @@ class Branch(EventLog):
     def __init__(self, trunk: EventLog, position: int) -> None:
         super().__init__(trunk.store, trunk.stream)
         self.trunk = trunk
-        self.base = _last_of(trunk, position)
+        self.base = _head_at(trunk, position)
         self._row = StreamRow(id=0, position=position, hash=self.base.hash, at_us=self.base.at)
         self._own: list[StoredEvent] = []
         self._ids: dict[str, int] = {}
         self._positions: dict[int, list[int]] = {}
         """Positions of the events about an object, by its id."""
 
-    def own(self) -> Sequence[StoredEvent]:
+    def branch_events(self) -> Sequence[StoredEvent]:
         """The events of this branch, without those of `trunk`."""
         return self._own
 
     def is_fork(self) -> bool:
-        """It always is one."""
         return True
 
     def append_all(
@@ -49,9 +48,9 @@ class Branch(EventLog):
         batches: Sequence[EventBatch],
         *,
         expected: int | None = None,
-        check: Check | None = None,
+        check: OutcomeCheck | None = None,
         catch_up: CatchUp | None = None,
-        alongside: Alongside | None = None,
+        alongside: ExtraWrite | None = None,
     ) -> list[AppendOutcome]:
         """As `EventLog.append_all`; nothing is durable."""
         assert alongside is None, "a branch has no transaction"
@@ -60,7 +59,7 @@ class Branch(EventLog):
                 raise PositionConflict(self.stream, expected=expected, head=self._row.position)
             batches = catch_up()
         unwritten = PendingAppends(self.stream, self._row, self._ids, self)
-        outcomes = [outcome_of(unwritten, batch) for batch in batches]
+        outcomes = [try_append(unwritten, batch) for batch in batches]
         if check is not None:
             check(outcomes)
         rows = unwritten.rows()
@@ -73,10 +72,10 @@ class Branch(EventLog):
 
     def read(self, after: int = 0, until: int | None = None) -> Iterator[StoredEvent]:
         """As `EventLog.read`."""
-        own = self._between(after, until)
+        own = self._branch_events_between(after, until)
         if after >= self.base.position:
             return iter(own)
-        return chain(self.trunk.read(after, self._within_trunk(until)), own)
+        return chain(self.trunk.read(after, self._clamp_to_trunk(until)), own)
 
     def read_positions(self, positions: Sequence[int]) -> list[StoredEvent]:
         """As `EventLog.read_positions`."""
@@ -84,7 +83,7 @@ class Branch(EventLog):
         older = [position for position in positions if position <= base]
         found = self.trunk.read_positions(older) if older else []
         newer = sorted({position for position in positions if base < position <= self._row.position})
-        return found + [self._at(position) for position in newer]
+        return found + [self._event_at(position) for position in newer]
 
     def history(
         self,
@@ -99,13 +98,13 @@ class Branch(EventLog):
         positions = self._positions.get(self._ids.get(subject, 0), [])
         low = bisect_right(positions, after)
         high = len(positions) if until is None else bisect_right(positions, until)
-        own = [self._at(position) for position in positions[low:high]]
+        own = [self._event_at(position) for position in positions[low:high]]
         older = self.trunk.history(
-            subject, after=after, until=self._within_trunk(until), limit=limit, newest_first=newest_first
+            subject, after=after, until=self._clamp_to_trunk(until), limit=limit, newest_first=newest_first
         )
-        return self._joined(older, own, limit, newest_first=newest_first)
+        return self._concat_events(older, own, limit, newest_first=newest_first)
 
-    def of_type(
+    def events_of_type(
         self,
         type: str,  # noqa: A002 — the word of the envelope
         *,
@@ -114,16 +113,16 @@ class Branch(EventLog):
         limit: int | None = None,
         newest_first: bool = False,
     ) -> Iterator[StoredEvent]:
-        """As `EventLog.of_type`."""
-        own = [event for event in self._between(after, until) if event.type == type]
-        older = self.trunk.of_type(
-            type, after=after, until=self._within_trunk(until), limit=limit, newest_first=newest_first
+        """As `EventLog.events_of_type`."""
+        own = [event for event in self._branch_events_between(after, until) if event.type == type]
+        older = self.trunk.events_of_type(
+            type, after=after, until=self._clamp_to_trunk(until), limit=limit, newest_first=newest_first
         )
-        return self._joined(older, own, limit, newest_first=newest_first)
+        return self._concat_events(older, own, limit, newest_first=newest_first)
 
-    def head(self) -> Head:
+    def head(self) -> LogHead:
         """The newest event of this branch, or the last common one."""
-        return Head(self._row.position, self._row.hash, self._row.at_us)
+        return LogHead(self._row.position, self._row.hash, self._row.at_us)
 
     def position_at(self, at: int) -> int:
         """As `EventLog.position_at`."""
@@ -131,27 +130,26 @@ class Branch(EventLog):
         base = self.base.position
         return base + own if own or at >= self.base.at else min(base, self.trunk.position_at(at))
 
-    def key_use(self, key: str) -> KeyUse | None:
+    def find_idempotency_key(self, key: str) -> KeyUse | None:
         """Always None: keys of the other log do not count here."""
         return None
 
-    def tail(self, after: int) -> Sequence[StoredEvent]:
-        """The events after `after`."""
+    def events_after(self, after: int) -> Sequence[StoredEvent]:
         return list(self.read(after))
 
-    def _within_trunk(self, until: int | None) -> int:
+    def _clamp_to_trunk(self, until: int | None) -> int:
         base = self.base.position
         return base if until is None else min(until, base)
 
-    def _between(self, after: int, until: int | None) -> list[StoredEvent]:
+    def _branch_events_between(self, after: int, until: int | None) -> list[StoredEvent]:
         base = self.base.position
         return self._own[max(after - base, 0) : None if until is None else max(until - base, 0)]
 
-    def _at(self, position: int) -> StoredEvent:
+    def _event_at(self, position: int) -> StoredEvent:
         return self._own[position - self.base.position - 1]
 
     @staticmethod
-    def _joined(
+    def _concat_events(
         older: Iterable[StoredEvent], own: Sequence[StoredEvent], limit: int | None, *, newest_first: bool
     ) -> Iterator[StoredEvent]:
         return islice(chain(reversed(own), older) if newest_first else chain(older, own), limit)
@@ -171,18 +169,18 @@ class BranchSnapshots(Snapshots):
     def save(self, position: int, chain_hash: bytes, body: bytes) -> None:
         """Do nothing: a branch is short."""
 
-    def load(self, at_or_before: int | None = None) -> Loaded:
+    def load(self, at_or_before: int | None = None) -> LoadedSnapshot:
         """The newest snapshot, not after `at_or_before`."""
         if at_or_before is None or at_or_before >= self._first.position:
-            return Loaded(self._first)
+            return LoadedSnapshot(self._first)
         return super().load(at_or_before)
 
 
-def _last_of(trunk: EventLog, position: int) -> Head:
-    before_first = trunk.before_first()
+def _head_at(trunk: EventLog, position: int) -> LogHead:
+    before_first = trunk.head_before_start()
     if position == before_first.position:
         return before_first
     event = trunk.get(position)
     if event is None:
         raise StoreError(f"cluster {trunk.stream!r} has no position {position}")
-    return Head(position, event.hash, event.at)
+    return LogHead(position, event.hash, event.at)

@@ -10,8 +10,8 @@ from ganger.store.log import EventLog
 
 
 @contextmanager
-def briefly_locked(log: EventLog) -> Iterator[Connection]:
-    """A transaction with the stream locked, then a pause as long: SQLite has no queue for processes."""
+def lock_stream_briefly(log: EventLog) -> Iterator[Connection]:
+    """Lock the stream for one transaction, then pause as long: SQLite has no queue for processes."""
     with log.store.writing() as connection:
         log.store.backend.lock_stream(connection, log.stream)
         since = time.monotonic()

@@ -18,7 +18,7 @@ class StreamSummary(NamedTuple):
 
 
 def stream_summaries(store: Store) -> list[StreamSummary]:
-    """The streams that have events, by name."""
+    """Return a summary of each stream that has events, sorted by name."""
     events = streams.c.position - func.coalesce(beginnings.c.position, 0)
     query = (
         select(streams.c.name, events, streams.c.at_us, origins.c.parent)
@@ -32,7 +32,7 @@ def stream_summaries(store: Store) -> list[StreamSummary]:
 
 
 def stream_names(store: Store) -> list[str]:
-    """The streams that have events, by name."""
+    """Return the sorted names of the streams that have events."""
     with store.reading() as connection:
         found = connection.execute(
             select(streams.c.name).where(streams.c.position > 0).order_by(streams.c.name)

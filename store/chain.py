@@ -19,7 +19,7 @@ class StoredEvent(NamedTuple):
     hash: bytes
 
 
-class Head(NamedTuple):
+class LogHead(NamedTuple):
     """The newest event of a stream; position 0, `GENESIS` and time 0 if there is none."""
 
     position: int
@@ -27,7 +27,7 @@ class Head(NamedTuple):
     at: int
 
 
-EMPTY_HEAD = Head(0, GENESIS, 0)
+EMPTY_HEAD = LogHead(0, GENESIS, 0)
 
 
 class ChainChecker:
@@ -36,14 +36,14 @@ class ChainChecker:
     A log that is checked from the middle on may begin in the middle of a batch.
     """
 
-    def __init__(self, start: Head = EMPTY_HEAD) -> None:
+    def __init__(self, start: LogHead = EMPTY_HEAD) -> None:
         self._position, self._hash, self._at = start
         self._batch: int | None = None
 
     @property
-    def head(self) -> Head:
+    def head(self) -> LogHead:
         """The newest event that was checked, at first the one before the start."""
-        return Head(self._position, self._hash, self._at)
+        return LogHead(self._position, self._hash, self._at)
 
     def check(self, event: StoredEvent) -> Envelope:
         """Check `event` as the next one and return its envelope. Raises CorruptLog, with a position."""
@@ -67,11 +67,11 @@ class ChainChecker:
             envelope = decode_line(line)
         except msgspec.DecodeError as error:
             raise CorruptLog(f"the line is not an event: {error}", position=position) from error
-        self._check_place(envelope, position)
+        self._check_order(envelope, position)
         self._position, self._hash, self._at, self._batch = position, digest, envelope.at, envelope.batch
         return envelope
 
-    def _check_place(self, envelope: Envelope, position: int) -> None:
+    def _check_order(self, envelope: Envelope, position: int) -> None:
         batch = envelope.batch
         if envelope.position != position:
             raise CorruptLog(f"the line has position {envelope.position}", position=position)

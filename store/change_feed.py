@@ -13,8 +13,7 @@ from typing import Final, Protocol, TypeAlias
 Positions: TypeAlias = Iterable[tuple[str, int]]
 """Streams, each with a position that it has reached."""
 
-HEADS: Final = "SELECT name, position FROM streams"
-"""The positions of all streams."""
+HEADS_SQL: Final = "SELECT name, position FROM streams"
 
 _RETRY_S: Final = (0.1, 2.0)
 """Seconds before the first and, after many failures, before any later attempt to reconnect."""
@@ -32,9 +31,7 @@ class ChangeConnection(Protocol):
         """
         ...
 
-    def close(self) -> None:
-        """Close the connection."""
-        ...
+    def close(self) -> None: ...
 
 
 class ChangeFeed:
@@ -65,7 +62,7 @@ class ChangeFeed:
             self._subscribers[key] = callback
             if self._running is None and not self._closed:
                 woken, waker = socket.socketpair()
-                thread = threading.Thread(target=self._run, args=(woken,), name="growth", daemon=True)
+                thread = threading.Thread(target=self._listen_loop, args=(woken,), name="growth", daemon=True)
                 self._running = (thread, waker)
                 thread.start()
         return lambda: self._unsubscribe(key)
@@ -74,7 +71,7 @@ class ChangeFeed:
         """The newest position of `stream` that was reported, 0 if there is none."""
         return self._positions.get(stream, 0)
 
-    def announce(self, stream: str, position: int) -> None:
+    def announce_append(self, stream: str, position: int) -> None:
         """Report at once what this process has appended."""
         with self._lock:
             if self._running is not None:
@@ -82,7 +79,7 @@ class ChangeFeed:
                 if len(self._announced) == 1:
                     self._running[1].send(b"!")
 
-    def rewind(self) -> list[str]:
+    def reset_rewound_streams(self) -> list[str]:
         """Correct the positions of streams that went back, and return those streams. Raises StoreError."""
         with self._lock:
             reported = dict(self._positions)
@@ -92,7 +89,7 @@ class ChangeFeed:
             with self._lock:
                 self._positions.update(dict.fromkeys(behind, 0))
             for stream, position in self._ask():  # again, or an append in between would not be reported
-                self.announce(stream, position)
+                self.announce_append(stream, position)
         return behind
 
     def close(self) -> None:
@@ -109,43 +106,43 @@ class ChangeFeed:
         with self._lock:
             self._subscribers.pop(key, None)
 
-    def _run(self, woken: socket.socket) -> None:
+    def _listen_loop(self, woken: socket.socket) -> None:
         retry_s = _RETRY_S[0]
         with woken:
             while not self._closed:
                 try:
                     with closing(self._listen()) as connection:
                         while not self._closed:
-                            self._report(connection.wait(woken))
-                            self._report(self._take_announced(woken))
+                            self._notify_subscribers(connection.wait(woken))
+                            self._notify_subscribers(self._pop_announcements(woken))
                             self.failure, retry_s = None, _RETRY_S[0]
                 except Exception as error:  # noqa: BLE001 — after any error, connect again
                     if retry_s == _RETRY_S[0]:
-                        said = " ".join(str(error).split())
-                        log.warning("the connection for changes was lost, reconnecting: %s", said)
-                    self._look(woken, retry_s)
+                        message = " ".join(str(error).split())
+                        log.warning("the connection for changes was lost, reconnecting: %s", message)
+                    self._poll_positions(woken, retry_s)
                     retry_s = min(2 * retry_s, _RETRY_S[1])
 
-    def _look(self, woken: socket.socket, pause_s: float) -> None:
+    def _poll_positions(self, woken: socket.socket, pause_s: float) -> None:
         """Report streams that have grown, by their positions, then wait for `pause_s` seconds."""
         try:
-            self._report(self._ask())
+            self._notify_subscribers(self._ask())
             self.failure = None
         except Exception as error:  # noqa: BLE001 — as above
             self.failure = error
         end = time.monotonic() + pause_s
         while not self._closed and (left := end - time.monotonic()) > 0:
-            if readable([woken], left):
-                self._report(self._take_announced(woken))
+            if wait_until_readable([woken], left):
+                self._notify_subscribers(self._pop_announcements(woken))
 
-    def _take_announced(self, woken: socket.socket) -> Positions:
+    def _pop_announcements(self, woken: socket.socket) -> Positions:
         with self._lock:
             announced, self._announced = self._announced, []
             if announced:
                 woken.recv(1)
         return announced
 
-    def _report(self, positions: Positions) -> None:
+    def _notify_subscribers(self, positions: Positions) -> None:
         for stream, position in positions:
             if position <= self.position(stream):
                 continue
@@ -159,7 +156,7 @@ class ChangeFeed:
                     log.exception("internal error after cluster %r reached position %s", stream, position)
 
 
-def readable(files: Iterable[int | socket.socket], timeout_s: float) -> bool:
+def wait_until_readable(files: Iterable[int | socket.socket], timeout_s: float) -> bool:
     """Wait until one of `files` can be read; False after `timeout_s` seconds."""
     poll = select.poll()  # `select.select` does not support file numbers above 1023
     for file in files:

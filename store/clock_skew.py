@@ -11,8 +11,7 @@ from ganger.store.errors import ClockWrong
 TOLERANCE_US: Final = 60 * SECOND
 """A larger difference means that one of the clocks is wrong."""
 
-EVERY_US: Final = 60 * SECOND
-"""How often the clocks are compared."""
+COMPARE_INTERVAL_US: Final = 60 * SECOND
 
 JUMP_US: Final = SECOND
 """If this machine's clock was changed by more than this, the clocks are compared at once."""
@@ -34,8 +33,8 @@ class ClockSkew:
         self.tells_jumps = ask is None
         """Whether `check` warns of a large jump, since there is no other clock to compare with."""
 
-    def measure(self, wall: Now) -> int:
-        """By how many microseconds `wall` is ahead of the database; negative: behind it.
+    def measure_skew(self, wall: Now) -> int:
+        """Return by how many microseconds `wall` is ahead of the database; negative: behind it.
 
         The database reads its clock between question and answer. A difference within that time does not
         count.
@@ -62,15 +61,15 @@ class ClockSkew:
         if (
             self._compared is None
             or abs(self._skew) > TOLERANCE_US
-            or now - self._compared[0] > EVERY_US
+            or now - self._compared[0] > COMPARE_INTERVAL_US
             or abs(jump) > JUMP_US
         ):
-            self._skew, self._compared = self.measure(wall), (now, offset)
+            self._skew, self._compared = self.measure_skew(wall), (now, offset)
         if abs(self._skew) > TOLERANCE_US:
-            raise ClockWrong(how_far_from("database", self._skew) + ": correct it, then try again")
+            raise ClockWrong(describe_clock_skew("database", self._skew) + ": correct it, then try again")
 
 
-def how_far_from(other: str, skew_us: int) -> str:
-    """Says that this machine's clock is `skew_us` ahead of the clock of `other`."""
+def describe_clock_skew(other: str, skew_us: int) -> str:
+    """Describe how far this machine's clock is ahead of, or behind, the clock of `other`."""
     direction = "ahead of" if skew_us > 0 else "behind"
     return f"this machine's clock is {duration(abs(skew_us) + SECOND // 2)} {direction} the {other}'s"

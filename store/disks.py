@@ -8,7 +8,7 @@ from pathlib import Path
 from tempfile import TemporaryFile
 from typing import Final
 
-NO_SPACE: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
+NO_SPACE_ERRNOS: Final = (errno.ENOSPC, errno.EDQUOT, errno.EFBIG)
 """The errors of a write for which the disk, the quota or a limit of the process has no space."""
 
 _NEEDED_BYTES: Final = 32 << 10
@@ -32,7 +32,7 @@ def is_disk_full(file: Path) -> bool:
         with TemporaryFile(dir=file.resolve().parent) as trial:
             trial.write(os.urandom(_NEEDED_BYTES))  # a file system may store zeros in no space
     except OSError as error:
-        return error.errno in NO_SPACE
+        return error.errno in NO_SPACE_ERRNOS
     return False
 
 

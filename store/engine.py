@@ -15,15 +15,15 @@ from sqlalchemy.exc import TimeoutError as PoolTimeout
 
 from ganger.domain.kube.locations import shown
 from ganger.store import schema_revision
-from ganger.store.change_feed import HEADS, ChangeFeed, Positions
+from ganger.store.change_feed import HEADS_SQL, ChangeFeed, Positions
 from ganger.store.clock_skew import ClockSkew
 from ganger.store.databases.backend import Backend
-from ganger.store.databases.sqlite import SQLite, is_protected, prepare_file
+from ganger.store.databases.sqlite import SQLite, initialize_file, is_write_protected
 from ganger.store.disks import is_disk_full
 from ganger.store.errors import SchemaOutdated, StoreError, StoreMissing, StoreReadOnly, StoreUnavailable
 from ganger.store.location import parse_location, sqlite_path
 from ganger.store.rows import Rows
-from ganger.store.schema_revision import read_as_upgraded
+from ganger.store.schema_revision import emulate_current_schema
 from ganger.store.stream_reader import StreamReader
 
 log = logging.getLogger("ganger.store")
@@ -40,14 +40,14 @@ class Store:
         self.url = parse_location(location)
         self.read_only = read_only
         self._creates = create and not read_only
-        self.backend = _backend(self.url, create=create, durable=durable, read_only=read_only)
+        self.backend = _create_backend(self.url, create=create, durable=durable, read_only=read_only)
         self.where = (self.url.database or "") if self.url.get_backend_name() == "sqlite" else shown(location)
         self.older_revision: str | None = None
         """The schema of the tables, if they are older and are read as if they were upgraded."""
         self._frozen: Connection | None = None
-        self.change_feed = ChangeFeed(self.backend.listen, self._positions)
+        self.change_feed = ChangeFeed(self.backend.listen_for_appends, self._stream_positions)
         self.clock_skew = ClockSkew(
-            None if self.backend.clock is None else partial(self._time, self.backend.clock)
+            None if self.backend.clock is None else partial(self._database_time, self.backend.clock)
         )
 
     @property
@@ -59,16 +59,16 @@ class Store:
     def reading(self) -> Iterator[Connection]:
         """A transaction that reads one state of the store. Raises StoreError."""
         transaction = self.backend.reader.begin() if self._frozen is None else nullcontext(self._frozen)
-        with self.explaining(), transaction as connection:
+        with self.translate_errors(), transaction as connection:
             if self.older_revision and self.older_revision != schema_revision.stored_revision(connection):
                 raise StoreError(f"the store {self.where} was upgraded while it was read: start ganger again")
             yield connection
 
     @contextmanager
-    def frozen(self) -> Iterator["Store"]:
-        """This store with all reads in one transaction, for one thread: a prune takes nothing from them.
+    def frozen_view(self) -> Iterator["Store"]:
+        """Yield a view for one thread whose reads share one transaction, so a prune cannot affect them.
 
-        Writers do not wait for it. But the database cannot use the room of deleted rows until it ends.
+        Writers do not wait for it. But the database cannot reuse the space of deleted rows until it ends.
         """
         with self.reading() as connection:
             if connection.dialect.name == "postgresql":  # the reader may wait for a slow pipe
@@ -81,21 +81,21 @@ class Store:
     def writing(self) -> Iterator[Connection]:
         """A transaction that writes: committed at the end, rolled back on any error. Raises StoreError."""
         self._check_writable()
-        with self.explaining(), self.backend.writing() as connection:
+        with self.translate_errors(), self.backend.write_transaction() as connection:
             yield connection
 
-    def reader_of(self, stream: str) -> StreamReader:
-        """The statements of an EventLog. It gets them here, so a log in memory does not import SQLAlchemy."""
+    def stream_reader(self, stream: str) -> StreamReader:
+        """Return the SQL reader for an EventLog, which thus need not import SQLAlchemy itself."""
         return StreamReader(stream)
 
     def write_unlocked(self, rows: Rows) -> bool:
         """As `Backend.write_unlocked`. Raises StoreError."""
         self._check_writable()
-        with self.explaining():
+        with self.translate_errors():
             return self.backend.write_unlocked(rows)
 
     @contextmanager
-    def explaining(self) -> Iterator[None]:
+    def translate_errors(self) -> Iterator[None]:
         """Turn the database's errors into StoreError."""
         try:
             yield
@@ -104,14 +104,14 @@ class Store:
                 f"every connection of this process to the store {self.where} is in use: try again"
             ) from error
         except (DBAPIError, self.engine.dialect.loaded_dbapi.Error) as error:
-            raise self.backend.explain(error, self.where) from error
+            raise self.backend.translate_error(error, self.where) from error
 
     def create_if_removed(self) -> None:
         """Create the SQLite file again if it is gone, and was to be created at first. Raises StoreError."""
         file = self.backend.file if isinstance(self.backend, SQLite) else None
-        if self._creates and file is not None and file.current() is None:
+        if self._creates and file is not None and file.current_inode() is None:
             file.may_create = True
-            _check_schema(self, create=True)
+            _ensure_schema(self, create=True)
 
     def close(self) -> None:
         """Close every connection."""
@@ -122,13 +122,13 @@ class Store:
         if self.read_only:
             raise StoreReadOnly(f"the store {self.where} was opened only for reading")
 
-    def _time(self, query: str) -> int:
+    def _database_time(self, query: str) -> int:
         with self.reading() as connection:
             return int(connection.exec_driver_sql(query).scalar_one())
 
-    def _positions(self) -> Positions:
+    def _stream_positions(self) -> Positions:
         with self.reading() as connection:
-            return [(name, position) for name, position in connection.exec_driver_sql(HEADS)]
+            return [(name, position) for name, position in connection.exec_driver_sql(HEADS_SQL)]
 
 
 class SchemaVersions(NamedTuple):
@@ -151,7 +151,7 @@ def open_store(
     """
     store = Store(fspath(location), create=create, durable=durable, read_only=read_only)
     try:
-        _check_schema(store, create=create)
+        _ensure_schema(store, create=create)
     except BaseException:
         store.close()
         raise
@@ -161,39 +161,39 @@ def open_store(
 def upgrade_store(location: str) -> SchemaVersions:
     """Upgrade the tables at `location` and return the versions from before. Raises StoreError."""
     with closing(Store(location, create=True)) as store:
-        found = _revision(store)
+        found = _read_schema_revision(store)
         if found != schema_revision.REVISION:
-            _upgrade(store, fresh=found is None)
+            _upgrade_schema(store, fresh=found is None)
     return SchemaVersions(found, schema_revision.REVISION)
 
 
 def schema_versions(location: str) -> SchemaVersions:
     """The revision of the store at `location`, which is not changed. Raises StoreError."""
     with closing(Store(location, create=False, read_only=True)) as store:
-        return SchemaVersions(_revision(store), schema_revision.REVISION)
+        return SchemaVersions(_read_schema_revision(store), schema_revision.REVISION)
 
 
-def takes_caches(location: str) -> bool:
+def can_write_caches(location: str) -> bool:
     """Whether a reader may open the store for writing: it is current, not read-only, and on no full disk.
 
     Raises StoreError.
     """
     with closing(Store(location, create=False, read_only=True)) as store:
         path = sqlite_path(store.url) if isinstance(store.backend, SQLite) else None
-        is_unwritable = path is not None and (is_protected(path) or is_disk_full(path))
-        return _revision(store) == schema_revision.REVISION and not is_unwritable
+        is_unwritable = path is not None and (is_write_protected(path) or is_disk_full(path))
+        return _read_schema_revision(store) == schema_revision.REVISION and not is_unwritable
 
 
-def _backend(url: URL, *, create: bool, durable: bool, read_only: bool) -> Backend:
+def _create_backend(url: URL, *, create: bool, durable: bool, read_only: bool) -> Backend:
     if url.get_backend_name() == "sqlite":
-        _check_path(sqlite_path(url), create=create)
+        _check_path_exists(sqlite_path(url), create=create)
         return SQLite(url, durable=durable, read_only=read_only)
     from ganger.store.databases.postgres import PostgreSQL
 
     return PostgreSQL(url, durable=durable)
 
 
-def _check_path(path: Path | None, *, create: bool) -> None:
+def _check_path_exists(path: Path | None, *, create: bool) -> None:
     if path is None or path.exists():
         return
     if not create:
@@ -205,37 +205,37 @@ def _check_path(path: Path | None, *, create: bool) -> None:
         raise StoreMissing(f"folder {path.parent} does not exist: create it first")
 
 
-def _check_schema(store: Store, *, create: bool) -> None:
-    found = _revision(store)
-    if found == schema_revision.REVISION:
+def _ensure_schema(store: Store, *, create: bool) -> None:
+    revision = _read_schema_revision(store)
+    if revision == schema_revision.REVISION:
         return
-    if store.read_only and found is not None:
-        schema_revision.require_known(found, store.where)
+    if store.read_only and revision is not None:
+        schema_revision.require_known_revision(revision, store.where)
         with store.reading() as connection:
-            read_as_upgraded(store.backend.reader, connection)
-        store.older_revision = found
+            emulate_current_schema(store.backend.reader, connection)
+        store.older_revision = revision
         return
     if store.url.get_backend_name() != "sqlite":
-        schema_revision.require_known(found, store.where)
+        schema_revision.require_known_revision(revision, store.where)
         raise SchemaOutdated(f"the tables of {store.where} are outdated: run `ganger db upgrade`")
-    if found is None and not create:
+    if revision is None and not create:
         raise StoreMissing(f"the database {store.where} has no store: create one with `ganger apply`")
-    _upgrade(store, fresh=found is None)
-    if found is not None:
+    _upgrade_schema(store, fresh=revision is None)
+    if revision is not None:
         log.warning(
             "upgraded the store %s from schema %s to %s: an older ganger cannot open it any more",
-            *(store.where, found, schema_revision.REVISION),
+            *(store.where, revision, schema_revision.REVISION),
         )
 
 
-def _revision(store: Store) -> str | None:
+def _read_schema_revision(store: Store) -> str | None:
     with store.reading() as connection:
         return schema_revision.current_revision(connection, store.where)
 
 
-def _upgrade(store: Store, *, fresh: bool) -> None:
+def _upgrade_schema(store: Store, *, fresh: bool) -> None:
     if fresh and store.url.get_backend_name() == "sqlite":
-        with store.explaining():
-            prepare_file(store.engine)
+        with store.translate_errors():
+            initialize_file(store.engine)
     with store.writing() as connection:
         schema_revision.upgrade(connection, store.where)

@@ -20,8 +20,7 @@ class FairLock:
         self._queue: deque[tuple[int, threading.Lock]] = deque()
 
     @property
-    def taken(self) -> bool:
-        """Whether a thread has the lock."""
+    def is_locked(self) -> bool:
         return self._owner is not None
 
     def acquire(self, seconds_left: Callable[[], float] | None = None) -> bool:

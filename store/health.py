@@ -12,16 +12,14 @@ from ganger.store.engine import Store
 from ganger.store.errors import StoreUnavailable
 from ganger.store.tables import streams
 
-CHECK_S: Final = 5.0
-"""How often the store is checked."""
+CHECK_INTERVAL_S: Final = 5.0
 
-PATIENCE_S: Final = 15.0
-"""How long a check may take."""
+CHECK_TIMEOUT_S: Final = 15.0
 
 log = logging.getLogger("ganger.store")
 
 
-class Health:
+class HealthChecker:
     """Calls `check`, which raises an error if something is wrong, in a thread until `close`.
 
     `steady` is a clock in seconds.
@@ -33,14 +31,14 @@ class Health:
         self._found: Exception | None = None
         self._checked = steady()
         self._closed = Event()
-        self._thread = Thread(target=self._run, name="store-health", daemon=True)
+        self._thread = Thread(target=self._check_loop, name="store-health", daemon=True)
         self._thread.start()
 
     @property
     def failure(self) -> Exception | None:
         """The current error, None if there is none. Never waits for the store."""
         silent = self._steady() - self._checked
-        if self._found is None and silent > PATIENCE_S:
+        if self._found is None and silent > CHECK_TIMEOUT_S:
             return StoreUnavailable(f"the store has not answered for {silent:.0f} s")
         return self._found
 
@@ -49,18 +47,18 @@ class Health:
         self._closed.set()
         self._thread.join()
 
-    def _run(self) -> None:
+    def _check_loop(self) -> None:
         while True:
-            before, self._found = self._found, self._look()
+            before, self._found = self._found, self._check_once()
             self._checked = self._steady()
             if self._found is not None and before is None:
                 log.error("the store cannot be used: %s", self._found)
             elif self._found is None and before is not None:
                 log.warning("the store can be used again")
-            if self._closed.wait(CHECK_S):
+            if self._closed.wait(CHECK_INTERVAL_S):
                 return
 
-    def _look(self) -> Exception | None:
+    def _check_once(self) -> Exception | None:
         try:
             self._check()
         except Exception as error:  # noqa: BLE001 — after any error, the store cannot be used

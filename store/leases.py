@@ -33,7 +33,7 @@ class Lease:
 
 
 @dataclass(frozen=True, slots=True)
-class LeaseStanding:
+class LeaseStatus:
     """A stream with its head, the epoch of its lease, and the process that holds it, if any."""
 
     stream: str
@@ -43,11 +43,11 @@ class LeaseStanding:
     beat: int | None
 
 
-_BEAT = text(
+_UPSERT_HEARTBEAT = text(
     "INSERT INTO workers (name, beat) VALUES (:name, :beat)"
     " ON CONFLICT (name) DO UPDATE SET beat = excluded.beat"
 )
-_GIVE_BACK = (
+_RELEASE_LEASE = (
     update(streams)
     .where(streams.c.name == bindparam("stream"), streams.c.lease_epoch == bindparam("epoch"))
     .where(streams.c.lease_holder == bindparam("holder"))
@@ -55,27 +55,27 @@ _GIVE_BACK = (
 )
 
 
-_STANDINGS = select(
+_LEASE_STATUSES = select(
     streams.c.name, streams.c.position, streams.c.lease_epoch, streams.c.lease_holder, workers.c.beat
 ).join_from(streams, workers, workers.c.name == streams.c.lease_holder, isouter=True)
 
 
-def unsettled(store: Store) -> list[LeaseStanding]:
+def streams_with_pending_work(store: Store) -> list[LeaseStatus]:
     """The streams with events after the position where they were last settled.
 
     Those of a recorder are left out: their lease is for the scheduler of the real cluster.
     """
     is_recorded = exists().where(recorder_pages.c.stream_id == streams.c.id)
-    query = _STANDINGS.where(streams.c.position != streams.c.settled, ~is_recorded)
+    query = _LEASE_STATUSES.where(streams.c.position != streams.c.settled, ~is_recorded)
     with store.reading() as connection:
-        return [LeaseStanding(*row) for row in connection.execute(query)]
+        return [LeaseStatus(*row) for row in connection.execute(query)]
 
 
-def standing_of(store: Store, stream: str) -> LeaseStanding | None:
-    """How the lease of `stream` stands; None if there is no such stream."""
+def read_lease_status(store: Store, stream: str) -> LeaseStatus | None:
+    """Return None if there is no such stream."""
     with store.reading() as connection:
-        row = connection.execute(_STANDINGS.where(streams.c.name == stream)).one_or_none()
-    return None if row is None else LeaseStanding(*row)
+        row = connection.execute(_LEASE_STATUSES.where(streams.c.name == stream)).one_or_none()
+    return None if row is None else LeaseStatus(*row)
 
 
 def acquire(store: Store, stream: str, holder: str, *, abandoned: int | None = None) -> Lease:
@@ -85,7 +85,7 @@ def acquire(store: Store, stream: str, holder: str, *, abandoned: int | None = N
     """
     with store.writing() as connection:
         row = store.backend.lock_stream(connection, stream)
-        other = _holder(connection, stream)
+        other = _read_lease_holder(connection, stream)
         if other not in (None, holder) and row.lease_epoch != abandoned:
             raise LeaseHeld(stream, holder=other)
         lease = Lease(stream, holder, row.lease_epoch + 1)
@@ -94,25 +94,24 @@ def acquire(store: Store, stream: str, holder: str, *, abandoned: int | None = N
             .where(streams.c.name == stream)
             .values(lease_epoch=lease.epoch, lease_holder=holder)
         )
-        _beat(connection, holder)
+        _upsert_heartbeat(connection, holder)
         if other is not None:
-            _forget(connection, other)
+            _delete_unused_heartbeat(connection, other)
     return lease
 
 
-def beat(store: Store, holder: str) -> None:
-    """Write the heartbeat of the process `holder`."""
+def write_heartbeat(store: Store, holder: str) -> None:
     with store.writing() as connection:
-        _beat(connection, holder)
+        _upsert_heartbeat(connection, holder)
 
 
 def renew(store: Store, lease: Lease) -> None:
     """Write the heartbeat of the holder of `lease`. Raises StaleEpoch if it has lost the lease."""
     with store.writing() as connection:
         current = store.backend.lock_stream(connection, lease.stream).lease_epoch
-        if current != lease.epoch or _holder(connection, lease.stream) != lease.holder:
+        if current != lease.epoch or _read_lease_holder(connection, lease.stream) != lease.holder:
             raise StaleEpoch(lease.stream, epoch=lease.epoch, current=current)
-        _beat(connection, lease.holder)
+        _upsert_heartbeat(connection, lease.holder)
 
 
 def release(store: Store, leases: Mapping[Lease, int]) -> None:
@@ -126,25 +125,25 @@ def release(store: Store, leases: Mapping[Lease, int]) -> None:
         return
     with store.writing() as connection:
         connection.execute(
-            _GIVE_BACK,
+            _RELEASE_LEASE,
             [
                 {"stream": lease.stream, "epoch": lease.epoch, "holder": lease.holder, "until": position}
                 for lease, position in leases.items()
             ],
         )
         for holder in {lease.holder for lease in leases}:
-            _forget(connection, holder)
+            _delete_unused_heartbeat(connection, holder)
 
 
-def _holder(connection: Connection, stream: str) -> str | None:
+def _read_lease_holder(connection: Connection, stream: str) -> str | None:
     return connection.execute(select(streams.c.lease_holder).where(streams.c.name == stream)).scalar()
 
 
-def _beat(connection: Connection, holder: str) -> None:
-    connection.execute(_BEAT, {"name": holder, "beat": getrandbits(62)})
+def _upsert_heartbeat(connection: Connection, holder: str) -> None:
+    connection.execute(_UPSERT_HEARTBEAT, {"name": holder, "beat": getrandbits(62)})
 
 
-def _forget(connection: Connection, holder: str) -> None:
+def _delete_unused_heartbeat(connection: Connection, holder: str) -> None:
     """Delete the heartbeat of a process without leases. Its next heartbeat would add it again."""
     connection.execute(
         delete(workers).where(workers.c.name == holder, ~exists().where(streams.c.lease_holder == holder))

@@ -11,44 +11,45 @@ from sqlalchemy.exc import ArgumentError
 from ganger.domain.kube.locations import shown
 from ganger.store.errors import StoreError
 
-_DATABASE: Final = b"SQLite format 3\0"
+_SQLITE_MAGIC: Final = b"SQLite format 3\0"
 
-_SERVER: Final = re.compile(
+_POSTGRES_LOCATION: Final = re.compile(
     r"postgres(ql)?(\+\w+)?://"
     r"|(?is:\s*(\w+\s*=(.*[\s;])?)?(host|hostaddr|port|dbname|user|password|service|sslmode)\s*=)"
 )
 """A URL of PostgreSQL, or the `key=value` form of libpq."""
 
-_NO_PATH: Final = re.compile(r"(?is)://|^\W*postgres(ql)?(\+\w+)?:|^(?![a-z]:\\)[^/]*:.*@|(password|pwd)\s*=")
+_MISTYPED_SERVER: Final = re.compile(
+    r"(?is)://|^\W*postgres(ql)?(\+\w+)?:|^(?![a-z]:\\)[^/]*:.*@|(password|pwd)\s*="
+)
 """A mistyped location of a server. As the name of a file it could show a password."""
 
 
-def names_store(location: str) -> bool:
+def is_store_location(location: str) -> bool:
     """Whether `location` is a file of SQLite, or looks like the address of a database."""
     path = Path(location)
     if os.path.lexists(path):
-        return is_database(path)
-    return bool(_SERVER.match(location) or _NO_PATH.search(location))
+        return is_sqlite_file(path)
+    return bool(_POSTGRES_LOCATION.match(location) or _MISTYPED_SERVER.search(location))
 
 
-def is_database(path: Path) -> bool:
-    """Whether `path` is a file of SQLite."""
+def is_sqlite_file(path: Path) -> bool:
     if not path.is_file():
         return False
     with path.open("rb") as content:
-        return content.read(len(_DATABASE)) == _DATABASE
+        return content.read(len(_SQLITE_MAGIC)) == _SQLITE_MAGIC
 
 
 def parse_location(location: str) -> URL:
     """The URL for `location`. Raises StoreError, whose message has no password."""
     if not location:
         raise StoreError("the store location is empty: give a path or a database URL")
-    if _SERVER.match(location):
-        from ganger.store.databases.connection_string import server_url
+    if _POSTGRES_LOCATION.match(location):
+        from ganger.store.databases.connection_string import parse_postgres_location
 
-        return server_url(location)
+        return parse_postgres_location(location)
     try:
-        is_path = not _NO_PATH.search(location)
+        is_path = not _MISTYPED_SERVER.search(location)
         url = URL.create("sqlite", database=location) if is_path else make_url(location)
     except (ArgumentError, ValueError):
         raise StoreError(f"{shown(location)!r} is neither a path nor a database URL") from None

@@ -15,7 +15,7 @@ from ganger.domain.errors import CorruptLog, Expired, GangerError, PositionConfl
 from ganger.domain.log.envelope import Draft
 from ganger.store.append import Appended, EventBatch, Guard, PendingAppends
 from ganger.store.beginnings import Beginning, Start
-from ganger.store.chain import Head, StoredEvent
+from ganger.store.chain import LogHead, StoredEvent
 from ganger.store.errors import ConnectionLost, StoreError, StoreRemoved, StoreWentBack
 from ganger.store.rows import KeyUse, StreamRow
 from ganger.store.seen_head import SeenHead
@@ -34,25 +34,24 @@ PAGE: Final = 1000
 """Events that are in memory at the same time during a read."""
 
 HISTORY_PAGE: Final = 2_000
-"""The same for events that are not next to each other in the log."""
+"""The page size for events that are not next to each other in the log."""
 
-BEYOND: Final = 2**63 - 1
+MAX_POSITION: Final = 2**63 - 1
 """A position that no log reaches, the largest that a database supports."""
 
-KNOWN_OBJECTS: Final = 1 << 15
-"""Objects whose ids are kept in memory. If there are more, all are dropped and looked up again. Deleted
-objects count, too, so this bounds what a process keeps of them: about 5 MB."""
+MAX_CACHED_IDS: Final = 1 << 15
+"""The most object ids in the cache, also of deleted objects: about 5 MB. Beyond that, it is cleared."""
 
 AppendOutcome = Appended | GangerError
 """The result of one of several batches."""
 
-_Writing = tuple[StreamRow, list[AppendOutcome]]
+_PendingWrite = tuple[StreamRow, list[AppendOutcome]]
 """The head after an append, and the results of its batches if it succeeds."""
 
-Check = Callable[[Sequence[AppendOutcome]], None]
+OutcomeCheck = Callable[[Sequence[AppendOutcome]], None]
 """Called with the results of all batches before they are durable; raises an error to cancel them."""
 
-Alongside = Callable[["Connection"], None]
+ExtraWrite = Callable[["Connection"], None]
 """Writes more rows in the transaction of an append, while the stream is locked; raises an error to cancel."""
 
 CatchUp = Callable[[], Sequence[EventBatch]]
@@ -72,13 +71,13 @@ class EventLog:
     def __init__(self, store: "Store", stream: str, *, is_followed: bool = False) -> None:
         self.store = store
         self._is_followed = is_followed
-        self._begin(stream)
+        self._init_stream_state(stream)
 
-    def _begin(self, stream: str) -> None:
+    def _init_stream_state(self, stream: str) -> None:
         self.stream = stream
         self.seen = SeenHead(stream)
         self._appending = threading.Lock()
-        self._writing: _Writing | None = None
+        self._writing: _PendingWrite | None = None
         self._locked: tuple[int, Connection] | None = None  # see _read_with
         self._head: StreamRow | None = None  # as last seen; checked when it is used
         self._known: dict[str, int] = {}
@@ -86,20 +85,20 @@ class EventLog:
 
     @cached_property
     def _reader(self) -> "StreamReader":
-        return self.store.reader_of(self.stream)
+        return self.store.stream_reader(self.stream)
 
     @contextmanager
-    def frozen(self) -> Iterator[Self]:
-        """This log as it is now, for a long read by one thread. See `Store.frozen`."""
+    def frozen_view(self) -> Iterator[Self]:
+        """Yield this log as it is now, for a long read by one thread. See `Store.frozen_view`."""
         seen = SeenHead(self.stream)  # of its own: the view does not get what other threads see later
         seen.head, seen.loss = self.seen.head, self.seen.loss
-        with self.store.frozen() as store:
+        with self.store.frozen_view() as store:
             view = copy(self)
             view.store, view.seen = store, seen
             yield view
 
     def is_fork(self) -> bool:
-        """Whether the log went its own way after a position of another one."""
+        """Return whether the log branched off another one."""
         with self.store.reading() as connection:
             return self._reader.is_fork(connection)
 
@@ -145,9 +144,9 @@ class EventLog:
         batches: Sequence[EventBatch],
         *,
         expected: int | None = None,
-        check: Check | None = None,
+        check: OutcomeCheck | None = None,
         catch_up: CatchUp | None = None,
-        alongside: Alongside | None = None,
+        alongside: ExtraWrite | None = None,
     ) -> list[AppendOutcome]:
         """Append independent batches in one transaction; each gets its own result or error.
 
@@ -164,13 +163,13 @@ class EventLog:
                     outcomes = self._append_locked(batches, expected, check, alongside, catch_up=catch_up)
             except ConnectionLost:
                 self._head = None
-                outcomes = self._append_again(batches, expected, check, alongside)
+                outcomes = self._retry_lost_append(batches, expected, check, alongside)
             except BaseException:
                 self._head = None
                 raise
         newest = max((o.last for o in outcomes if isinstance(o, Appended)), default=0)
         if newest:
-            self.store.change_feed.announce(self.stream, newest)
+            self.store.change_feed.announce_append(self.stream, newest)
         return outcomes
 
     def read(self, after: int = 0, until: int | None = None) -> Iterator[StoredEvent]:
@@ -180,40 +179,40 @@ class EventLog:
         the log begins later.
         """
         seen = self.seen.head
-        with self._noting_removal(), self._reading() as connection:
+        with self._record_store_removal(), self._read_transaction() as connection:
             base, head = self._reader.bounds(connection)
-            self._check(connection, seen, head)
+            self._check_not_rewound(connection, seen, head)
             after = after or base.position
             if after < base.position:
-                raise before_beginning(after, base.position)
+                raise before_log_start_error(after, base.position)
             stop = head.position if until is None else min(until, head.position)
-            page = self._page(connection, after, stop)
+            page = self._read_page(connection, after, stop)
         # Events below the head never change, so separate transactions read the same state of the log.
         while after < stop:
-            gap = _first_gap(page, after, stop)
+            gap = _first_missing_position(page, after, stop)
             if gap is not None:
                 yield from page[: gap - after - 1]
                 if gap <= (begins := self.begins_after()):  # it was pruned during this read
-                    raise before_beginning(gap, begins)
+                    raise before_log_start_error(gap, begins)
                 raise CorruptLog("the event is missing", position=gap)
             yield from page
             after = page[-1].position
             if after < stop:
-                with self._reading() as connection:
-                    page = self._page(connection, after, stop)
+                with self._read_transaction() as connection:
+                    page = self._read_page(connection, after, stop)
 
     def get(self, position: int) -> StoredEvent | None:
         """The event at `position`, None if there is none."""
-        return next(iter(self.read_positions([min(position, BEYOND)])), None)
+        return next(iter(self.read_positions([min(position, MAX_POSITION)])), None)
 
     def read_positions(self, positions: Sequence[int]) -> list[StoredEvent]:
         """The events at those of `positions` that exist, in the order of the log."""
         wanted = sorted(set(positions))
-        with self._reading() as connection:
+        with self._read_transaction() as connection:
             return [
                 event
                 for start in range(0, len(wanted), PAGE)
-                for event in self._reader.at_positions(connection, wanted[start : start + PAGE])
+                for event in self._reader.events_at(connection, wanted[start : start + PAGE])
             ]
 
     def history(
@@ -229,7 +228,7 @@ class EventLog:
 
         The cost depends on their number, not on the length of the log.
         """
-        yield from self._pages({"subject": subject}, after, until, limit, newest_first)
+        yield from self._read_matching_events({"subject": subject}, after, until, limit, newest_first)
 
     def histories(self, names: Sequence[str], *, until: int) -> Iterator[tuple[str, StoredEvent]]:
         """The `history` of many different subjects in few queries: each event with its subject.
@@ -243,23 +242,27 @@ class EventLog:
                 for event in self.read_positions(positions[start : start + PAGE]):
                     yield from ((name, event) for name in about[event.position])
 
-    def keys_with(self, kind: str, part: str, *, page: int, newest_first: bool = False) -> Iterator[str]:
-        """The keys with `part` in them of all objects of `kind` which events name.
+    def search_object_keys(
+        self, kind: str, part: str, *, page: int, newest_first: bool = False
+    ) -> Iterator[str]:
+        """Yield the keys that contain `part`, of all objects of `kind` in the log.
 
         A key is `namespace/name`, or `name`. By default the shortest come first. Each query reads all objects
         of this kind. So only the first is for `page` keys, and each further one is for eight times as many.
         """
-        known: set[str] = set()
+        yielded: set[str] = set()
         while True:
             with self.store.reading() as connection:
-                keys = self._reader.keys_with(connection, kind, part, limit=page, newest_first=newest_first)
-            yield from (each for each in keys if each not in known)
+                keys = self._reader.search_object_keys(
+                    connection, kind, part, limit=page, newest_first=newest_first
+                )
+            yield from (each for each in keys if each not in yielded)
             if len(keys) < page:
                 return
-            known.update(keys)
+            yielded.update(keys)
             page *= 8
 
-    def of_type(
+    def events_of_type(
         self,
         type: str,  # noqa: A002 — the word of the envelope
         *,
@@ -272,43 +275,43 @@ class EventLog:
 
         There is an index for `GroupAttempted` and `PodPlaced`. For any other type, the whole range is read.
         """
-        yield from self._pages({"type": type}, after, until, limit, newest_first)
+        yield from self._read_matching_events({"type": type}, after, until, limit, newest_first)
 
     def begins_after(self) -> int:
         """The position before the first event: 0, unless the log is a window of a longer one."""
-        return self.before_first().position
+        return self.head_before_start().position
 
-    def before_first(self) -> Head:
+    def head_before_start(self) -> LogHead:
         """The event before the first one, whose hash the log continues. It moves when the log is pruned."""
-        with self._reading() as connection:
+        with self._read_transaction() as connection:
             return self._reader.bounds(connection)[0]
 
-    def start(self) -> Start | None:
+    def read_start(self) -> Start | None:
         """The State at the start of a window; None for a log from position 1."""
         with self.store.reading() as connection:
-            return self._reader.start(connection)
+            return self._reader.read_start(connection)
 
-    def carried(self) -> Iterator[StoredEvent]:
+    def carried_events(self) -> Iterator[StoredEvent]:
         """The older events at the start of a window, in order."""
         with self.store.reading() as connection:
             base, listed = self._reader.bounds(connection)[0], self._reader.checksums(connection)
-        stored = self._pages({}, 0, base.position, None, newest_first=False)
+        stored = self._read_matching_events({}, 0, base.position, None, newest_first=False)
         return (event for event in stored if listed is None or event.position in listed)
 
     def beginning(self) -> Beginning | None:
         """The State and the older events at the start of a window; None for a log from position 1."""
-        with self.frozen() as now:
-            start = now.start()
+        with self.frozen_view() as now:
+            start = now.read_start()
             if start is None:
                 return None
-            return Beginning(start.head, start.line, [event.line for event in now.carried()])
+            return Beginning(start.head, start.line, [event.line for event in now.carried_events()])
 
-    def head(self) -> Head:
+    def head(self) -> LogHead:
         """The newest event; position 0 if there is none."""
         seen = self.seen.head
-        with self._noting_removal(), self.store.reading() as connection:
+        with self._record_store_removal(), self.store.reading() as connection:
             head = self._reader.head(connection)
-            self._check(connection, seen, head)
+            self._check_not_rewound(connection, seen, head)
             return head
 
     def position_at(self, at: int) -> int:
@@ -337,41 +340,39 @@ class EventLog:
             return None
         if sum(len(b.drafts) for b in batches) > self.store.backend.unlocked_limit:
             return None
-        pending, outcomes = self._plan(self._head, batches, self.store.reading)
+        pending, outcomes = self._prepare_rows(self._head, batches, self.store.reading)
         if not pending:
             return None
         self._writing = pending.head, outcomes
         if not self.store.write_unlocked(pending.rows()):
             return None
-        self._remember(pending)
+        self._cache_head_and_ids(pending)
         return outcomes
 
     def _append_locked(
         self,
         batches: Sequence[EventBatch],
         expected: int | None,
-        check: Check | None,
-        alongside: Alongside | None,
+        check: OutcomeCheck | None,
+        alongside: ExtraWrite | None,
         *,
         catch_up: CatchUp | None = None,
-        lost: _Writing | None = None,
+        lost: _PendingWrite | None = None,
     ) -> list[AppendOutcome]:
         """Append while the stream is locked, unless the events that may have been `lost` are there."""
         with self.store.writing() as connection:
             head = self.store.backend.lock_stream(connection, self.stream)
-            self._check(connection, self.seen.head, Head(head.position, head.hash, head.at_us))
+            self._check_not_rewound(connection, self.seen.head, LogHead(head.position, head.hash, head.at_us))
             if lost is not None:
                 last, outcomes = lost
-                if [each.hash for each in self._reader.at_positions(connection, [last.position])] == [
-                    last.hash
-                ]:
+                if [each.hash for each in self._reader.events_at(connection, [last.position])] == [last.hash]:
                     return outcomes
             if expected is not None and expected != head.position:
                 if catch_up is None:
                     raise PositionConflict(self.stream, expected=expected, head=head.position)
-                with self._read_with(connection):
+                with self._reuse_connection(connection):
                     batches = catch_up()
-            pending, outcomes = self._plan(head, batches, lambda: nullcontext(connection))
+            pending, outcomes = self._prepare_rows(head, batches, lambda: nullcontext(connection))
             if pending:
                 self._writing = pending.head, outcomes
                 self.store.backend.write(connection, pending.rows())
@@ -379,15 +380,15 @@ class EventLog:
                 check(outcomes)
             if alongside is not None:
                 alongside(connection)
-        self._remember(pending)
+        self._cache_head_and_ids(pending)
         return outcomes
 
-    def _append_again(
+    def _retry_lost_append(
         self,
         batches: Sequence[EventBatch],
         expected: int | None,
-        check: Check | None,
-        alongside: Alongside | None,
+        check: OutcomeCheck | None,
+        alongside: ExtraWrite | None,
     ) -> list[AppendOutcome]:
         """Append the events of a lost connection, unless they are there.
 
@@ -403,82 +404,87 @@ class EventLog:
                 f"{error}; check whether the change was made before you try again"
             ) from error
 
-    def _check(self, connection: "Connection", seen: Head, found: Head) -> None:
+    def _check_not_rewound(self, connection: "Connection", seen: LogHead, stored: LogHead) -> None:
         if self._is_followed:
-            self.seen.check(seen, found, partial(self._reader.hash_at, connection))
+            self.seen.check_not_rewound(seen, stored, partial(self._reader.hash_at, connection))
 
     @contextmanager
-    def _noting_removal(self) -> Iterator[None]:
+    def _record_store_removal(self) -> Iterator[None]:
         try:
             yield
         except StoreRemoved as error:
-            raise self.seen.lose(str(error)) from error
+            raise self.seen.record_loss(str(error)) from error
 
     @contextmanager
-    def _read_with(self, connection: "Connection") -> Iterator[None]:
-        """Let this thread read with `connection`. While it holds this one, a second one may not be free."""
+    def _reuse_connection(self, connection: "Connection") -> Iterator[None]:
+        """Let this thread read with `connection`. While it uses this one, a second one may not be free."""
         self._locked = threading.get_ident(), connection
         try:
             yield
         finally:
             self._locked = None
 
-    def _reading(self) -> AbstractContextManager["Connection"]:
-        """A transaction for reading."""
+    def _read_transaction(self) -> AbstractContextManager["Connection"]:
         locked = self._locked
         if locked is None or locked[0] != threading.get_ident():
             return self.store.reading()
         return nullcontext(locked[1])
 
-    def _plan(
-        self, head: StreamRow, batches: Sequence[EventBatch], look: "Look"
+    def _prepare_rows(
+        self, head: StreamRow, batches: Sequence[EventBatch], connect: "OpenConnection"
     ) -> tuple[PendingAppends, list[AppendOutcome]]:
         """The rows for `batches` after `head`, and the result of each batch if they are written."""
-        self._learn(head, batches, look)
-        pending = PendingAppends(self.stream, head, self._known, _StoredHistory(self._reader, head.id, look))
-        return pending, [outcome_of(pending, batch) for batch in batches]
+        self._load_object_ids(head, batches, connect)
+        pending = PendingAppends(
+            self.stream, head, self._known, _StoredHistory(self._reader, head.id, connect)
+        )
+        return pending, [try_append(pending, batch) for batch in batches]
 
-    def _learn(self, head: StreamRow, batches: Sequence[EventBatch], look: "Look") -> None:
+    def _load_object_ids(
+        self, head: StreamRow, batches: Sequence[EventBatch], connect: "OpenConnection"
+    ) -> None:
         """Load the ids of subjects that may have one in the stream and are not in memory."""
-        if len(self._known) > KNOWN_OBJECTS or head.forgotten != self._forgotten:
+        if len(self._known) > MAX_CACHED_IDS or head.forgotten != self._forgotten:
             self._known, self._forgotten = {}, head.forgotten
         if len(self._known) >= head.objects - head.forgotten:
             return  # all ids are in memory, so any other subject is new
         named = {subject for batch in batches for draft in batch.drafts for subject in draft.subjects}
         unknown = sorted(named.difference(self._known))
         if unknown:
-            with look() as connection:
+            with connect() as connection:
                 self._known.update(self.store.backend.object_ids(connection, head.id, unknown))
 
-    def _remember(self, pending: PendingAppends) -> None:
-        """Keep the new ids and the head after a commit, so that the next append need not read them."""
+    def _cache_head_and_ids(self, pending: PendingAppends) -> None:
+        """Call this after a commit, so that the next append need not read them."""
         self._head = pending.head
         self._known.update(pending.new_ids)
-        self.seen.advance(Head(pending.head.position, pending.head.hash, pending.head.at_us))
+        self.seen.advance(LogHead(pending.head.position, pending.head.hash, pending.head.at_us))
 
-    def _page(self, connection: "Connection", after: int, until: int) -> list[StoredEvent]:
+    def _read_page(self, connection: "Connection", after: int, until: int) -> list[StoredEvent]:
         """The next events after `after`, at most `PAGE`, none after `until`."""
-        return [] if after >= until else self._reader.between(connection, after, min(until, after + PAGE))
+        return (
+            [] if after >= until else self._reader.events_between(connection, after, min(until, after + PAGE))
+        )
 
     def _subjects_by_position(self, names: Sequence[str], until: int) -> dict[int, list[str]]:
         about: dict[int, list[str]] = {}
-        with self._reading() as connection:
+        with self._read_transaction() as connection:
             ids = self.store.backend.object_ids(connection, self._reader.stream_id(connection), names)
             named = {object_id: name for name, object_id in ids.items()}
-            for position, object_id in self._reader.positions_of(connection, named, until):
+            for position, object_id in self._reader.event_positions_of(connection, named, until):
                 about.setdefault(position, []).append(named[object_id])
         return about
 
-    def _pages(
+    def _read_matching_events(
         self, what: dict[str, str], after: int, until: int | None, limit: int | None, newest_first: bool
     ) -> Iterator[StoredEvent]:
         """The events with the `subject` or the `type` in `what`, or all events, page by page."""
-        low, high = min(after, BEYOND), BEYOND if until is None else min(until, BEYOND)
+        low, high = min(after, MAX_POSITION), MAX_POSITION if until is None else min(until, MAX_POSITION)
         left = limit
         while left is None or left > 0:
             size = HISTORY_PAGE if left is None else min(HISTORY_PAGE, left)
             with self.store.reading() as connection:
-                page = self._reader.matching(
+                page = self._reader.matching_events(
                     connection, what, after=low, until=high, size=size, newest_first=newest_first
                 )
             yield from page
@@ -491,41 +497,41 @@ class EventLog:
             left = None if left is None else left - size
 
 
-def before_beginning(position: int, begins: int) -> Expired:
+def before_log_start_error(position: int, begins: int) -> Expired:
     """The error for a `position` before a window, whose first event comes after `begins`."""
     return Expired(f"position {position} is not in the log, which begins after position {begins}")
 
 
-Look = Callable[[], AbstractContextManager["Connection"]]
+OpenConnection = Callable[[], AbstractContextManager["Connection"]]
 """Opens a connection for look-ups."""
 
 
 class _StoredHistory:
     """The stored events and keys of the stream `stream_id`."""
 
-    def __init__(self, reader: "StreamReader", stream_id: int, look: Look) -> None:
+    def __init__(self, reader: "StreamReader", stream_id: int, look: OpenConnection) -> None:
         self._reader = reader
         self._stream_id = stream_id
         self._look = look
 
-    def key_use(self, key: str) -> KeyUse | None:
+    def find_idempotency_key(self, key: str) -> KeyUse | None:
         with self._look() as connection:
-            return self._reader.key_use(connection, self._stream_id, key)
+            return self._reader.find_idempotency_key(connection, self._stream_id, key)
 
-    def tail(self, after: int) -> Sequence[StoredEvent]:
+    def events_after(self, after: int) -> Sequence[StoredEvent]:
         with self._look() as connection:
-            return self._reader.tail(connection, self._stream_id, after)
+            return self._reader.events_after(connection, self._stream_id, after)
 
 
-def outcome_of(pending: PendingAppends, batch: EventBatch) -> AppendOutcome:
-    """The result of `batch` as the next one of `pending`."""
+def try_append(pending: PendingAppends, batch: EventBatch) -> AppendOutcome:
+    """Add `batch` to `pending`. Return its result, or the error that refused it."""
     try:
         return pending.append(batch)
     except GangerError as refusal:
         return refusal
 
 
-def _first_gap(page: Sequence[StoredEvent], after: int, until: int) -> int | None:
+def _first_missing_position(page: Sequence[StoredEvent], after: int, until: int) -> int | None:
     """The first position that is missing in `page`, the events after `after`."""
     size = min(until - after, PAGE)
     if len(page) == size and page[-1].position == after + size:

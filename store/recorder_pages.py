@@ -1,4 +1,4 @@
-"""What the recorder of a stream needs to resume, in pages that are committed together with its events.
+"""Stores what a recorder needs to resume, in pages that are committed together with its events.
 
 The pages also fence. A recorder takes over by adding an empty page, whose number is its epoch from then on.
 It may write only while the newest page has its epoch. So a restart never waits for a lease to run out.
@@ -43,15 +43,15 @@ class RecorderPages:
         self._added = self._committed = 0
         self._compress = zstandard.ZstdCompressor(level=1, write_checksum=True).compress
 
-    def begin(self, connection: Connection, *, at: int) -> None:
+    def mark_stream_recorded(self, connection: Connection, *, at: int) -> None:
         """Mark the stream as a recorder's, in the transaction of its first event."""
-        self._lock(connection)
-        self._insert(connection, 0, at, b"")
+        self._lock_stream(connection)
+        self._insert_page(connection, 0, at, b"")
 
     def take_over(self) -> int:
         """Fence off earlier recorders; the time of their last page. Raises Forbidden if there was none."""
         with self._store.writing() as connection:
-            self._lock(connection)
+            self._lock_stream(connection)
             newest = connection.execute(_NEWEST, {"stream": self._stream_id}).one_or_none()
             if newest is None:
                 raise Forbidden(
@@ -59,38 +59,38 @@ class RecorderPages:
                     "choose another name with --cluster"
                 )
             self._epoch = newest.number + 1
-            self._insert(connection, self._epoch, newest.at_us, b"")
+            self._insert_page(connection, self._epoch, newest.at_us, b"")
         self._committed = self._epoch
         return int(newest.at_us)
 
     def read(self) -> Iterator[bytes]:
         """All pages in order, after any transaction of a lost connection has ended."""
         with self._store.writing() as connection:
-            self._lock(connection)
-            self._next_number(connection)
+            self._lock_stream(connection)
+            self._next_page_number(connection)
             bodies = connection.execute(_BODIES, {"stream": self._stream_id}).scalars().all()
         return map(zstandard.ZstdDecompressor().decompress, filter(None, bodies))
 
     def add(self, connection: Connection, *, body: bytes, complete: bool, at: int) -> None:
         """Add a page while `connection` has locked the stream. A `complete` one replaces all others."""
         if self._lease_epoch is not None:
-            self._lock(connection)
-        number = self._added = self._next_number(connection)
+            self._lock_stream(connection)
+        number = self._added = self._next_page_number(connection)
         if complete:
             connection.execute(delete(pages).where(_OF_STREAM), {"stream": self._stream_id})
-        self._insert(connection, number, at, self._compress(body))
+        self._insert_page(connection, number, at, self._compress(body))
 
     def note_commit(self) -> None:
-        """The transaction of the last `add` was committed."""
+        """Record that the transaction of the last `add` was committed."""
         self._committed = self._added
 
-    def _lock(self, connection: Connection) -> None:
+    def _lock_stream(self, connection: Connection) -> None:
         row = self._store.backend.lock_stream(connection, self._stream)
         if self._lease_epoch is not None and self._lease_epoch != row.lease_epoch:
             raise StaleEpoch(self._stream, epoch=self._lease_epoch, current=row.lease_epoch)
         self._stream_id = row.id
 
-    def _next_number(self, connection: Connection) -> int:
+    def _next_page_number(self, connection: Connection) -> int:
         newest = connection.execute(_NEWEST, {"stream": self._stream_id}).one_or_none()
         if newest is None or newest.number < self._committed:
             raise StoreWentBack("it lacks the resourceVersions that were written last")
@@ -100,7 +100,7 @@ class RecorderPages:
             )
         return int(newest.number) + 1
 
-    def _insert(self, connection: Connection, number: int, at: int, body: bytes) -> None:
+    def _insert_page(self, connection: Connection, number: int, at: int, body: bytes) -> None:
         row = {
             "stream_id": self._stream_id,
             "number": number,

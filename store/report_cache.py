@@ -18,9 +18,9 @@ from zlib import crc32
 import zstandard
 from sqlalchemy import ColumnElement, Connection, delete, func, insert, select
 
-from ganger.store.brief_lock import briefly_locked
+from ganger.store.brief_lock import lock_stream_briefly
 from ganger.store.log import PAGE, EventLog
-from ganger.store.snapshots import LEVEL
+from ganger.store.snapshots import ZSTD_LEVEL
 from ganger.store.tables import beginnings, events, streams
 from ganger.store.tables import report_checkpoints as checkpoints
 from ganger.store.tables import report_jobs as jobs
@@ -29,8 +29,8 @@ _MODULUS: Final = 2**32
 """Times are summed modulo this, so that the sum fits in 64 bits."""
 
 
-class Kept(NamedTuple):
-    """What the caller has saved after the event at `position`: its `body`, and the bodies of `jobs`."""
+class CachedReport(NamedTuple):
+    """The checkpoint after the event at `position`: its `body`, and the bodies of `jobs`."""
 
     position: int
     body: bytes
@@ -50,39 +50,39 @@ class ReportCache:
         self._seen: bytes | None = None  # the digest in the store, valid or not
         self._count = self._sum = 0
 
-    def load(self, since: int = 0) -> Kept | None:
+    def load(self, since: int = 0) -> CachedReport | None:
         """The checkpoint, with the jobs whose latest time is not before `since`. None if there is no valid
         one: then `save` begins a new cache. Raises StoreError."""
         with self._log.store.reading() as connection:
             stream_id = _stream_id(connection, self._log)
-            found = connection.execute(
+            saved = connection.execute(
                 select(checkpoints).where(checkpoints.c.stream_id == stream_id)
             ).first()
-            self._seen = None if found is None else found.digest
-            if found is None or found.format != self._format:
+            self._seen = None if saved is None else saved.digest
+            if saved is None or saved.format != self._format:
                 return None
-            counted = jobs.c.stream_id == stream_id, jobs.c.number <= found.jobs
+            counted = jobs.c.stream_id == stream_id, jobs.c.number <= saved.jobs
             sums = select(
                 func.count(), func.coalesce(func.sum(jobs.c.checksum + jobs.c.last_us % _MODULUS), 0)
             )
             count, total = map(int, connection.execute(sums.where(*counted)).one())
-            chain_hash = _hash_at(connection, stream_id, found.position)
-            if (found.jobs, found.digest) != (count, self._digest(chain_hash, count, total, found.body)):
+            chain_hash = _chain_hash_at(connection, stream_id, saved.position)
+            if (saved.jobs, saved.digest) != (count, self._digest(chain_hash, count, total, saved.body)):
                 return None
             wanted = select(jobs.c.checksum, jobs.c.body).where(*counted, jobs.c.last_us >= since)
             rows = connection.execute(wanted).all()
         if any(crc32(body) != checksum for checksum, body in rows):
             return None
         self._count, self._sum = count, total
-        return Kept(found.position, zstandard.decompress(found.body), [body for _, body in rows])
+        return CachedReport(saved.position, zstandard.decompress(saved.body), [body for _, body in rows])
 
-    def count(self, since: int) -> int:
-        """About how many jobs `load` gives for `since`. Raises StoreError."""
+    def estimate_job_count(self, since: int) -> int:
+        """Estimate how many jobs `load` returns for `since`. Raises StoreError."""
         with self._log.store.reading() as connection:
             own = jobs.c.stream_id == _stream_id(connection, self._log)
             return connection.scalar(select(func.count()).where(own, jobs.c.last_us >= since)) or 0
 
-    def start_over(self) -> None:
+    def discard_loaded(self) -> None:
         """Let the next `save` replace what `load` has found."""
         self._count = self._sum = 0
 
@@ -97,9 +97,9 @@ class ReportCache:
         ]
         count = self._count + len(new)
         total = self._sum + sum(crc32(job) + max(last, 0) % _MODULUS for last, job in new)
-        body = zstandard.compress(body, LEVEL)
+        body = zstandard.compress(body, ZSTD_LEVEL)
         digest = self._digest(chain_hash, count, total, body)
-        with briefly_locked(self._log) as connection:
+        with lock_stream_briefly(self._log) as connection:
             stream_id = _stream_id(connection, self._log)
             own = checkpoints.c.stream_id == stream_id
             begins = connection.scalar(
@@ -109,7 +109,7 @@ class ReportCache:
             if (begins or 0, stored) != (self._begins, self._seen):
                 return False
             if rows:
-                _delete_jobs(connection, stream_id, jobs.c.number.between(self._count + 1, count))
+                _delete_job_rows(connection, stream_id, jobs.c.number.between(self._count + 1, count))
                 connection.execute(insert(jobs).values(stream_id=stream_id), rows)
             connection.execute(delete(checkpoints).where(own))
             row = {
@@ -128,7 +128,7 @@ class ReportCache:
         return hashlib.sha256(chain_hash + numbers + body).digest()
 
 
-def delete_unused_jobs(log: EventLog) -> None:
+def delete_unused_job_rows(log: EventLog) -> None:
     """Delete the rows that no checkpoint counts, from the last one down. Raises StoreError."""
     while True:
         with log.store.reading() as connection:
@@ -140,18 +140,18 @@ def delete_unused_jobs(log: EventLog) -> None:
             )
         if last is None:
             return
-        with briefly_locked(log) as connection:
-            _delete_jobs(connection, stream_id, unused & (jobs.c.number > last - PAGE))
+        with lock_stream_briefly(log) as connection:
+            _delete_job_rows(connection, stream_id, unused & (jobs.c.number > last - PAGE))
 
 
 def _stream_id(connection: Connection, log: EventLog) -> int:
     return connection.scalar(select(streams.c.id).where(streams.c.name == log.stream)) or 0
 
 
-def _hash_at(connection: Connection, stream_id: int, position: int) -> bytes:
+def _chain_hash_at(connection: Connection, stream_id: int, position: int) -> bytes:
     query = select(events.c.hash).where(events.c.stream_id == stream_id, events.c.position == position)
     return connection.scalar(query) or b""
 
 
-def _delete_jobs(connection: Connection, stream_id: int, which: ColumnElement[bool]) -> None:
+def _delete_job_rows(connection: Connection, stream_id: int, which: ColumnElement[bool]) -> None:
     connection.execute(delete(jobs).where(jobs.c.stream_id == stream_id, which))

@@ -24,7 +24,7 @@ class StreamRow(msgspec.Struct, frozen=True):
     lease_epoch: int = 0
     forgotten: int = 0
 
-    def moved(self, *, position: int, chain_hash: bytes, at_us: int, objects: int) -> "StreamRow":
+    def with_head(self, *, position: int, chain_hash: bytes, at_us: int, objects: int) -> "StreamRow":
         """The row after events up to `position`."""
         return replace(self, position=position, hash=chain_hash, at_us=at_us, objects=objects)
 
@@ -43,7 +43,7 @@ KeyRow = tuple[int, str, int, int, bytes]
 
 
 class Rows(msgspec.Struct, frozen=True):
-    """What one transaction adds to `stream`: `before` and `after` are its head."""
+    """The rows that one transaction adds to `stream`: `before` and `after` are its head."""
 
     stream: str
     before: StreamRow
@@ -65,7 +65,7 @@ class KeyUse(NamedTuple):
 
 
 class Sample(NamedTuple):
-    """`body` is what the caller knows of the cluster between the event at `position` and the next one.
+    """The caller's data (`body`) about the cluster between the event at `position` and the next one.
 
     `at` and `next_at` are the times of the two events, in microseconds.
     """

@@ -1,10 +1,10 @@
 """Samples: small facts about the past, each for the time between two events that follow each other.
 
 A chart of the past needs the same few numbers for many moments. To fold the log for each of them would take
-too long, and so would a snapshot for each. So the numbers are kept, a few hundred bytes for each moment.
+too long, and so would a snapshot for each. So the numbers are stored, a few hundred bytes for each moment.
 
 As snapshots are, samples are a cache: what is missing is computed again from the log. A sample counts only if
-its `digest` is that of what it says and of the log's hash at its position.
+its `digest` is that of its content and of the log's hash at its position.
 """
 
 import hashlib
@@ -44,7 +44,8 @@ class Samples:
                 )
             ).all()
             rows = [
-                self._row(stream_id, by_position[position], chain_hash) for position, chain_hash in hashes
+                self._build_row(stream_id, by_position[position], chain_hash)
+                for position, chain_hash in hashes
             ]
             connection.execute(
                 delete(samples).where(samples.c.stream_id == stream_id, samples.c.position.in_(positions))
@@ -75,7 +76,7 @@ class Samples:
             found = [(Sample(*row[:4]), row.digest, row.hash) for row in connection.execute(query)]
         return [sample for sample, digest, chain_hash in found if _digest(sample, chain_hash) == digest]
 
-    def _row(self, stream_id: int, sample: Sample, chain_hash: bytes) -> dict[str, int | bytes]:
+    def _build_row(self, stream_id: int, sample: Sample, chain_hash: bytes) -> dict[str, int | bytes]:
         return {
             "stream_id": stream_id,
             "position": sample.position,

@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from alembic.script import ScriptDirectory
 
 REVISION: Final = "0010"
-"""The newest migration; a test holds it equal to what Alembic finds."""
+"""The newest migration; a test compares it with what Alembic finds."""
 
 _SCRIPTS = Path(__file__).resolve().parent.parent / "migrations"
 _versions = table(VERSION_TABLE, column("version_num"))
@@ -47,9 +47,11 @@ def stored_revision(connection: Connection) -> str | None:
     return connection.execute(select(_versions.c.version_num)).scalar()
 
 
-def require_known(revision: str | None, where: str) -> None:
+def require_known_revision(revision: str | None, where: str) -> None:
     """Raise SchemaNewer if this program has no migration for `revision`."""
-    if revision is not None and revision not in {script.revision for script in _scripts().walk_revisions()}:
+    if revision is not None and revision not in {
+        script.revision for script in _alembic_scripts().walk_revisions()
+    }:
         raise SchemaNewer(
             f"the store {where} was made by a newer ganger (schema {revision}, this one knows {REVISION}):"
             " upgrade ganger"
@@ -65,13 +67,13 @@ def upgrade(connection: Connection, where: str) -> None:
 
     if connection.dialect.name == "postgresql":
         connection.exec_driver_sql("SELECT pg_advisory_xact_lock(%s)", (_UPGRADE_LOCK,))
-    require_known(current_revision(connection, where), where)
-    config = _config()
+    require_known_revision(current_revision(connection, where), where)
+    config = _alembic_config()
     config.attributes["connection"] = connection
     command.upgrade(config, "head")
 
 
-def _config() -> "Config":
+def _alembic_config() -> "Config":
     from alembic.config import Config
 
     config = Config()
@@ -79,10 +81,10 @@ def _config() -> "Config":
     return config
 
 
-def _scripts() -> "ScriptDirectory":
+def _alembic_scripts() -> "ScriptDirectory":
     from alembic.script import ScriptDirectory
 
-    return ScriptDirectory.from_config(_config())
+    return ScriptDirectory.from_config(_alembic_config())
 
 
 # Reads the tables of an older schema as if they were upgraded, without changing them.
@@ -92,37 +94,38 @@ def _scripts() -> "ScriptDirectory":
 # write, and works on a standby and behind a connection pooler. A migration that changes rows needs more here.
 
 
-def read_as_upgraded(engine: Engine, connection: Connection) -> None:
+def emulate_current_schema(engine: Engine, connection: Connection) -> None:
     """Let all later queries of `engine` see today's tables in the database of `connection`."""
-    stand_ins = ", ".join(_stand_ins(connection))
+    stand_ins = ", ".join(_compatibility_ctes(connection))
 
-    def with_stand_ins(statement: str, parameters: object, **_: object) -> tuple[str, object]:
+    def prepend_ctes(statement: str, parameters: object, **_: object) -> tuple[str, object]:
         if statement.lstrip().startswith("SELECT"):
             statement = f"WITH {stand_ins} {statement}"
         return statement, parameters
 
     if stand_ins:
-        event.listen(engine, "before_cursor_execute", with_stand_ins, retval=True, named=True)
+        event.listen(engine, "before_cursor_execute", prepend_ctes, retval=True, named=True)
 
 
-def _stand_ins(connection: Connection) -> list[str]:
+def _compatibility_ctes(connection: Connection) -> list[str]:
     inspector, quote = inspect(connection), connection.dialect.identifier_preparer.quote
     stored = set(inspector.get_table_names())
     schema = "main." if connection.dialect.name == "sqlite" else ""  # or SQLite takes it for a recursion
-    found = []
+    ctes = []
     for name, wanted in metadata.tables.items():
         has = {column["name"] for column in inspector.get_columns(name)} if name in stored else set()
         if not has.issuperset(wanted.columns.keys()):
             columns = ", ".join(
                 quote(column.name)
                 if column.name in has
-                else f"CAST({_default(column)} AS {column.type.compile(connection.dialect).split()[0]})"
+                else f"CAST({_default_value_sql(column)} AS "
+                f"{column.type.compile(connection.dialect).split()[0]})"
                 f" AS {quote(column.name)}"
                 for column in wanted.columns
             )
-            found.append(f"{name} AS (SELECT {columns} {f'FROM {schema}{name}' if has else 'WHERE 1 = 0'})")
-    return found
+            ctes.append(f"{name} AS (SELECT {columns} {f'FROM {schema}{name}' if has else 'WHERE 1 = 0'})")
+    return ctes
 
 
-def _default(column: Column[Any]) -> str:
+def _default_value_sql(column: Column[Any]) -> str:
     return str(column.server_default.arg) if isinstance(column.server_default, DefaultClause) else "NULL"

@@ -1,15 +1,15 @@
 """Notices a store that goes back: after a failover to a standby that was behind, a restore, or a removal.
 
 The hash of an event covers all events before it. So a log has everything that a process has read or written
-if, and only if, it still has the newest of those events. The length of the log does not tell: another process
-may have filled the lost positions again.
+if, and only if, it still has the newest of those events. The length of the log does not show it: another
+process may have filled the lost positions again.
 """
 
 import logging
 from collections.abc import Callable
 from threading import Lock
 
-from ganger.store.chain import EMPTY_HEAD, Head
+from ganger.store.chain import EMPTY_HEAD, LogHead
 from ganger.store.errors import StoreWentBack
 
 log = logging.getLogger("ganger.store")
@@ -25,24 +25,28 @@ class SeenHead:
         self._stream = stream
         self._lock = Lock()
 
-    def check(self, seen: Head, found: Head, hash_at: Callable[[int], bytes | None]) -> None:
-        """Raise StoreWentBack unless the log that ends with `found` has `seen`.
+    def check_not_rewound(
+        self, seen: LogHead, stored: LogHead, hash_at: Callable[[int], bytes | None]
+    ) -> None:
+        """Raise StoreWentBack unless the log that ends with `stored` contains `seen`.
 
         `seen` is `head` from before the transaction began: other threads may have seen later commits since.
         `hash_at` is called only if another process has appended. A pruned event cannot be compared.
         """
         self.raise_if_lost()
-        if found.position < seen.position:
-            raise self.lose(f"its log ends at position {found.position}, but had reached {seen.position}")
-        there: bytes | None = found.hash
-        if found.position > seen.position > 0:
+        if stored.position < seen.position:
+            raise self.record_loss(
+                f"its log ends at position {stored.position}, but had reached {seen.position}"
+            )
+        there: bytes | None = stored.hash
+        if stored.position > seen.position > 0:
             there = hash_at(seen.position)
         if seen.position and there not in (None, seen.hash):
-            raise self.lose(f"its log has another event at position {seen.position} than before")
-        self.advance(found)
+            raise self.record_loss(f"its log has another event at position {seen.position} than before")
+        self.advance(stored)
 
-    def advance(self, head: Head) -> None:
-        """`head` is committed, and continues what was seen."""
+    def advance(self, head: LogHead) -> None:
+        """Move on to `head`, which is committed and continues what was seen."""
         with self._lock:
             self.head = max(self.head, head)
 
@@ -50,8 +54,8 @@ class SeenHead:
         if self.loss is not None:
             raise StoreWentBack(self.loss)
 
-    def lose(self, sign: str) -> StoreWentBack:
-        """The error for a store that has gone back, as `sign` shows. The first one is logged."""
+    def record_loss(self, sign: str) -> StoreWentBack:
+        """Record that the store went back, as `sign` shows, and return the error. The first is logged."""
         with self._lock:
             if self.loss is None:
                 self.loss = f"the store of cluster {self._stream!r} went back (failover or restore?): {sign}"

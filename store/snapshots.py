@@ -8,8 +8,8 @@ snapshot or none. So nothing is repaired here, and a snapshot counts only if thr
 - its `chain_hash` is the hash of the log's event at its position. This hash depends on every event up to
   there, so the body was folded from this log, not from one that has been replaced by a backup.
 
-The newest few are kept for the next start, and of the older ones the last of every `spacing` positions. So
-any past state costs a fold of little more than `spacing` events, and a long log needs few snapshots.
+The newest few are retained for the next start, and of the older ones the last of every `spacing` positions.
+So any past state costs a fold of little more than `spacing` events, and a long log needs few snapshots.
 """
 
 import hashlib
@@ -23,7 +23,7 @@ from ganger.store.engine import Store
 from ganger.store.errors import StoreError
 from ganger.store.tables import beginnings, events, snapshots, streams
 
-LEVEL: Final = 1
+ZSTD_LEVEL: Final = 1
 """The fastest level of zstd; snapshots compress well at any."""
 
 
@@ -35,8 +35,8 @@ class Snapshot(msgspec.Struct, frozen=True):
     body: bytes
 
 
-class Loaded(msgspec.Struct, frozen=True):
-    """The snapshot that was found, if any; `notes` say which others were ignored, and why."""
+class LoadedSnapshot(msgspec.Struct, frozen=True):
+    """The snapshot that was found, if any; `notes` list the ignored ones, with reasons."""
 
     snapshot: Snapshot | None
     notes: list[str] = msgspec.field(default_factory=list)
@@ -65,7 +65,7 @@ class Snapshots:
 
         Raises StoreError, also if the stream has no event at `position`.
         """
-        compressed = zstandard.ZstdCompressor(level=LEVEL).compress(body)
+        compressed = zstandard.ZstdCompressor(level=ZSTD_LEVEL).compress(body)
         with self._store.writing() as connection:
             stream_id = self._stream_id(connection)
             if stream_id is None:
@@ -81,9 +81,9 @@ class Snapshots:
                     body=compressed,
                 )
             )
-            self._delete(connection, stream_id, self._superfluous(connection, stream_id))
+            self._delete(connection, stream_id, self._unneeded_positions(connection, stream_id))
 
-    def load(self, at_or_before: int | None = None) -> Loaded:
+    def load(self, at_or_before: int | None = None) -> LoadedSnapshot:
         """The newest valid snapshot, not after `at_or_before`.
 
         Invalid ones on the way there are noted, and deleted if the store can be written. All of another
@@ -94,36 +94,36 @@ class Snapshots:
         with self._store.reading() as connection:
             stream_id = self._stream_id(connection)
             if stream_id is None:
-                return Loaded(None)
-            found = None
+                return LoadedSnapshot(None)
+            snapshot = None
             for position in self._positions(connection, stream_id, at_or_before):
-                row = connection.execute(_with_event(stream_id, position)).one()
-                fault = self._fault(row)
+                row = connection.execute(_snapshot_query(stream_id, position)).one()
+                fault = self._describe_fault(row)
                 if fault is None:
-                    found = Snapshot(
+                    snapshot = Snapshot(
                         position, row.chain_hash, zstandard.ZstdDecompressor().decompress(row.body)
                     )
                     break
                 if row.format == self._format:
                     notes.append(f"snapshot at position {position} ignored: {fault}")
-                elif (outdated := self._outdated()) not in notes:
+                elif (outdated := self._outdated_format_note()) not in notes:
                     notes.append(outdated)
                 bad.append(position)
         if bad and not self._store.read_only:
-            notes += self._discard(stream_id, bad)
-        return Loaded(found, notes)
+            notes += self._try_delete_invalid(stream_id, bad)
+        return LoadedSnapshot(snapshot, notes)
 
-    def inspect(self, position: int) -> tuple[bytes | None, str | None]:
+    def read_and_check(self, position: int) -> tuple[bytes | None, str | None]:
         """The body of the snapshot at `position`, or else what is wrong with it; neither if it has another
         format. Nothing is deleted."""
         with self._store.reading() as connection:
             stream_id = self._stream_id(connection)
-            row = connection.execute(_with_event(stream_id or 0, position)).one_or_none()
+            row = connection.execute(_snapshot_query(stream_id or 0, position)).one_or_none()
         if row is None:
             return None, "it was deleted"
         if row.format != self._format:
             return None, None
-        fault = self._fault(row)
+        fault = self._describe_fault(row)
         if fault is not None:
             return None, fault
         return zstandard.ZstdDecompressor().decompress(row.body), None
@@ -134,7 +134,7 @@ class Snapshots:
             stream_id = self._stream_id(connection)
             return [] if stream_id is None else self._positions(connection, stream_id, None)
 
-    def _outdated(self) -> str:
+    def _outdated_format_note(self) -> str:
         advice = ": `ganger db upgrade` replaces them, which makes reading faster"
         return f"snapshots of another version of ganger were ignored{advice if self._store.read_only else ''}"
 
@@ -150,8 +150,8 @@ class Snapshots:
             query = query.where(snapshots.c.position <= at_or_before)
         return list(connection.execute(query.order_by(snapshots.c.position.desc())).scalars())
 
-    def _fault(self, row: Row[int, bytes, bytes, bytes, bytes]) -> str | None:
-        """What is wrong with a snapshot, None if nothing is."""
+    def _describe_fault(self, row: Row[int, bytes, bytes, bytes, bytes]) -> str | None:
+        """Return None if the snapshot is valid."""
         if row.format != self._format:
             return f"it has format {row.format}, not {self._format}"
         if hashlib.sha256(row.body).digest() != row.digest:
@@ -160,17 +160,16 @@ class Snapshots:
             return "it belongs to another log"
         return None
 
-    def _superfluous(self, connection: Connection, stream_id: int) -> list[int]:
-        """The positions of the snapshots that are not needed any more."""
+    def _unneeded_positions(self, connection: Connection, stream_id: int) -> list[int]:
         positions = self._positions(connection, stream_id, None)
-        kept = set(positions[: self._newest])
+        retained = set(positions[: self._newest])
         spans: set[int] = set()
         for position in positions:
             span = position // self._spacing
             if span not in spans:
                 spans.add(span)
-                kept.add(position)
-        return [position for position in positions if position not in kept]
+                retained.add(position)
+        return [position for position in positions if position not in retained]
 
     def _delete(self, connection: Connection, stream_id: int, positions: list[int]) -> None:
         if positions:
@@ -180,7 +179,7 @@ class Snapshots:
                 )
             )
 
-    def _discard(self, stream_id: int, positions: list[int]) -> list[str]:
+    def _try_delete_invalid(self, stream_id: int, positions: list[int]) -> list[str]:
         try:
             with self._store.writing() as connection:
                 self._delete(connection, stream_id, positions)
@@ -189,8 +188,8 @@ class Snapshots:
         return []
 
 
-def _with_event(stream_id: int, position: int) -> Select[int, bytes, bytes, bytes, bytes]:
-    """A snapshot with the hash of the event at its position; that is None if there is no such event."""
+def _snapshot_query(stream_id: int, position: int) -> Select[int, bytes, bytes, bytes, bytes]:
+    """Select a snapshot with the hash of the event at its position, or None if there is no such event."""
     same = and_(events.c.stream_id == snapshots.c.stream_id, events.c.position == snapshots.c.position)
     return (
         select(

@@ -6,10 +6,10 @@ from typing import Final, NamedTuple
 
 from sqlalchemy import ColumnElement, Connection, Select, and_, bindparam, case, func, select
 
-from ganger.store.beginning_rows import read_checksums, read_origin, read_start
+from ganger.store.beginning_rows import read_checksums, read_fork_origin, read_start
 from ganger.store.beginnings import Start
-from ganger.store.chain import EMPTY_HEAD, Head, StoredEvent
-from ganger.store.retention.stored_lines import unpacked
+from ganger.store.chain import EMPTY_HEAD, LogHead, StoredEvent
+from ganger.store.retention.stored_lines import decompress_events
 from ganger.store.rows import KeyUse
 from ganger.store.tables import beginnings, events, idempotency, objects, recorder_pages, streams, subjects
 
@@ -23,20 +23,20 @@ _PAGE = _TAIL.where(events.c.position <= bindparam("until"))
 _AT_POSITIONS = _IN_ORDER.where(events.c.position.in_(bindparam("positions", expanding=True)))
 
 
-class _Scattered(NamedTuple):
-    """A page of events that are not next to each other in the log, oldest or newest first."""
+class _PageQueries(NamedTuple):
+    """Queries for a page of events that are not adjacent in the log, oldest or newest first."""
 
     forward: Select[int, str, int, bytes, bytes]
     backward: Select[int, str, int, bytes, bytes]
 
 
-def _scattered(query: Select[int, str, int, bytes, bytes], position: ColumnElement[int]) -> _Scattered:
+def _page_queries(query: Select[int, str, int, bytes, bytes], position: ColumnElement[int]) -> _PageQueries:
     """The pages of `query`, for which an index has the order of `position`."""
     page = query.where(position > bindparam("after"), position <= bindparam("until")).limit(bindparam("size"))
-    return _Scattered(page.order_by(position), page.order_by(position.desc()))
+    return _PageQueries(page.order_by(position), page.order_by(position.desc()))
 
 
-_OF_SUBJECT: Final = _scattered(
+_OF_SUBJECT: Final = _page_queries(
     _EVENTS.join_from(
         objects,
         subjects,
@@ -50,10 +50,10 @@ _OF_SUBJECT: Final = _scattered(
     subjects.c.position,
 )
 # The type must be in the statement, or the database does not use the partial index.
-_OF_TYPE: Final = _scattered(
+_OF_TYPE: Final = _page_queries(
     _EVENTS.where(events.c.type == bindparam("type", literal_execute=True)), events.c.position
 )
-_ANY: Final = _scattered(_EVENTS, events.c.position)
+_ANY: Final = _page_queries(_EVENTS, events.c.position)
 _OF_OBJECTS = select(subjects.c.position, subjects.c.object_id).where(
     subjects.c.stream_id == bindparam("stream_id"),
     subjects.c.object_id.in_(bindparam("ids", expanding=True)),
@@ -91,41 +91,43 @@ class StreamReader:
             self._id = connection.scalar(select(streams.c.id).where(streams.c.name == self._stream))
         return self._id or 0
 
-    def head(self, connection: Connection) -> Head:
+    def head(self, connection: Connection) -> LogHead:
         row = connection.execute(_HEAD, {"stream": self._stream}).one_or_none()
         if row is None:
             return EMPTY_HEAD
         self._id = row.id
-        return Head(row.position, row.hash, row.at_us)
+        return LogHead(row.position, row.hash, row.at_us)
 
-    def bounds(self, connection: Connection) -> tuple[Head, Head]:
+    def bounds(self, connection: Connection) -> tuple[LogHead, LogHead]:
         """The event before the first one, and the newest."""
         row = connection.execute(_BOUNDS, {"stream": self._stream}).one_or_none()
         if row is None:
             return EMPTY_HEAD, EMPTY_HEAD
-        return EMPTY_HEAD if row[3] is None else Head._make(row[3:]), Head._make(row[:3])
+        return EMPTY_HEAD if row[3] is None else LogHead._make(row[3:]), LogHead._make(row[:3])
 
     def hash_at(self, connection: Connection, position: int) -> bytes | None:
-        """None if the event is not there, and is not the last one before the beginning."""
+        """Return None if the event is missing, and is not the last one before the beginning."""
         return connection.execute(_HASH_AT, {"stream": self._stream, "position": position}).scalar()
 
     def time_at(self, connection: Connection, position: int) -> int | None:
-        """In microseconds; None if the event is not there."""
+        """Return the event's time in microseconds; None if the event is missing."""
         own = events.c.stream_id == self.stream_id(connection)
         return connection.scalar(select(events.c.at_us).where(own, events.c.position == position))
 
-    def between(self, connection: Connection, after: int, until: int) -> list[StoredEvent]:
-        return _fetch(connection, _PAGE, stream_id=self.stream_id(connection), after=after, until=until)
+    def events_between(self, connection: Connection, after: int, until: int) -> list[StoredEvent]:
+        return _fetch_events(
+            connection, _PAGE, stream_id=self.stream_id(connection), after=after, until=until
+        )
 
-    def tail(self, connection: Connection, stream_id: int, after: int) -> list[StoredEvent]:
-        """For an append, which has the id in the head that it continues."""
-        return _fetch(connection, _TAIL, stream_id=stream_id, after=after)
+    def events_after(self, connection: Connection, stream_id: int, after: int) -> list[StoredEvent]:
+        """Read events for an append, which has `stream_id` from the head that it continues."""
+        return _fetch_events(connection, _TAIL, stream_id=stream_id, after=after)
 
-    def at_positions(self, connection: Connection, positions: Sequence[int]) -> list[StoredEvent]:
+    def events_at(self, connection: Connection, positions: Sequence[int]) -> list[StoredEvent]:
         stream_id = self.stream_id(connection)
-        return _fetch(connection, _AT_POSITIONS, stream_id=stream_id, positions=list(positions))
+        return _fetch_events(connection, _AT_POSITIONS, stream_id=stream_id, positions=list(positions))
 
-    def matching(
+    def matching_events(
         self,
         connection: Connection,
         what: Mapping[str, str],
@@ -138,17 +140,22 @@ class StreamReader:
         """At most `size` events with the `subject` or the `type` in `what`; any events if it is empty."""
         query = _OF_SUBJECT if "subject" in what else _OF_TYPE if "type" in what else _ANY
         bounds = {"stream_id": self.stream_id(connection), "after": after, "until": until, "size": size}
-        return _fetch(connection, query.backward if newest_first else query.forward, **what, **bounds)
+        return _fetch_events(connection, query.backward if newest_first else query.forward, **what, **bounds)
 
-    def positions_of(self, connection: Connection, ids: Iterable[int], until: int) -> list[tuple[int, int]]:
+    def event_positions_of(
+        self, connection: Connection, ids: Iterable[int], until: int
+    ) -> list[tuple[int, int]]:
         """Position and object id for each event up to `until` about one of the objects with `ids`."""
         asked = {"stream_id": self.stream_id(connection), "ids": list(ids), "until": until}
         return [(position, object_id) for position, object_id in connection.execute(_OF_OBJECTS, asked)]
 
-    def keys_with(
+    def search_object_keys(
         self, connection: Connection, kind: str, part: str, *, limit: int, newest_first: bool
     ) -> list[str]:
-        """The first of `EventLog.keys_with`. It reads all objects of `kind`."""
+        """Return the first `limit` keys of `EventLog.search_object_keys`.
+
+        This reads all objects of `kind`.
+        """
         key = func.substr(objects.c.subject, len(kind) + 2)
         query = (
             select(key)
@@ -159,7 +166,7 @@ class StreamReader:
         )
         return list(connection.scalars(query.limit(limit)))
 
-    def key_use(self, connection: Connection, stream_id: int, key: str) -> KeyUse | None:
+    def find_idempotency_key(self, connection: Connection, stream_id: int, key: str) -> KeyUse | None:
         """The batch that was appended with the idempotency `key`, None if there is none."""
         query = (
             select(idempotency.c.first, idempotency.c.last, idempotency.c.digest, events.c.hash)
@@ -174,9 +181,9 @@ class StreamReader:
         return None if row is None else KeyUse._make(row)
 
     def is_fork(self, connection: Connection) -> bool:
-        return read_origin(connection, self._stream) is not None
+        return read_fork_origin(connection, self._stream) is not None
 
-    def start(self, connection: Connection) -> Start | None:
+    def read_start(self, connection: Connection) -> Start | None:
         found = read_start(connection, self._stream)
         return None if found is None else found[0]
 
@@ -191,10 +198,10 @@ class StreamReader:
         return connection.scalar(times.order_by(recorder_pages.c.number.desc()).limit(1))
 
 
-def _fetch(
+def _fetch_events(
     connection: Connection, query: Select[int, str, int, bytes, bytes], **parameters: object
 ) -> list[StoredEvent]:
-    """The events of `query`.
+    """Run `query`, and return its events with plain lines.
 
     The time to read a log depends on the work per row. So events are made from the driver's tuples, without
     SQLAlchemy's rows.
@@ -202,7 +209,7 @@ def _fetch(
     result = connection.execute(query, parameters)
     rows = result.cursor.fetchall()
     result.close()
-    return unpacked(list(map(_as_event, rows)))
+    return decompress_events(list(map(_as_event, rows)))
 
 
 _as_event: Callable[[Iterable[object]], StoredEvent] = partial(tuple.__new__, StoredEvent)

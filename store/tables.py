@@ -101,7 +101,7 @@ snapshots = Table(
     Column("position", BigInteger, primary_key=True, autoincrement=False),
     Column("format", Integer, nullable=False),  # of what is in the body, the caller's number
     Column("chain_hash", LargeBinary, nullable=False),  # of the event at `position`
-    Column("digest", LargeBinary, nullable=False),  # sha256 of the body as kept
+    Column("digest", LargeBinary, nullable=False),  # sha256 of the body as stored
     Column("body", LargeBinary, nullable=False),  # zstd
 )
 

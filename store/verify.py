@@ -10,9 +10,9 @@ from sqlalchemy import func, select
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import Envelope, decode_line
 from ganger.domain.log.hash_chain import GENESIS, chained_hash
-from ganger.store.beginning_rows import read_checksums, read_origin, read_start
+from ganger.store.beginning_rows import read_checksums, read_fork_origin, read_start
 from ganger.store.beginnings import checksum_of
-from ganger.store.chain import EMPTY_HEAD, ChainChecker, Head, StoredEvent
+from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, StoredEvent
 from ganger.store.errors import StoreDamaged
 from ganger.store.log import EventLog
 from ganger.store.tables import events, objects, streams, subjects
@@ -23,7 +23,7 @@ Progress = Callable[[int], None]
 _REPORT_EVERY: Final = 10_000
 
 
-def verify(log: EventLog, *, deep: bool = False, progress: Progress | None = None) -> Head:
+def verify_log(log: EventLog, *, deep: bool = False, progress: Progress | None = None) -> LogHead:
     """Check where the log begins and every event, and return the head.
 
     Each hash is computed again over the stored bytes. Positions, batches and times must be in order, the
@@ -34,9 +34,9 @@ def verify(log: EventLog, *, deep: bool = False, progress: Progress | None = Non
     A log that was cut short together with its head still passes. To detect that, compare the head hash with
     one that was noted before.
     """
-    with log.frozen() as now:
-        claimed, last = _claimed_and_last(now)
-        index = _SubjectIndex(now) if deep else None
+    with log.frozen_view() as now:
+        claimed, last = _read_head_and_last_position(now)
+        index = _SubjectIndexChecker(now) if deep else None
         checker = ChainChecker(check_beginning(now, None if index is None else index.add))
         try:
             for event in now.read(checker.head.position, claimed.position):
@@ -46,24 +46,24 @@ def verify(log: EventLog, *, deep: bool = False, progress: Progress | None = Non
                 if progress is not None and event.position % _REPORT_EVERY == 0:
                     progress(event.position)
         except StoreDamaged as error:
-            raise _damaged(log, checker.head.position, claimed.position, error) from error
+            raise _unreadable_event_error(log, checker.head.position, claimed.position, error) from error
         _check_head(checker.head, claimed, last)
-        _check_origin(now)
+        _check_fork_origin(now)
         if index is not None:
             index.check(claimed.position)
     return claimed
 
 
-def verify_up_to(log: EventLog, position: int) -> Head:
+def verify_up_to(log: EventLog, position: int) -> LogHead:
     """Check where the log begins and the events up to `position`; return the last. Raises CorruptLog."""
-    with log.frozen() as now:
+    with log.frozen_view() as now:
         checker = ChainChecker(check_beginning(now))
         for event in now.read(checker.head.position, position):
             checker.check(event)
     return checker.head
 
 
-def _claimed_and_last(log: EventLog) -> tuple[Head, int]:
+def _read_head_and_last_position(log: EventLog) -> tuple[LogHead, int]:
     """The head according to the stream's row, and the position of the last event."""
     stream = select(streams.c.id, streams.c.position, streams.c.hash, streams.c.at_us).where(
         streams.c.name == log.stream
@@ -73,17 +73,17 @@ def _claimed_and_last(log: EventLog) -> tuple[Head, int]:
         if row is None:
             return EMPTY_HEAD, 0
         last = select(func.max(events.c.position)).where(events.c.stream_id == row.id)
-        return Head(row.position, row.hash, row.at_us), connection.execute(last).scalar() or 0
+        return LogHead(row.position, row.hash, row.at_us), connection.execute(last).scalar() or 0
 
 
-def _check_origin(log: EventLog) -> None:
+def _check_fork_origin(log: EventLog) -> None:
     """Check that a fork and its parent have the same event where it was forked. Raises CorruptLog."""
     with log.store.reading() as connection:
-        origin = read_origin(connection, log.stream)
+        origin = read_fork_origin(connection, log.stream)
     if origin is None or origin.position == 0:
         return
     for stream in (log, EventLog(log.store, origin.parent)):
-        base = stream.before_first()
+        base = stream.head_before_start()
         if base.position > origin.position:
             continue  # the event was pruned
         if base.position == origin.position:
@@ -99,8 +99,11 @@ def _check_origin(log: EventLog) -> None:
             )
 
 
-def check_beginning(log: EventLog, take: Callable[[Envelope], None] | None = None) -> Head:
-    """The event before the first of a frozen log. `take` gets the carried events. Raises CorruptLog."""
+def check_beginning(log: EventLog, on_carried: Callable[[Envelope], None] | None = None) -> LogHead:
+    """Verify the start of a frozen log, and return the head before its first event.
+
+    `on_carried` gets the carried events. Raises CorruptLog.
+    """
     with log.store.reading() as connection:
         found, checksums = read_start(connection, log.stream), read_checksums(connection, log.stream)
     if found is None:
@@ -114,7 +117,7 @@ def check_beginning(log: EventLog, take: Callable[[Envelope], None] | None = Non
             position=head.position,
         )
     digest = chained_hash(GENESIS, start.line)
-    for event in log.carried():
+    for event in log.carried_events():
         digest = chained_hash(digest, event.line)
         intact = (
             digest == event.hash if checksums is None else checksums.pop(event.position) == checksum_of(event)
@@ -123,9 +126,9 @@ def check_beginning(log: EventLog, take: Callable[[Envelope], None] | None = Non
             raise CorruptLog(
                 "the hash does not match the line and the hash before it", position=event.position
             )
-        envelope = _envelope_of(event)
-        if take is not None:
-            take(envelope)
+        envelope = _checked_envelope(event)
+        if on_carried is not None:
+            on_carried(envelope)
     if checksums:
         raise CorruptLog("the event is missing", position=min(checksums))
     if digest != start_hash:
@@ -133,7 +136,7 @@ def check_beginning(log: EventLog, take: Callable[[Envelope], None] | None = Non
     return head
 
 
-def _envelope_of(event: StoredEvent) -> Envelope:
+def _checked_envelope(event: StoredEvent) -> Envelope:
     """The envelope of a carried event, which must agree with its row. Raises CorruptLog."""
     envelope = decode_line(event.line)
     if (envelope.position, envelope.kind, envelope.at) != (event.position, event.type, event.at):
@@ -141,7 +144,7 @@ def _envelope_of(event: StoredEvent) -> Envelope:
     return envelope
 
 
-def _check_head(reached: Head, claimed: Head, last: int) -> None:
+def _check_head(reached: LogHead, claimed: LogHead, last: int) -> None:
     if last > claimed.position:
         raise CorruptLog(
             f"there is an event after the head, which is at position {claimed.position}",
@@ -162,8 +165,8 @@ def _check_head(reached: Head, claimed: Head, last: int) -> None:
         )
 
 
-def _damaged(log: EventLog, after: int, until: int, error: StoreDamaged) -> CorruptLog:
-    """The first event that the database cannot read. Pages are read whole, so events are tried one by one."""
+def _unreadable_event_error(log: EventLog, after: int, until: int, error: StoreDamaged) -> CorruptLog:
+    """Find the first unreadable event by trying each, since pages are read whole. Return its error."""
     for position in range(after + 1, until + 1):
         try:
             if log.get(position) is not None:
@@ -174,14 +177,14 @@ def _damaged(log: EventLog, after: int, until: int, error: StoreDamaged) -> Corr
     return CorruptLog(f"cannot be read: {error}", position=after + 1)
 
 
-class _SubjectIndex:
+class _SubjectIndexChecker:
     """Collects what the index by subject should contain, and compares it with what it contains."""
 
     def __init__(self, log: EventLog) -> None:
         self._log = log
         self._positions = array("q")
         self._objects = array("q")
-        self._ids = self._read_ids()
+        self._ids = self._read_object_ids()
 
     def add(self, envelope: Envelope) -> None:
         """Note the subjects of an event. Raises CorruptLog if one is unknown."""
@@ -194,30 +197,30 @@ class _SubjectIndex:
 
     def check(self, until: int) -> None:
         """Compare up to position `until`. Raises CorruptLog at the first difference."""
-        named, forgotten = self._count_named()
+        named, forgotten = self._read_object_counts()
         indexed = max(len(self._ids) + forgotten if forgotten else 0, max(self._ids.values(), default=0))
         if named != indexed:
             raise CorruptLog(f"the stream has {named} objects, the index has {indexed}", position=until)
         wanted = _sorted_pairs(self._positions, self._objects)
-        found = _sorted_pairs(*self._read_entries(until))
-        shorter = min(len(wanted), len(found))
-        differs = np.flatnonzero((wanted[:shorter] != found[:shorter]).any(axis=1))
+        stored = _sorted_pairs(*self._read_entries(until))
+        shorter = min(len(wanted), len(stored))
+        differs = np.flatnonzero((wanted[:shorter] != stored[:shorter]).any(axis=1))
         if len(differs):
-            position = int(min(wanted[differs[0], 0], found[differs[0], 0]))
-        elif len(wanted) != len(found):
-            longer = wanted if len(wanted) > shorter else found
+            position = int(min(wanted[differs[0], 0], stored[differs[0], 0]))
+        elif len(wanted) != len(stored):
+            longer = wanted if len(wanted) > shorter else stored
             position = int(longer[shorter, 0])
         else:
             return
         raise CorruptLog("the index by subject differs from the subjects of the line", position=position)
 
-    def _count_named(self) -> tuple[int, int]:
+    def _read_object_counts(self) -> tuple[int, int]:
         query = select(streams.c.objects, streams.c.forgotten).where(streams.c.name == self._log.stream)
         with self._log.store.reading() as connection:
             named, forgotten = connection.execute(query).one_or_none() or (0, 0)
         return named, forgotten
 
-    def _read_ids(self) -> dict[str, int]:
+    def _read_object_ids(self) -> dict[str, int]:
         query = (
             select(objects.c.subject, objects.c.id)
             .join(streams, streams.c.id == objects.c.stream_id)

@@ -55,7 +55,7 @@ def export(served: Existing, since: Since = None, until: Until = None) -> Respon
     begin, end = whole_batches(cluster.log, first and first.position, last and last.position)
     if end is not None and end < begin:
         raise bad_value("until", until, f"must not be before since, {since}")
-    with cluster.log.frozen() as frozen:
+    with cluster.log.frozen_view() as frozen:
         check_beginning(frozen)
     # The events are read in short transactions, so a slow client does not hold back the database.
     _, lines = exported_lines(cluster.log, beginning=beginning_at(cluster, begin), until=end)

@@ -30,7 +30,7 @@ def newest_decisions(
     cluster: Cluster, *, after: int = 0, until: int | None, limit: int | None = None
 ) -> Iterator[StoredEvent]:
     """What ganger decided, newest first: its attempts, and its advice where another scheduler decides."""
-    attempts = cluster.log.of_type(ATTEMPT, after=after, until=until, limit=limit, newest_first=True)
+    attempts = cluster.log.events_of_type(ATTEMPT, after=after, until=until, limit=limit, newest_first=True)
     if not cluster.is_observed:
         return attempts
     advice = cluster.log.history(ALL_ADVICE, after=after, until=until, limit=limit, newest_first=True)

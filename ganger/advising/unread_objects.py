@@ -30,7 +30,7 @@ def unread_nodes(cluster: Cluster, state: State) -> UnreadNodes | None:
     A list has all Nodes or none: a Pod in it that runs on another Node has outlived that one.
     """
     if not state.node_records and not any(
-        cluster.log.of_type(NodeAdded.__name__, until=state.position, limit=1)
+        cluster.log.events_of_type(NodeAdded.__name__, until=state.position, limit=1)
     ):
         advice = "" if is_forbidden(state, NODE) else f". {_SAVE_NODES}"
         return UnreadNodes(f"no Node was read{advice}", all_of_them=True)
@@ -50,7 +50,7 @@ def has_read_pods(cluster: Cluster, state: State) -> bool:
         return True
     is_refused = any(lack.startswith(f"{POD.resource} could not") for lack in state.observed.lacks)
     is_listed = _has_asked_server(state) and not is_refused
-    return is_listed or any(cluster.log.of_type(PodAdded.__name__, until=state.position, limit=1))
+    return is_listed or any(cluster.log.events_of_type(PodAdded.__name__, until=state.position, limit=1))
 
 
 def was_read(cluster: Cluster, state: State, subject: str) -> bool:

@@ -16,7 +16,7 @@ from ganger.domain.errors import CorruptLog
 from ganger.store.errors import BadArchive
 
 if TYPE_CHECKING:
-    from ganger.store.chain import Head
+    from ganger.store.chain import LogHead
 
 _PIECE = 1 << 20
 
@@ -90,7 +90,7 @@ def check_empty(settings: Settings) -> None:
             raise StreamNotEmpty(settings.cluster, newest)
 
 
-def import_exported(settings: Settings, path: Path) -> "Head":
+def import_exported(settings: Settings, path: Path) -> "LogHead":
     """Import an exported log, after all its events were validated."""
     from ganger.cli.open_cluster import opened, save_snapshots
     from ganger.replay.exporting.validate_log import validate

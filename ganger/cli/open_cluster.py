@@ -10,7 +10,7 @@ from ganger.cli.errors import CannotDo
 from ganger.cli.settings import Settings
 from ganger.domain.errors import GangerError
 from ganger.store.catalog import stream_names
-from ganger.store.engine import Store, open_store, takes_caches
+from ganger.store.engine import Store, can_write_caches, open_store
 from ganger.store.errors import StoreError, StoreMissing
 from ganger.store.log import EventLog
 from ganger.worker.clocks import Clock, SystemClock, VirtualClock
@@ -98,7 +98,7 @@ def opened(
 def may_keep_caches(settings: Settings) -> bool:
     """Whether a question may open the store for writing. It must not upgrade tables that others still use."""
     try:
-        return settings.observed is None and takes_caches(settings.store)
+        return settings.observed is None and can_write_caches(settings.store)
     except StoreError:  # opening it for reading says why
         return False
 

@@ -8,8 +8,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 
 from ganger.cli.errors import CannotDo
-from ganger.store.disks import NO_SPACE, is_disk_full
-from ganger.store.location import is_database
+from ganger.store.disks import NO_SPACE_ERRNOS, is_disk_full
+from ganger.store.location import is_sqlite_file
 
 
 @contextmanager
@@ -31,7 +31,7 @@ def whole_or_not_at_all(file: Path, *, private: bool = False) -> Iterator[Path]:
                 error.filename = str(file)
             raise
         return
-    if is_database(file):  # a wrong argument must not destroy a store
+    if is_sqlite_file(file):  # a wrong argument must not destroy a store
         raise CannotDo(f"{file} is a database: give another file name")
     target = file.resolve()
     part = target.with_name(f".part-{file.name}")  # the ending of the given name decides on compression
@@ -46,7 +46,7 @@ def whole_or_not_at_all(file: Path, *, private: bool = False) -> Iterator[Path]:
             part.replace(target)
         except BaseException as error:
             # An error of `write` names no file, and may be that of a temporary file on another disk.
-            if isinstance(error, OSError) and error.errno in NO_SPACE and is_disk_full(part):
+            if isinstance(error, OSError) and error.errno in NO_SPACE_ERRNOS and is_disk_full(part):
                 error.filename = error.filename or str(file)
             part.unlink(missing_ok=True)
             raise

@@ -23,7 +23,7 @@ from ganger.history.history import attempt_of, ends_pod, events_of
 from ganger.history.times.moments import Moment
 from ganger.history.wait import WaitInState, deleted_since, holder_of, merged, wait_in
 from ganger.store.chain import StoredEvent
-from ganger.store.log import ATTEMPT, BEYOND
+from ganger.store.log import ATTEMPT, MAX_POSITION
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import manifest_in, record_of
 
@@ -134,7 +134,7 @@ class _LastWait(NamedTuple):
 
 
 class _Held(NamedTuple):
-    """Pods of one owner on nodes, until a time in microseconds, `BEYOND` if they are still there."""
+    """Pods of one owner on nodes, until a time in microseconds, `MAX_POSITION` if they are still there."""
 
     workload: str | None
     pods: Occupants
@@ -189,11 +189,11 @@ def _wait_at(state: State, kind: Kind, key: str) -> _LastWait | None:
 
 
 def _end(cluster: Cluster, pod: str, started: int, until: Moment) -> int:
-    """When a Pod that started at a time ended; `BEYOND` if it had not ended at `until`."""
+    """When a Pod that started at a time ended; `MAX_POSITION` if it had not ended at `until`."""
     for stored in cluster.log.history(pod, until=until.position):
         if stored.at >= started and ends_pod(EVENT_READER.decode_event(stored.type, stored.line).payload):
             return stored.at
-    return BEYOND
+    return MAX_POSITION
 
 
 def _together(held: Sequence[_Held]) -> list[_Held]:
@@ -213,6 +213,6 @@ def _together(held: Sequence[_Held]) -> list[_Held]:
 
 
 def _told(held: _Held) -> NodesHeld:
-    until = None if held.until == BEYOND else rfc3339_micro(held.until)
+    until = None if held.until == MAX_POSITION else rfc3339_micro(held.until)
     holder = holder_of(held.workload, held.pods, held.resource)
     return NodesHeld(**asdict(holder), created=rfc3339_micro(held.pods.created), until=until)

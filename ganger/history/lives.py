@@ -73,7 +73,9 @@ def events_below(log: EventLog, composite: str, until: int) -> Iterator[StoredEv
     """
     children: dict[str, dict[str, set[int]]] = {}
     for kind in (POD_GROUP.name, COMPOSITE_POD_GROUP.name):
-        for stored in (each for each in log.of_type(f"{kind}Added", until=until) if _PARENT in each.line):
+        for stored in (
+            each for each in log.events_of_type(f"{kind}Added", until=until) if _PARENT in each.line
+        ):
             added = EVENT_READER.decode_event(stored.type, stored.line).payload
             assert isinstance(added, ev.Added)
             group = read_group(added.object, kind, arrival=0, created_us=0)

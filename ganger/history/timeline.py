@@ -25,7 +25,7 @@ from ganger.history.gaps import gap_notes
 from ganger.history.history import events_of
 from ganger.history.holding import SCHEDULED, AttemptInTime, NodesHeld, attempts_among, story_of
 from ganger.history.times.moments import Moment, begins_at
-from ganger.store.log import BEYOND
+from ganger.store.log import MAX_POSITION
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 from ganger.worker.past_totals import TotalsBetween
@@ -207,7 +207,7 @@ def life_of(
     """`since` and `until`, where they are None the first and the last event about an object. The end stays
     None if it waits."""
     subject = f"{kind.name}/{key}"
-    base = cluster.log.before_first()
+    base = cluster.log.head_before_start()
     oldest = Moment(base.position, base.at)  # older events are carried: the log has no State for them
     (first,) = cluster.log.history(subject, limit=1)
     if until is None:
@@ -317,7 +317,7 @@ class _Folded:
         state = self._state
         state = cluster.state_at(position) if state is None else cluster.advance_state(state, position)
         following = log.get(position + 1)
-        next_at = BEYOND if following is None else following.at
+        next_at = MAX_POSITION if following is None else following.at
         self._state = state
         self._last = TotalsBetween(position, state.at, next_at, totals_of(state))
         if following is not None and position:

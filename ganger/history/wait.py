@@ -252,7 +252,9 @@ def deleted_since(
 
 def _bound(log: EventLog, wait: WaitInState, after: int) -> tuple[list[_Start], bool]:
     """What ganger has bound since position `after`. The bindings of an attempt follow it in its batch."""
-    attempts = log.of_type(ATTEMPT, after=after, until=wait.until, limit=MOST_STARTS, newest_first=True)
+    attempts = log.events_of_type(
+        ATTEMPT, after=after, until=wait.until, limit=MOST_STARTS, newest_first=True
+    )
     entities: dict[int, str] = {}
     read = 0
     for stored in attempts:
@@ -279,7 +281,9 @@ def _placed(log: EventLog, wait: WaitInState, after: int) -> tuple[list[_Start],
     """What another scheduler has bound since position `after`."""
     starts = []
     read = 0
-    for stored in log.of_type(PLACEMENT, after=after, until=wait.until, limit=MOST_STARTS, newest_first=True):
+    for stored in log.events_of_type(
+        PLACEMENT, after=after, until=wait.until, limit=MOST_STARTS, newest_first=True
+    ):
         read += 1
         placed = EVENT_READER.decode_event(stored.type, stored.line).payload
         assert isinstance(placed, PodPlaced)

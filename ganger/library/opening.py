@@ -11,7 +11,7 @@ from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, DEFAULT_STOR
 from ganger.domain.nodes.plugins.installed import load_with
 from ganger.library.arguments import StrPath, quietly
 from ganger.library.opened_cluster import OpenedCluster
-from ganger.store.location import names_store
+from ganger.store.location import is_store_location
 from ganger.worker.load_plugins import load_installed_plugin
 
 
@@ -61,7 +61,7 @@ def _settings(
         raise CannotDo("give either a file or a store, or context= or kubeconfig= for a running cluster")
     if "" in places:
         raise CannotDo("source: the path is empty")
-    if len(places) == 1 and names_store(places[0]):
+    if len(places) == 1 and is_store_location(places[0]):
         return Settings(places[0], DEFAULT_CLUSTER if cluster is None else cluster)
     if cluster is not None:
         raise CannotDo(f"cluster={cluster!r} names a cluster in a store, and the source is no store")

@@ -13,7 +13,7 @@ from typing import Final
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import SECOND
 from ganger.sources.api_server.errors import ClusterError
-from ganger.store.clock_skew import JUMP_US, TOLERANCE_US, how_far_from
+from ganger.store.clock_skew import JUMP_US, TOLERANCE_US, describe_clock_skew
 from ganger.store.errors import ClockWrong
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
@@ -86,7 +86,7 @@ class ClockCheck:
         server = wall if told is None else told - clock.steady()
         if abs(wall - server) > TOLERANCE_US:
             skew = wall - server if wall > server else wall - server - SECOND  # not "39d" for 40 days
-            self._problem = how_far_from("API server", skew) + ": correct it"
+            self._problem = describe_clock_skew("API server", skew) + ": correct it"
             self._again_at = clock.steady() + AGAIN_US
             clock.pin(own if abs(own - server) <= TOLERANCE_US else server)
         else:

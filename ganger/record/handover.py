@@ -11,7 +11,7 @@ from ganger.domain.state.state import State
 from ganger.record.arrivals import Arrival
 from ganger.record.obstacles import Obstacle
 from ganger.record.writer import Reconciler
-from ganger.store.leases import UNSETTLED, acquire, release, standing_of
+from ganger.store.leases import UNSETTLED, acquire, read_lease_status, release
 from ganger.worker.cluster import Cluster
 from ganger.worker.peers import TTL_S, Peers, new_process_name
 
@@ -58,14 +58,14 @@ def refuse_while_scheduled(cluster: Cluster) -> None:
     store, stream, observed = cluster.log.store, cluster.log.stream, cluster.state.observed
     if observed is None or not observed.schedules:
         return
-    first, peers = standing_of(store, stream), Peers()
+    first, peers = read_lease_status(store, stream), Peers()
     if first is None or first.holder is None:
         return
     if not peers.has_gone(first.holder, first.beat):
         log.warning("waiting up to %.0fs to see whether the scheduler of this record still runs", TTL_S)
     while not peers.has_gone(first.holder, first.beat):
         time.sleep(LOOK_S)
-        found = standing_of(store, stream)
+        found = read_lease_status(store, stream)
         if found is None or found.holder is None:
             return
         if (found.epoch, found.beat) != (first.epoch, first.beat):

@@ -155,7 +155,9 @@ class RecordWriter:
         cluster = self._cluster
         if not cluster.log.head().position:
             with suppress(Unfoldable):  # another process was faster
-                cluster.append_observed([first], partial(self._pages.begin, at=cluster.clock.now()))
+                cluster.append_observed(
+                    [first], partial(self._pages.mark_stream_recorded, at=cluster.clock.now())
+                )
                 return True
         cluster.refresh()
         return False

@@ -93,7 +93,7 @@ class StoredLog:
 
     def beginning(self) -> Start | None:
         """The State at which it begins, if not at position 1."""
-        return self.log.start()
+        return self.log.read_start()
 
     def events(self) -> Iterator[StoredEvent]:
         """All events, oldest first."""
@@ -101,7 +101,7 @@ class StoredLog:
 
     def attempts(self) -> Iterator[StoredEvent]:
         """The GroupAttempted events, oldest first."""
-        return self.log.of_type(ATTEMPT, after=self.log.begins_after())
+        return self.log.events_of_type(ATTEMPT, after=self.log.begins_after())
 
 
 class ArchivedLog:
@@ -343,7 +343,7 @@ class _Replay:
             assert self._snapshots is not None
             if position != stored.position:
                 continue
-            body, fault = self._snapshots.inspect(position)
+            body, fault = self._snapshots.read_and_check(position)
             if body is None and fault is None:
                 continue
             self._compared += 1

@@ -100,7 +100,9 @@ def _work(cluster: Cluster, since: int) -> int:
     cache = ReportCache(log, begins=begins, format=FORMAT)
     with suppress(StoreError):  # the projection then does without the cache
         if pods <= MOST_WORK and (kept := cache.load(LATEST + 1)) is not None:
-            return log.head().position - kept.position + pods + cache.count(since) // _ROWS_AN_EVENT
+            return (
+                log.head().position - kept.position + pods + cache.estimate_job_count(since) // _ROWS_AN_EVENT
+            )
     return log.head().position - begins + pods
 
 

@@ -28,7 +28,7 @@ from ganger.report.rows import Capacity, JobRow, Period, Projection
 from ganger.report.tracker import FORMAT, JobTracker
 from ganger.store.errors import StoreError
 from ganger.store.log import EventLog
-from ganger.store.report_cache import Kept, ReportCache
+from ganger.store.report_cache import CachedReport, ReportCache
 from ganger.worker.cluster import Cluster
 from ganger.worker.folded_log import first_state
 from ganger.worker.listed_cluster import ListedCluster
@@ -133,7 +133,7 @@ def _caught_up(cluster: Cluster, begins: int, since: int, stop: Callable[[], boo
         _note(cluster, f"the cache of reports was not read: {error}")
     resumed = None if kept is None else _resumed(cluster, kept, stop)
     if resumed is None:
-        cache.start_over()
+        cache.discard_loaded()
     tracker, jobs, capacity = resumed or (JobTracker(cluster, first_state(log)), [], [])
     state, head = tracker.state, log.head().position
     while True:
@@ -161,7 +161,7 @@ def _until(stop: Callable[[], bool], events: Iterable[Event]) -> Iterator[Event]
 
 
 def _resumed(
-    cluster: Cluster, kept: Kept, stop: Callable[[], bool]
+    cluster: Cluster, kept: CachedReport, stop: Callable[[], bool]
 ) -> tuple[JobTracker, list[JobRow], list[Capacity]] | None:
     """None if the cache has another form than its format says."""
     steps, _, saved = kept.body.partition(b"\n")

@@ -17,7 +17,7 @@ from ganger.record.handover import LOOK_S
 from ganger.record.obstacles import Obstacle, obstacle_of
 from ganger.store.engine import Store
 from ganger.store.errors import LeaseHeld, StaleEpoch, StoreError
-from ganger.store.leases import UNSETTLED, Lease, acquire, release, renew, standing_of
+from ganger.store.leases import UNSETTLED, Lease, acquire, read_lease_status, release, renew
 from ganger.worker.peers import TTL_S, Peers
 from ganger.worker.pool import HEARTBEAT_INTERVAL_S
 
@@ -118,7 +118,7 @@ class Candidate:
 
         A standby must know whether it could write. So now and then it locks the stream, as a write does.
         """
-        found, began = standing_of(self._store, self._stream), self._steady()
+        found, began = read_lease_status(self._store, self._stream), self._steady()
         holder, beat, epoch = (None, None, None) if found is None else (found.holder, found.beat, found.epoch)
         try:
             if holder is not None and holder != self._name and not self._peers.has_gone(holder, beat):

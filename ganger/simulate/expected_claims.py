@@ -35,7 +35,7 @@ def check_claims(cluster: Cluster, expected: Mapping[str, Any]) -> Iterator[str]
 
 
 def _names_in_log(cluster: Cluster) -> Iterator[str]:
-    for added in list(cluster.log.of_type(ResourceClaimAdded.__name__)):
+    for added in list(cluster.log.events_of_type(ResourceClaimAdded.__name__)):
         yield from _names(cluster.manifest_at(added.position))
 
 

@@ -29,7 +29,7 @@ from ganger.simulate.expected_claims import (
     check_volume,
 )
 from ganger.store.engine import Store
-from ganger.store.files.compression import read_whole
+from ganger.store.files.compression import read_whole_file
 from ganger.why.question import why
 from ganger.worker import podgc
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
@@ -92,7 +92,7 @@ def find_scenarios(paths: Iterable[Path]) -> Iterator[Scenario]:
 def read_scenario(path: Path) -> Scenario:
     """The scenario in `path`. Raises BadScenario if it is not valid."""
     with path.open("rb") as file:
-        documents = read_documents(read_whole(file, str(path)), str(path), letters_are_text=True)
+        documents = read_documents(read_whole_file(file, str(path)), str(path), letters_are_text=True)
     body = documents[0].value if len(documents) == 1 else None
     if not isinstance(body, dict) or not isinstance(body.get("steps"), list) or "name" not in body:
         raise BadScenario(f"{path}: must have `name` and a list of `steps`")

@@ -14,8 +14,8 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import so_many
 from ganger.domain.log.events import Event, GroupAttempted, PodAdded
 from ganger.replay.replay import ArchivedLog, Source, StoredLog
-from ganger.store.chain import EMPTY_HEAD, Head
-from ganger.store.files.archive import event_row, header_line, start_rows
+from ganger.store.chain import EMPTY_HEAD, LogHead
+from ganger.store.files.archive import format_event_line, format_header_line, format_start_lines
 from ganger.testing.differences import Difference
 from ganger.testing.lines import events_of, manifest_in
 from ganger.testing.own_plugins import OwnPlugin, own_plugins
@@ -83,12 +83,14 @@ def saved(source: Source) -> Path:
     beginning = source.log.beginning() if isinstance(source, StoredLog) else None
     events = list(source.events())
     head = EMPTY_HEAD if beginning is None else beginning.head
-    head = Head(events[-1].position, events[-1].hash, events[-1].at) if events else head
+    head = LogHead(events[-1].position, events[-1].hash, events[-1].at) if events else head
     folder = Path(os.environ.get(FOLDER_VARIABLE) or _temporary_folder()).absolute()
     folder.mkdir(parents=True, exist_ok=True)
     file = folder / f"{head.hash.hex()[:12]}.jsonl"
-    rows = (event_row(each.hash, each.line) for each in events)
-    file.write_bytes(b"".join((header_line("test", beginning, head), *start_rows(beginning), *rows)))
+    rows = (format_event_line(each.hash, each.line) for each in events)
+    file.write_bytes(
+        b"".join((format_header_line("test", beginning, head), *format_start_lines(beginning), *rows))
+    )
     return file
 
 

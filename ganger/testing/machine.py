@@ -37,7 +37,7 @@ from ganger.replay.replay import StoredLog
 from ganger.store.engine import Store
 from ganger.store.errors import CommitConflict
 from ganger.store.snapshots import Snapshots
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from ganger.testing.actions import Action, Apply, ConfigureScheduler, Wait, perform
 from ganger.testing.determinism import Processes, assert_deterministic
 from ganger.testing.differences import Difference, Unequal, between_states
@@ -348,7 +348,7 @@ class ClusterMachine(RuleBasedStateMachine):
     def the_log_says_it_all(self) -> None:
         folded = fold(State(), events_of(self._log))
         self._assert_equal_states("Folding the log does not give the running State.", folded, "from the log")
-        verified = verify(self.cluster.log).position
+        verified = verify_log(self.cluster.log).position
         self._assert_equal(
             "The State is not at the end of the log.", "position", self.state.position, verified
         )

@@ -20,7 +20,7 @@ from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.history.gaps import not_watched_at
 from ganger.history.times import moments
 from ganger.replay.exporting.log_window import end_of_batch
-from ganger.store.chain import Head
+from ganger.store.chain import LogHead
 from ganger.store.errors import StreamNotEmpty
 from ganger.store.log import EventLog
 from ganger.whatif.admissions import Admissions, WorkloadOutcome
@@ -284,7 +284,7 @@ def _lacks_pods(state: State) -> bool:
     return lacks_other_namespaces(state, for_certain=is_made_up and is_alone)
 
 
-def _moment_of_fork(parent: Cluster, head: Head, at: moments.Moment | None) -> moments.Moment:
+def _moment_of_fork(parent: Cluster, head: LogHead, at: moments.Moment | None) -> moments.Moment:
     moment = at or moments.Moment(head.position, max(parent.clock.now(), head.at))
     if moment.position > head.position:
         raise Expired(f"position {moment.position} is in the future: the log ends at {head.position}")

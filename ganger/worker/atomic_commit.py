@@ -14,7 +14,7 @@ from ganger.domain.log.events import Event, Payload
 from ganger.domain.log.upcasters import EVENT_READER, draft_event
 from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.store.append import EventBatch as AppendedBatch
-from ganger.store.log import Alongside, AppendOutcome, EventLog
+from ganger.store.log import AppendOutcome, EventLog, ExtraWrite
 from ganger.worker.clocks import SystemClock
 from ganger.worker.folded_log import FoldedLog
 
@@ -113,7 +113,7 @@ class CommittingLog(FoldedLog):
             return self._fold_appended(payloads, appended.first, at)
 
     def append_observed(
-        self, payloads: Sequence[Payload], alongside: Alongside | None = None, *, listing: bool = False
+        self, payloads: Sequence[Payload], alongside: ExtraWrite | None = None, *, listing: bool = False
     ) -> list[Event]:
         """Append what was observed in a real cluster as one batch, which may be empty.
 
@@ -155,7 +155,7 @@ class CommittingLog(FoldedLog):
         results: list[Result | Exception],
         admitted: "list[AdmittedRequest]",
         admit_again: "Callable[[], tuple[list[Result | Exception], list[AdmittedRequest]]]",
-        alongside: Alongside | None = None,
+        alongside: ExtraWrite | None = None,
     ) -> list[Event]:
         """Fold and append the `admitted` batches in one transaction. Returns all events new to the State.
 

@@ -70,7 +70,7 @@ class Cluster(CommittingLog, ObjectViews):
 
         With `verify`, the whole chain is checked first. Raises CorruptLog with the position.
         """
-        from ganger.store.verify import verify as verify_chain
+        from ganger.store.verify import verify_log as verify_chain
 
         log, snapshots, samples = open_log(store, name)
         if verify:

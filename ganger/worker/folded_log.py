@@ -13,10 +13,10 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.store.chain import Head
+from ganger.store.chain import LogHead
 from ganger.store.errors import StoreError, StoreWentBack
 from ganger.store.fair_lock import FairLock
-from ganger.store.log import EventLog, before_beginning
+from ganger.store.log import EventLog, before_log_start_error
 from ganger.worker.clocks import Clock
 from ganger.worker.past_totals import TOTALS_FORMAT, PastTotals, TotalsBetween, sample_while_folding
 
@@ -64,7 +64,7 @@ class FoldedLog:
         """How often the State skipped events that are not in the log. Listeners did not get these events."""
         self.is_recording = False
         """Whether this process records into the log. Then `refresh` leaves `start_over` to the recorder."""
-        self.lost_head: Head | None = None
+        self.lost_head: LogHead | None = None
         """The head before the store went back, until the log has a gap for it."""
         self.past_totals = PastTotals(samples)
         self._snapshots = snapshots
@@ -153,7 +153,7 @@ class FoldedLog:
         if position > head:
             raise Expired(f"position {position} is in the future: the log ends at {head}")
         if position < begins:
-            raise before_beginning(position, begins)
+            raise before_log_start_error(position, begins)
         return self._fold_from_snapshot(position)
 
     def advance_state(self, state: State, position: int) -> State:
@@ -176,7 +176,7 @@ class FoldedLog:
 
     def _read_events(self, after: int, until: int | None = None) -> Iterator[Event]:
         if after == 0 and (begins := self.log.begins_after()):
-            raise before_beginning(0, begins)
+            raise before_log_start_error(0, begins)
         return (EVENT_READER.decode_event(stored.type, stored.line) for stored in self.log.read(after, until))
 
     def _fold_and_publish(self, events: Sequence[Event]) -> None:
@@ -234,7 +234,7 @@ class FoldedLog:
         """Fold a new State from the last snapshot up to `position`. A long fold saves another snapshot."""
         state = self._snapshot_at(position)
         if state.position > position:
-            raise before_beginning(position, state.position)
+            raise before_log_start_error(position, state.position)
         waypoint = position - position % WAYPOINT_EVERY
         if waypoint - state.position >= WAYPOINT_EVERY:
             counted: list[TotalsBetween] = []
@@ -272,7 +272,7 @@ def first_state(log: EventLog) -> State:
 
     Raises CorruptLog if it has a format that this program does not know.
     """
-    start = log.start()
+    start = log.read_start()
     return State() if start is None else decode_state(start.state.state)
 
 

@@ -16,8 +16,8 @@ from ganger.domain.log.upcasters import draft_event
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
 from ganger.store.beginnings import Start
-from ganger.store.chain import EMPTY_HEAD, Head, StoredEvent
-from ganger.store.log import BEYOND, PAGE, Alongside, EventLog
+from ganger.store.chain import EMPTY_HEAD, LogHead, StoredEvent
+from ganger.store.log import MAX_POSITION, PAGE, EventLog, ExtraWrite
 from ganger.worker.clocks import Clock
 from ganger.worker.cluster import Cluster
 
@@ -37,7 +37,7 @@ class UnwrittenLog(EventLog):
         self.events: list[Event] = []
         self._about: dict[str, list[int]] = {}
         self._indexed = 0
-        self._begin(stream)
+        self._init_stream_state(stream)
 
     @property
     def store(self) -> "Store":  # type: ignore[override]  # it is never assigned
@@ -49,8 +49,8 @@ class UnwrittenLog(EventLog):
         return self._store
 
     @contextmanager
-    def frozen(self) -> Iterator[EventLog]:  # type: ignore[override]
-        with EventLog(self.store, self.stream).frozen() as view:
+    def frozen_view(self) -> Iterator[EventLog]:  # type: ignore[override]
+        with EventLog(self.store, self.stream).frozen_view() as view:
             yield view
 
     def is_fork(self) -> bool:
@@ -59,22 +59,22 @@ class UnwrittenLog(EventLog):
     def recorded_until(self) -> int | None:
         return None
 
-    def before_first(self) -> Head:
+    def head_before_start(self) -> LogHead:
         return EMPTY_HEAD
 
-    def start(self) -> Start | None:
+    def read_start(self) -> Start | None:
         return None
 
-    def head(self) -> Head:
+    def head(self) -> LogHead:
         if self._store is not None:
             return super().head()
-        return Head(len(self.events), b"", self.events[-1].at) if self.events else EMPTY_HEAD
+        return LogHead(len(self.events), b"", self.events[-1].at) if self.events else EMPTY_HEAD
 
     def position_at(self, at: int) -> int:
         return bisect_right(self.events, at, key=lambda event: event.at)
 
     def get(self, position: int) -> StoredEvent | None:
-        return next(iter(super().read_positions([min(position, BEYOND)])), None)
+        return next(iter(super().read_positions([min(position, MAX_POSITION)])), None)
 
     def read_positions(self, positions: Sequence[int]) -> list[StoredEvent]:
         return [
@@ -84,19 +84,21 @@ class UnwrittenLog(EventLog):
     def histories(self, names: Sequence[str], *, until: int) -> Iterator[tuple[str, StoredEvent]]:
         return ((name, event) for name in names for event in self.history(name, until=until))
 
-    def keys_with(self, kind: str, part: str, *, page: int, newest_first: bool = False) -> Iterator[str]:
+    def search_object_keys(
+        self, kind: str, part: str, *, page: int, newest_first: bool = False
+    ) -> Iterator[str]:
         named = (subject.partition("/") for subject in self._positions_by_subject() if part in subject)
         keys = [key for of, _, key in named if of == kind and part in key]
         return iter(keys[::-1] if newest_first else sorted(keys, key=lambda key: (len(key), key)))
 
-    def _pages(
+    def _read_matching_events(
         self, what: dict[str, str], after: int, until: int | None, limit: int | None, newest_first: bool
     ) -> Iterator[StoredEvent]:
         if "subject" in what:
             found = self._positions_by_subject().get(what["subject"], [])
         else:
             found = [each.position for each in self.events if type(each.payload).__name__ == what.get("type")]
-        found = [each for each in found if after < each <= (BEYOND if until is None else until)]
+        found = [each for each in found if after < each <= (MAX_POSITION if until is None else until)]
         return map(self._encode_event_at, (found[::-1] if newest_first else found)[:limit])
 
     def _positions_by_subject(self) -> dict[str, list[int]]:
@@ -122,7 +124,7 @@ class ListedCluster(Cluster):
         super().__init__(log, None, clock=clock)
 
     def append_observed(
-        self, payloads: Sequence[Payload], alongside: Alongside | None = None, *, listing: bool = False
+        self, payloads: Sequence[Payload], alongside: ExtraWrite | None = None, *, listing: bool = False
     ) -> list[Event]:
         at = self.clock.now()
         events = [Event(number, at, each) for number, each in enumerate(payloads, self.position + 1)]

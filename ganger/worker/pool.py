@@ -23,7 +23,15 @@ from ganger.domain.errors import CorruptLog, GangerError
 from ganger.domain.kube.times import SECOND
 from ganger.store.engine import Store
 from ganger.store.errors import LeaseHeld, NotAStore, StaleEpoch, StoreDamaged, StoreError
-from ganger.store.leases import UNSETTLED, Lease, LeaseStanding, acquire, beat, release, unsettled
+from ganger.store.leases import (
+    UNSETTLED,
+    Lease,
+    LeaseStatus,
+    acquire,
+    release,
+    streams_with_pending_work,
+    write_heartbeat,
+)
 from ganger.worker.cycle_worker import Worker
 from ganger.worker.peers import Peers, new_process_name
 
@@ -167,7 +175,7 @@ class Pool:
     def write_heartbeat(self) -> None:
         """Write the heartbeat of this process if it has a lease. Raises StoreError."""
         if any(job.lease is not None for job in list(self._jobs.values())):
-            beat(self._store, self.name)
+            write_heartbeat(self._store, self.name)
 
     def _run_worker_thread(self) -> None:
         while not self._stopping.is_set():
@@ -207,7 +215,7 @@ class Pool:
         if self._only is None:
             self._release_settled()
         elsewhere = set()
-        for found in unsettled(self._store):
+        for found in streams_with_pending_work(self._store):
             name = found.stream
             if self._only not in (None, name) or name in self.ended:
                 continue
@@ -227,7 +235,7 @@ class Pool:
             self._work_queue.add_after(self._only)
         return SEARCH_INTERVAL_S
 
-    def _replan_cluster(self, name: str, job: _ClusterWork, found: LeaseStanding) -> None:
+    def _replan_cluster(self, name: str, job: _ClusterWork, found: LeaseStatus) -> None:
         """Plan a cluster of this process again, since the machine's date may have been changed."""
         if found.position != job.position:  # it is lower if the store went back
             self._work_queue.add_after(name)
@@ -283,7 +291,7 @@ class Pool:
             return self._note_idle(job, worker)
         job.settled_s = None
         # Continue at once, unless a caller is using the cluster and the worker is not behind.
-        if not worker.cluster.lock.taken or worker.behind:
+        if not worker.cluster.lock.is_locked or worker.behind:
             return 0.0
         self._work_queue.postpone(name, _YIELD_S)
         return None

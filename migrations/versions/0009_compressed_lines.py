@@ -5,7 +5,7 @@ from collections.abc import Sequence
 import sqlalchemy as sa
 from alembic import op
 
-from ganger.store.retention.stored_lines import plain_line
+from ganger.store.retention.stored_lines import decompress_line
 
 revision: str = "0009"
 down_revision: str | None = "0008"
@@ -28,5 +28,5 @@ def downgrade() -> None:
     stream = position = 0
     while page := run(_PAGE, {"stream": stream, "position": position}).all():
         for stream, position, stored in page:
-            if (line := plain_line(stored, position)) != stored:
+            if (line := decompress_line(stored, position)) != stored:
                 run(_UPDATE, {"stream": stream, "position": position, "line": line})

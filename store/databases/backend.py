@@ -12,10 +12,10 @@ from ganger.store.errors import StoreError
 from ganger.store.rows import Rows, StreamRow
 
 
-class DiskUse(msgspec.Struct, frozen=True):
+class DiskUsage(msgspec.Struct, frozen=True):
     """Bytes on disk: all, those that new rows can use, and those of each table with its indexes.
 
-    What the database does not tell is None, or is left out of `tables`.
+    What the database does not report is None, or is left out of `tables`.
     """
 
     total: int
@@ -41,11 +41,11 @@ class Backend(Protocol):
         """Close every connection."""
         ...
 
-    def writing(self) -> AbstractContextManager[Connection]:
+    def write_transaction(self) -> AbstractContextManager[Connection]:
         """Begin a transaction of `writer` when it is this thread's turn."""
         ...
 
-    def listen(self) -> ChangeConnection:
+    def listen_for_appends(self) -> ChangeConnection:
         """Open a separate connection that reports the appends of all processes."""
         ...
 
@@ -66,10 +66,10 @@ class Backend(Protocol):
         not."""
         ...
 
-    def disk_use(self, connection: Connection) -> DiskUse:
-        """The room that the store takes, without the write-ahead log."""
+    def disk_usage(self, connection: Connection) -> DiskUsage:
+        """Return the size of the store on disk, without the write-ahead log."""
         ...
 
-    def explain(self, error: Exception, where: str) -> StoreError:
-        """`error`, of SQLAlchemy or of the driver, as a message for the user of the store at `where`."""
+    def translate_error(self, error: Exception, where: str) -> StoreError:
+        """Convert an error of SQLAlchemy or the driver to a StoreError about the store at `where`."""
         ...

@@ -18,7 +18,7 @@ from ganger.domain.kube.locations import shown
 from ganger.store.errors import StoreError
 
 _SCHEME: Final = re.compile(r"^postgres(ql)?(\+\w+)?://")
-_OF_SQLALCHEMY: Final = re.compile(r"^\w+\+|[?&]host=.*&host=|[?&]options=-c\+")
+_SQLALCHEMY_URL: Final = re.compile(r"^\w+\+|[?&]host=.*&host=|[?&]options=-c\+")
 """URLs that are meant for SQLAlchemy: with a driver, with `host` repeated, or with `+` for a space."""
 
 _AT_IN_PASSWORD: Final = re.compile(r"(?s)[\w+]+://[^:/]*:[^@]*@((?![?&]\w+=).)*@")
@@ -27,15 +27,15 @@ _PORTS: Final = re.compile(r"[\d, ]*")
 _PASSWORD: Final = re.compile(r"(?i)(password|pwd)\s*=")
 
 
-def server_url(location: str) -> URL:
-    """The URL for a URL of PostgreSQL or the `key=value` form of libpq. Raises StoreError."""
+def parse_postgres_location(location: str) -> URL:
+    """Parse a PostgreSQL URL, or the `key=value` form of libpq. Raises StoreError."""
     is_url = _SCHEME.match(location)
-    readers = [_as_libpq, _as_sqlalchemy] if is_url else [_as_libpq]
-    if _OF_SQLALCHEMY.search(location):
+    readers = [_parse_with_libpq, _parse_with_sqlalchemy] if is_url else [_parse_with_libpq]
+    if _SQLALCHEMY_URL.search(location):
         readers.reverse()
     for read in () if _AT_IN_PASSWORD.match(location) else readers:
         with suppress(psycopg.ProgrammingError, ArgumentError, ValueError):
-            return _url(read(location))
+            return _build_url(read(location))
     rule = (
         "write postgresql://USER:PASSWORD@HOST:PORT/DATABASE?KEY=VALUE, and %40 for an @ in the password"
         if is_url
@@ -46,24 +46,24 @@ def server_url(location: str) -> URL:
     )
 
 
-def _as_libpq(location: str) -> dict[str, str]:
-    found = _parameters(_SCHEME.sub("postgresql://", location))
+def _parse_with_libpq(location: str) -> dict[str, str]:
+    found = _parse_conninfo(_SCHEME.sub("postgresql://", location))
     if re.match(r"[\w+]+://[^@/]*:[^@/]*/[^?]*@", location):
         raise ValueError("libpq takes a password with a slash for a port and a database")
     return found
 
 
-def _as_sqlalchemy(location: str) -> dict[str, str]:
+def _parse_with_sqlalchemy(location: str) -> dict[str, str]:
     _, arguments = PGDialect_psycopg().create_connect_args(make_url(location))  # type: ignore[no-untyped-call]
-    return _parameters(make_conninfo(**arguments))
+    return _parse_conninfo(make_conninfo(**arguments))
 
 
-def _parameters(conninfo: str) -> dict[str, str]:
+def _parse_conninfo(conninfo: str) -> dict[str, str]:
     return {key: str(value) for key, value in conninfo_to_dict(conninfo).items()}
 
 
-def _url(parameters: dict[str, str]) -> URL:
-    """Raises ValueError if a parameter has what was meant for another."""
+def _build_url(parameters: dict[str, str]) -> URL:
+    """Build the URL. Raises ValueError if a parameter contains what was meant for another."""
     password = parameters.pop("password", None)
     hosts, ports = parameters.get("host", "").split(","), parameters.get("port", "")
     if (

@@ -17,9 +17,9 @@ from sqlalchemy.pool import ConnectionPoolEntry
 
 from ganger.domain.log.hash_chain import GENESIS
 from ganger.store import errors
-from ganger.store.change_feed import HEADS, Positions, readable
-from ganger.store.databases.backend import DiskUse
-from ganger.store.retention.stored_lines import packed
+from ganger.store.change_feed import HEADS_SQL, Positions, wait_until_readable
+from ganger.store.databases.backend import DiskUsage
+from ganger.store.retention.stored_lines import compress_rows
 from ganger.store.rows import Rows, StreamRow
 from ganger.store.tables import metadata
 
@@ -27,7 +27,7 @@ CHANNEL: Final = "ganger_growth"
 
 _LISTEN: Final = f"LISTEN {CHANNEL}"
 
-CHECK_S: Final = 10.0
+POLL_INTERVAL_S: Final = 10.0
 """How often all heads are read, which also shows whether the connection still works."""
 
 STALLED_S: Final = 10
@@ -58,19 +58,18 @@ proves nothing: PgBouncer leaves it in a session for the next client that gives 
 
 log = logging.getLogger("ganger.store")
 
-COPY_FROM = 256
-"""From how many events on COPY is faster than arrays in one statement."""
+MIN_COPY_EVENTS = 256
+"""From this many events on, COPY is faster than arrays in one statement."""
 
-POOLED: Final = 8
+POOL_SIZE: Final = 8
 """Connections for transactions, opened on demand. A thread waits while all are in use."""
 
-POOLED_SINGLE: Final = 4
-"""The same for appends that are a single statement."""
+AUTOCOMMIT_POOL_SIZE: Final = 4
+"""Connections for appends that are a single statement."""
 
-PATIENCE_S: Final = 10
-"""How long a thread waits for a connection of a pool."""
+POOL_TIMEOUT_S: Final = 10
 
-CONNECTING: Final = {
+LIBPQ_DEFAULTS: Final = {
     "fallback_application_name": APPLICATION_NAME,
     "connect_timeout": "5",
     "keepalives_idle": "5",
@@ -80,7 +79,7 @@ CONNECTING: Final = {
 }
 """For libpq: how soon a lost server is noticed. docs/storage.md explains the values."""
 
-SESSION: Final = {
+SESSION_SETTINGS: Final = {
     "idle_in_transaction_session_timeout": "10s",
     "lock_timeout": "12s",
     "tcp_keepalives_idle": "5",
@@ -89,7 +88,7 @@ SESSION: Final = {
 }
 """For the server: how soon it ends the transactions of a process that is paused or gone."""
 
-_SET: Final = """
+_SET_CONFIG: Final = """
 SELECT set_config(name, wanted.value, %s)
 FROM unnest(%s::text[], %s::text[]) AS wanted (name, value) JOIN pg_settings USING (name)
 WHERE source NOT IN ('client', 'user', 'database', 'database user')
@@ -118,7 +117,7 @@ _ERRORS: dict[str, tuple[type[errors.StoreError], str]] = {
     "XX001": (errors.StoreDamaged, "is damaged: restore it from a backup or an exported log"),
     "XX002": (errors.StoreDamaged, "is damaged: restore it from a backup or an exported log"),
 }
-"""By SQLSTATE, or what it begins with."""
+"""The error class and message for each SQLSTATE, or prefix of one."""
 
 _MOVE_HEAD = """
 UPDATE streams SET position = %b, hash = %b, at_us = %b, objects = %b
@@ -174,15 +173,18 @@ class Listener:
         self._due = 0.0
 
     def wait(self, woken: socket.socket) -> Positions:
-        readable([self._connection.fileno(), woken], self._due - time.monotonic())
+        wait_until_readable([self._connection.fileno(), woken], self._due - time.monotonic())
         heads: list[tuple[str, int]] = []
         if time.monotonic() >= self._due:
-            self._due = time.monotonic() + CHECK_S
-            heads = self._connection.execute(HEADS).fetchall()
+            self._due = time.monotonic() + POLL_INTERVAL_S
+            heads = self._connection.execute(HEADS_SQL).fetchall()
             self._end_stalled_sessions()
             self._connection.execute(_LISTEN)  # as `pg_stat_activity` is to show it
-        # Last: psycopg keeps a notice that comes during a statement, and the socket then shows nothing of it.
-        return [_read(notice.payload) for notice in self._connection.notifies(timeout=0)] + heads
+        # Last: psycopg buffers a notice that comes during a statement, and the socket then shows nothing of
+        # it.
+        return [
+            _parse_notify_payload(notice.payload) for notice in self._connection.notifies(timeout=0)
+        ] + heads
 
     def close(self) -> None:
         self._connection.close()
@@ -198,12 +200,11 @@ class Listener:
                 )
 
 
-def notice(stream: str, position: int) -> str:
-    """The payload that says which position `stream` has reached."""
+def format_notify_payload(stream: str, position: int) -> str:
     return f"{position} {stream}"
 
 
-def _read(payload: str) -> tuple[str, int]:
+def _parse_notify_payload(payload: str) -> tuple[str, int]:
     position, _, stream = payload.partition(" ")
     return stream, int(position)
 
@@ -211,13 +212,13 @@ def _read(payload: str) -> tuple[str, int]:
 class PostgreSQL:
     """The PostgreSQL backend."""
 
-    unlocked_limit = COPY_FROM - 1
+    unlocked_limit = MIN_COPY_EVENTS - 1
     clock: str | None = "SELECT (extract(epoch FROM clock_timestamp()) * 1000000)::bigint"
 
     def __init__(self, url: URL, *, durable: bool) -> None:
-        url = url.update_query_dict({**CONNECTING, **url.query})
-        self._settings = SESSION if durable else {**SESSION, "synchronous_commit": "off"}
-        self.engine = create_engine(url, pool_size=POOLED, max_overflow=0, pool_timeout=PATIENCE_S)
+        url = url.update_query_dict({**LIBPQ_DEFAULTS, **url.query})
+        self._settings = SESSION_SETTINGS if durable else {**SESSION_SETTINGS, "synchronous_commit": "off"}
+        self.engine = create_engine(url, pool_size=POOL_SIZE, max_overflow=0, pool_timeout=POOL_TIMEOUT_S)
         self.reader: Engine = self.engine.execution_options(isolation_level="REPEATABLE READ")
         self.writer = self.engine
         # A separate pool in autocommit mode: switching it on and off for each append would cost time.
@@ -225,39 +226,39 @@ class PostgreSQL:
             url,
             isolation_level="AUTOCOMMIT",
             pool_reset_on_return=None,
-            pool_size=POOLED_SINGLE,
+            pool_size=AUTOCOMMIT_POOL_SIZE,
             max_overflow=0,
-            pool_timeout=PATIENCE_S,
+            pool_timeout=POOL_TIMEOUT_S,
         )
         for engine in (self.engine, self._single):
             event.listen(engine, "connect", _check_encoding, insert=True)  # before SQLAlchemy's queries
-            event.listen(engine, "connect", self._connected)
+            event.listen(engine, "connect", self._set_up_connection)
             event.listen(engine, "checkout", _check_alive)
-        event.listen(self.engine, "begin", self._begun)
+        event.listen(self.engine, "begin", self._on_transaction_begin)
 
     def close(self) -> None:
         self.engine.dispose()
         self._single.dispose()
 
-    def writing(self) -> AbstractContextManager[Connection]:
+    def write_transaction(self) -> AbstractContextManager[Connection]:
         return self.writer.begin()
 
-    def listen(self) -> Listener:
+    def listen_for_appends(self) -> Listener:
         # Not from a pool: its connections may be broken like the one that this one replaces.
         arguments, options = self.engine.dialect.create_connect_args(self.engine.url)
         connection = psycopg.connect(*arguments, **options, autocommit=True)
-        self._connected(connection)
+        self._set_up_connection(connection)
         return Listener(connection)
 
     def lock_stream(self, connection: Connection, name: str) -> StreamRow:
-        row = _locked_row(connection, name)
+        row = _select_stream_for_update(connection, name)
         if row is None:
             connection.exec_driver_sql(
                 "INSERT INTO streams (name, position, hash, at_us, objects, lease_epoch)"
                 " VALUES (%s, 0, %s, 0, 0, 0) ON CONFLICT (name) DO NOTHING",
                 (name, GENESIS),
             )
-            row = _locked_row(connection, name)
+            row = _select_stream_for_update(connection, name)
             assert row is not None
         return row
 
@@ -270,46 +271,48 @@ class PostgreSQL:
         return {row.subject: row.id for row in rows}
 
     def write(self, connection: Connection, rows: Rows) -> None:
-        if len(rows.events) < COPY_FROM:
-            moved = _write_at_once(connection, rows)
+        if len(rows.events) < MIN_COPY_EVENTS:
+            moved = _write_in_one_statement(connection, rows)
         else:
-            parameters = (*_move_parameters(rows), *_notice(rows))
+            parameters = (*_move_head_parameters(rows), *_notify_parameters(rows))
             moved = bool(connection.exec_driver_sql(_MOVE_AND_NOTIFY, parameters).all())
-            _copy(connection, rows)
+            _copy_rows(connection, rows)
         assert moved, "the head moved under its lock"
 
     def write_unlocked(self, rows: Rows) -> bool:
         with self._single.connect() as connection:
-            return _write_at_once(connection, rows)
+            return _write_in_one_statement(connection, rows)
 
-    def disk_use(self, connection: Connection) -> DiskUse:
+    def disk_usage(self, connection: Connection) -> DiskUsage:
         rows = connection.exec_driver_sql(
             "SELECT name, pg_total_relation_size(name::regclass) AS size FROM unnest(%s::text[]) AS name"
             " WHERE to_regclass(name) IS NOT NULL",
             (list(metadata.tables),),
         )
         tables = {row.name: row.size for row in rows}
-        return DiskUse(sum(tables.values()), None, tables)
+        return DiskUsage(sum(tables.values()), None, tables)
 
-    def explain(self, error: Exception, where: str) -> errors.StoreError:
+    def translate_error(self, error: Exception, where: str) -> errors.StoreError:
         cause = getattr(error, "orig", error)
-        said = cause.diag.message_primary if isinstance(cause, psycopg.Error) else None
-        answer = " ".join((said or str(cause)).split())
+        message = cause.diag.message_primary if isinstance(cause, psycopg.Error) else None
+        answer = " ".join((message or str(cause)).split())
         state = getattr(cause, "sqlstate", None) or ""
-        known = next((_ERRORS[state[:end]] for end in (5, 3, 2) if state[:end] in _ERRORS), None)
-        if known is None and isinstance(cause, psycopg.OperationalError) and not state:
-            known = (
+        entry = next((_ERRORS[state[:end]] for end in (5, 3, 2) if state[:end] in _ERRORS), None)
+        if entry is None and isinstance(cause, psycopg.OperationalError) and not state:
+            entry = (
                 errors.StoreUnavailable,
                 "cannot be reached: check that the database server runs and accepts connections",
             )
-        kind, text = known or (errors.StoreError, "reported an error")
+        kind, text = entry or (errors.StoreError, "reported an error")
         if isinstance(error, DBAPIError) and error.connection_invalidated:
             kind = errors.ConnectionLost
         elif kind is errors.StoreReadOnly:
             self.close()  # the next call opens new connections, perhaps to the new primary server
         return kind(f"the store {where} {text} ({answer})")
 
-    def _connected(self, connection: psycopg.Connection, record: ConnectionPoolEntry | None = None) -> None:
+    def _set_up_connection(
+        self, connection: psycopg.Connection, record: ConnectionPoolEntry | None = None
+    ) -> None:
         """Set up a new connection.
 
         A pooler such as PgBouncer shares sessions among its clients, so nothing may stay in one: no prepared
@@ -320,19 +323,19 @@ class PostgreSQL:
         if pooled:
             connection.prepare_threshold = None
         else:
-            connection.execute(_SET, self._set_parameters(local=False))
+            connection.execute(_SET_CONFIG, self._set_config_parameters(local=False))
             connection.execute(f"SELECT pg_try_advisory_lock_shared({SESSION_MARK})")
         connection.autocommit = autocommit
         if record is not None:
             record.info[_BEHIND_POOLER] = pooled
-            connection.add_notify_handler(lambda _: None)  # or psycopg keeps those of a shared session
+            connection.add_notify_handler(lambda _: None)  # or psycopg buffers those of a shared session
 
-    def _begun(self, connection: Connection) -> None:
+    def _on_transaction_begin(self, connection: Connection) -> None:
         if connection.info[_BEHIND_POOLER]:
-            connection.exec_driver_sql(_SET, self._set_parameters(local=True))
+            connection.exec_driver_sql(_SET_CONFIG, self._set_config_parameters(local=True))
             connection.exec_driver_sql(f"SELECT pg_try_advisory_xact_lock_shared({SESSION_MARK})")
 
-    def _set_parameters(self, *, local: bool) -> tuple[bool, list[str], list[str]]:
+    def _set_config_parameters(self, *, local: bool) -> tuple[bool, list[str], list[str]]:
         return local, list(self._settings), list(self._settings.values())
 
 
@@ -355,11 +358,11 @@ def _check_alive(connection: psycopg.Connection, _record: object, _proxy: object
 
     An idle connection can be read only if the server has closed it.
     """
-    if connection.closed or readable([connection.fileno()], 0):
+    if connection.closed or wait_until_readable([connection.fileno()], 0):
         raise InvalidatePoolError
 
 
-def _locked_row(connection: Connection, name: str) -> StreamRow | None:
+def _select_stream_for_update(connection: Connection, name: str) -> StreamRow | None:
     row = connection.exec_driver_sql(
         "SELECT id, position, hash, at_us, objects, lease_epoch, forgotten"
         " FROM streams WHERE name = %s FOR UPDATE",
@@ -368,22 +371,22 @@ def _locked_row(connection: Connection, name: str) -> StreamRow | None:
     return None if row is None else StreamRow(*row)
 
 
-def _write_at_once(connection: Connection, rows: Rows) -> bool:
+def _write_in_one_statement(connection: Connection, rows: Rows) -> bool:
     """Move the head and add everything in one statement; False, and nothing added, if the head has moved."""
     parameters = [
-        *_move_parameters(rows),
-        *_columns(rows.objects, 3),
-        *_columns(packed(rows.events), 6),
-        *_columns(rows.subjects, 3),
+        *_move_head_parameters(rows),
+        *_rows_to_columns(rows.objects, 3),
+        *_rows_to_columns(compress_rows(rows.events), 6),
+        *_rows_to_columns(rows.subjects, 3),
     ]
     statement = _WRITE_EVENTS + _NOTIFY
     if rows.keys:  # rare, and a part without rows costs time, too
         statement = _WRITE_EVENTS + _WRITE_KEYS + _NOTIFY
-        parameters += _columns(rows.keys, 5)
-    return bool(connection.exec_driver_sql(statement, (*parameters, *_notice(rows))).all())
+        parameters += _rows_to_columns(rows.keys, 5)
+    return bool(connection.exec_driver_sql(statement, (*parameters, *_notify_parameters(rows))).all())
 
 
-def _move_parameters(rows: Rows) -> tuple[Any, ...]:
+def _move_head_parameters(rows: Rows) -> tuple[Any, ...]:
     before, after = rows.before, rows.after
     return (
         *(after.position, after.hash, after.at_us, after.objects),
@@ -391,25 +394,24 @@ def _move_parameters(rows: Rows) -> tuple[Any, ...]:
     )
 
 
-def _notice(rows: Rows) -> tuple[str, str]:
-    return CHANNEL, notice(rows.stream, rows.after.position)
+def _notify_parameters(rows: Rows) -> tuple[str, str]:
+    return CHANNEL, format_notify_payload(rows.stream, rows.after.position)
 
 
-def _columns(rows: Sequence[tuple[Any, ...]], width: int) -> list[list[Any]]:
-    """Rows as one list for each column, without the first column, which is the same stream id in all of
-    them."""
+def _rows_to_columns(rows: Sequence[tuple[Any, ...]], width: int) -> list[list[Any]]:
+    """Transpose `rows`, without the first column, which is the same stream id in all of them."""
     return (
         [list(column) for column in zip(*rows, strict=True)][1:] if rows else [[] for _ in range(width - 1)]
     )
 
 
-def _copy(connection: Connection, rows: Rows) -> None:
+def _copy_rows(connection: Connection, rows: Rows) -> None:
     driver = connection.connection.driver_connection
     assert isinstance(driver, psycopg.Connection)
     with driver.cursor() as cursor:
         for table, content in (
             ("objects", rows.objects),
-            ("events", packed(rows.events)),
+            ("events", compress_rows(rows.events)),
             ("subjects", rows.subjects),
             ("idempotency", rows.keys),
         ):

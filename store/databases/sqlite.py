@@ -19,20 +19,20 @@ from sqlalchemy.pool import ConnectionPoolEntry
 
 from ganger.domain.log.hash_chain import GENESIS
 from ganger.store import errors
-from ganger.store.change_feed import HEADS, Positions, readable
-from ganger.store.databases.backend import DiskUse
+from ganger.store.change_feed import HEADS_SQL, Positions, wait_until_readable
+from ganger.store.databases.backend import DiskUsage
 from ganger.store.disks import is_disk_full, warn_once_of_network_disk
 from ganger.store.errors import NotAStore, StoreLocked, StoreRemoved
 from ganger.store.fair_lock import FairLock
 from ganger.store.location import sqlite_path
-from ganger.store.retention.stored_lines import packed
+from ganger.store.retention.stored_lines import compress_rows
 from ganger.store.rows import Rows, StreamRow
 
-LOCKED: Final = "is locked by another process or connection: try again"
-"""SQLite does not tell who has the lock."""
+LOCKED_MESSAGE: Final = "is locked by another process or connection: try again"
+"""SQLite does not report who has the lock."""
 
-SHORTEST_S: Final = 0.01
-LONGEST_S: Final = 0.1
+MIN_POLL_S: Final = 0.01
+MAX_POLL_S: Final = 0.1
 """How often the file is checked: often after a change, then less and less often."""
 
 PAGE_SIZE = 8192
@@ -45,7 +45,7 @@ BUSY_TIMEOUT_S = 5.0
 """How long to wait for another writer; a URL's `?timeout=` overrides it."""
 _RETRY_S = 0.01
 
-_ROWS_A_STATEMENT = 32
+_ROWS_PER_STATEMENT = 32
 """One statement for so many rows takes half the time of one for each, and yields to other threads once."""
 
 _NOT_UTF8 = "Could not decode to UTF-8"
@@ -55,7 +55,7 @@ _BEGIN = "ganger_begin"
 _TABLE_SIZES = "SELECT tbl_name, sum(pgsize) AS size FROM dbstat JOIN sqlite_master USING (name) GROUP BY 1"
 
 _ERRORS: dict[int, tuple[type[errors.StoreError], str]] = {
-    sqlite3.SQLITE_BUSY: (errors.StoreLocked, LOCKED),
+    sqlite3.SQLITE_BUSY: (errors.StoreLocked, LOCKED_MESSAGE),
     sqlite3.SQLITE_LOCKED: (errors.StoreLocked, "is locked by another connection: try again"),
     sqlite3.SQLITE_READONLY: (
         errors.StoreReadOnly,
@@ -80,8 +80,8 @@ _ERRORS: dict[int, tuple[type[errors.StoreError], str]] = {
         "cannot be read or written: check the disk, it reports an error",
     ),
 }
-_PERHAPS_FULL = (sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN)
-"""SQLite reports these if it cannot create or extend the -shm or -wal file."""
+_MAYBE_DISK_FULL = (sqlite3.SQLITE_IOERR, sqlite3.SQLITE_CANTOPEN)
+"""The errors that SQLite reports if it cannot create or extend the -shm or -wal file."""
 
 
 # The queue in which the threads of this process wait to write to an SQLite file.
@@ -100,14 +100,16 @@ class WriteQueue:
         self._is_writing = False
 
     @contextmanager
-    def writing(self, engine: Engine, where: str, timeout_s: float) -> Iterator[Connection]:
+    def write_transaction(self, engine: Engine, where: str, timeout_s: float) -> Iterator[Connection]:
         """Begin a transaction of `engine` after those of earlier threads.
 
         A thread waits as long as the queue moves. Raises StoreLocked if no write has begun for `timeout_s`.
         """
         arrival = time.monotonic()
         if not self._lock.acquire(lambda: max(arrival, self._last_begin) + timeout_s - time.monotonic()):
-            reason = "is busy with a long write of this process: try again" if self._is_writing else LOCKED
+            reason = (
+                "is busy with a long write of this process: try again" if self._is_writing else LOCKED_MESSAGE
+            )
             raise StoreLocked(f"the store {where} {reason}")
         try:
             with engine.begin() as connection:
@@ -133,18 +135,18 @@ def _write_queue_of(file: str) -> WriteQueue:
 # `PRAGMA data_version` costs a few microseconds. Its value changes when another connection has committed.
 
 
-class FilePoll:
+class FilePoller:
     """Polls on `connection`, which no other code may use from here on. `file` identifies its file."""
 
     def __init__(self, connection: sqlite3.Connection, file: Callable[[], object] = lambda: None) -> None:
         self._file, self._opened = file, file()
         self._connection = connection
         self._version: int | None = None
-        self._pause_s = SHORTEST_S
+        self._pause_s = MIN_POLL_S
         self._due = 0.0
 
     def wait(self, woken: socket.socket) -> Positions:
-        readable([woken], self._due - time.monotonic())
+        wait_until_readable([woken], self._due - time.monotonic())
         if time.monotonic() < self._due:
             return []
         if self._file() != self._opened:
@@ -152,9 +154,9 @@ class FilePoll:
         (version,) = self._connection.execute("PRAGMA data_version").fetchone()
         changed = version != self._version
         self._version = version
-        self._pause_s = SHORTEST_S if changed else min(self._pause_s * 1.1, LONGEST_S)
+        self._pause_s = MIN_POLL_S if changed else min(self._pause_s * 1.1, MAX_POLL_S)
         self._due = time.monotonic() + self._pause_s
-        return self._connection.execute(HEADS).fetchall() if changed else []
+        return self._connection.execute(HEADS_SQL).fetchall() if changed else []
 
     def close(self) -> None:
         self._connection.close()
@@ -175,12 +177,12 @@ class SQLite:
         if self._path and durable:
             warn_once_of_network_disk(self._path.parent)
         unwritten = self._path if read_only else None
-        how = {} if unwritten is None else _reading_parameters(unwritten)
-        if unwritten and how:
-            url = url.set(database=unwritten.as_uri()).update_query_dict({"uri": "true", **how})
+        uri_options = {} if unwritten is None else _read_only_uri_options(unwritten)
+        if unwritten and uri_options:
+            url = url.set(database=unwritten.as_uri()).update_query_dict({"uri": "true", **uri_options})
         self.engine = create_engine(
             url,
-            # sqlite3 does not begin transactions itself: `_begin` does, with the right kind.
+            # sqlite3 does not begin transactions itself: `_begin_transaction` does, with the right kind.
             connect_args={"isolation_level": None, "timeout": self._timeout_s},
             pool_size=8,
             max_overflow=56,
@@ -191,7 +193,7 @@ class SQLite:
         synchronous = "FULL" if durable else "OFF"
 
         @event.listens_for(self.engine, "connect")
-        def _connected(connection: sqlite3.Connection, _record: object) -> None:
+        def _set_pragmas(connection: sqlite3.Connection, _record: object) -> None:
             try:
                 connection.execute(f"PRAGMA synchronous = {synchronous}")  # this reads the schema
             except UnicodeDecodeError as error:  # SQLite's message quotes the damaged part of the schema
@@ -201,33 +203,33 @@ class SQLite:
             # Not `mode=ro`: such a connection cannot remove the -wal and -shm files when it closes.
             connection.execute(f"PRAGMA query_only = {read_only}")
 
-        event.listen(self.engine, "begin", _begin)
-        if unwritten and "immutable" in how:
-            _refuse_changes(self.engine, unwritten)
+        event.listen(self.engine, "begin", _begin_transaction)
+        if unwritten and "immutable" in uri_options:
+            _fail_if_file_changes(self.engine, unwritten)
 
     def close(self) -> None:
         self.engine.dispose()
 
-    def writing(self) -> AbstractContextManager[Connection]:
-        return self._write_queue.writing(self.writer, self._where, self._timeout_s)
+    def write_transaction(self) -> AbstractContextManager[Connection]:
+        return self._write_queue.write_transaction(self.writer, self._where, self._timeout_s)
 
-    def listen(self) -> FilePoll:
+    def listen_for_appends(self) -> FilePoller:
         pooled = self.engine.raw_connection()
         connection = pooled.driver_connection
         assert isinstance(connection, sqlite3.Connection)
         pooled.detach()
-        return FilePoll(connection, lambda: self.file and self.file.current())
+        return FilePoller(connection, lambda: self.file and self.file.current_inode())
 
     def lock_stream(self, connection: Connection, name: str) -> StreamRow:
         # BEGIN IMMEDIATE has locked the file already.
-        row = _stream_row(connection, name)
+        row = _select_stream_row(connection, name)
         if row is None:
             connection.exec_driver_sql(
                 "INSERT INTO streams (name, position, hash, at_us, objects, lease_epoch)"
                 " VALUES (?, 0, ?, 0, 0, 0)",
                 (name, GENESIS),
             )
-            row = _stream_row(connection, name)
+            row = _select_stream_row(connection, name)
             assert row is not None
         return row
 
@@ -241,10 +243,12 @@ class SQLite:
 
     def write(self, connection: Connection, rows: Rows) -> None:
         after = rows.after
-        _insert(connection, "objects (stream_id, subject, id)", rows.objects)
-        _insert(connection, "events (stream_id, position, type, at_us, line, hash)", packed(rows.events))
-        _insert(connection, "subjects (stream_id, object_id, position)", rows.subjects)
-        _insert(connection, 'idempotency (stream_id, "key", "first", "last", digest)', rows.keys)
+        _bulk_insert(connection, "objects (stream_id, subject, id)", rows.objects)
+        _bulk_insert(
+            connection, "events (stream_id, position, type, at_us, line, hash)", compress_rows(rows.events)
+        )
+        _bulk_insert(connection, "subjects (stream_id, object_id, position)", rows.subjects)
+        _bulk_insert(connection, 'idempotency (stream_id, "key", "first", "last", digest)', rows.keys)
         connection.exec_driver_sql(
             "UPDATE streams SET position = ?, hash = ?, at_us = ?, objects = ? WHERE id = ?",
             (after.position, after.hash, after.at_us, after.objects, after.id),
@@ -253,19 +257,19 @@ class SQLite:
     def write_unlocked(self, rows: Rows) -> bool:
         raise NotImplementedError("SQLite appends under its lock")
 
-    def disk_use(self, connection: Connection) -> DiskUse:
+    def disk_usage(self, connection: Connection) -> DiskUsage:
         run = connection.exec_driver_sql
         size, pages, free = run(
             "SELECT * FROM pragma_page_size, pragma_page_count, pragma_freelist_count"
         ).one()
-        tells = run("SELECT sqlite_compileoption_used('ENABLE_DBSTAT_VTAB')").scalar()
-        tables = {row.tbl_name: row.size for row in run(_TABLE_SIZES)} if tells else {}
-        return DiskUse(pages * size, free * size, tables)
+        has_dbstat = run("SELECT sqlite_compileoption_used('ENABLE_DBSTAT_VTAB')").scalar()
+        tables = {row.tbl_name: row.size for row in run(_TABLE_SIZES)} if has_dbstat else {}
+        return DiskUsage(pages * size, free * size, tables)
 
-    def explain(self, error: Exception, where: str) -> errors.StoreError:
+    def translate_error(self, error: Exception, where: str) -> errors.StoreError:
         cause = getattr(error, "orig", error)
         code = getattr(cause, "sqlite_errorcode", 0) & 0xFF  # the low byte is the primary result code
-        if code in _PERHAPS_FULL and self._path and is_disk_full(self._path):
+        if code in _MAYBE_DISK_FULL and self._path and is_disk_full(self._path):
             code = sqlite3.SQLITE_FULL
         if code in _ERRORS:
             kind, text = _ERRORS[code]
@@ -277,13 +281,13 @@ class SQLite:
             ):
                 text += f", or read a copy of it and of {self._path}-wal on another disk"
             return kind(f"the store {where} {text} ({cause})")
-        if _NOT_UTF8 in str(cause):  # said by sqlite3 itself, without a code
+        if _NOT_UTF8 in str(cause):  # raised by sqlite3 itself, without a code
             return errors.StoreDamaged(f"the store {where} is damaged: it contains text that is not UTF-8")
         return errors.StoreError(f"the store {where} reported an error: {cause}")
 
 
-def prepare_file(engine: Engine) -> None:
-    """Set what an SQLite file cannot change later; for a file that has no tables yet."""
+def initialize_file(engine: Engine) -> None:
+    """Set the page size and WAL mode of an SQLite file that has no tables yet."""
     with engine.execution_options(**{_BEGIN: ""}).connect() as connection:
         connection.exec_driver_sql(f"PRAGMA page_size = {PAGE_SIZE}")
         waits_ms = connection.exec_driver_sql("PRAGMA busy_timeout").scalar_one()
@@ -299,20 +303,20 @@ def prepare_file(engine: Engine) -> None:
             time.sleep(_RETRY_S)
 
 
-def is_protected(path: Path) -> bool:
+def is_write_protected(path: Path) -> bool:
     """Whether the file or its folder is read-only: for this user, or by its mode, which root could ignore."""
     file = path.resolve()
     return not all(os.access(each, os.W_OK) and each.stat().st_mode & 0o222 for each in (file, file.parent))
 
 
-def _reading_parameters(path: Path) -> dict[str, str]:
+def _read_only_uri_options(path: Path) -> dict[str, str]:
     """Return the URI parameters that read `path` if no file can be created beside it; otherwise none.
 
     A reader in WAL mode needs the -wal and -shm files. If there are no commits in a -wal file, `path` has all
     events, and can be read without locks. Source: sqlite.org/wal.html, "Read-Only Databases".
     """
     has_commits = _has_commits_in_wal(path)
-    if is_protected(path):
+    if is_write_protected(path):
         is_open = Path(f"{path}-wal").exists() and Path(f"{path}-shm").exists()
         return {"mode": "ro"} if has_commits or is_open else {"immutable": "1"}
     return {"immutable": "1"} if not has_commits and is_disk_full(path) else {}
@@ -325,26 +329,26 @@ def _has_commits_in_wal(path: Path) -> bool:
         return False
 
 
-def _refuse_changes(engine: Engine, path: Path) -> None:
+def _fail_if_file_changes(engine: Engine, path: Path) -> None:
     """Fail each transaction that may be wrong or stale, since `path` is read without locks and its WAL."""
     opened = path.stat().st_mtime_ns
     message = f"the store {path} was changed while it was read: start ganger again"
 
     @event.listens_for(engine, "begin")
-    def _begun(_connection: Connection) -> None:
+    def _check_wal_is_empty(_connection: Connection) -> None:
         if _has_commits_in_wal(path):
             raise errors.StoreLocked(message)
 
     @event.listens_for(engine, "commit")
-    def _ended(_connection: Connection) -> None:
+    def _check_mtime_unchanged(_connection: Connection) -> None:
         if path.stat().st_mtime_ns != opened:
             raise errors.StoreLocked(message)
 
 
-def _insert(connection: Connection, into: str, rows: Sequence[tuple[object, ...]]) -> None:
+def _bulk_insert(connection: Connection, into: str, rows: Sequence[tuple[object, ...]]) -> None:
     if not rows:
         return
-    marks, size = f"({', '.join('?' * len(rows[0]))})", _ROWS_A_STATEMENT
+    marks, size = f"({', '.join('?' * len(rows[0]))})", _ROWS_PER_STATEMENT
     parts = [tuple(chain(*rows[end - size : end])) for end in range(size, len(rows) + 1, size)]
     for count, values in ((size, parts), (1, list(rows[len(parts) * size :]))):
         if values:  # OR FAIL needs no journal for the statement: an error rolls back the whole transaction
@@ -353,13 +357,13 @@ def _insert(connection: Connection, into: str, rows: Sequence[tuple[object, ...]
             )
 
 
-def _begin(connection: Connection) -> None:
+def _begin_transaction(connection: Connection) -> None:
     statement = connection.get_execution_options().get(_BEGIN, "BEGIN")
     if statement:
         connection.exec_driver_sql(statement)
 
 
-def _stream_row(connection: Connection, name: str) -> StreamRow | None:
+def _select_stream_row(connection: Connection, name: str) -> StreamRow | None:
     row = connection.exec_driver_sql(
         "SELECT id, position, hash, at_us, objects, lease_epoch, forgotten FROM streams WHERE name = ?",
         (name,),
@@ -383,33 +387,35 @@ class FileIdentity:
         self._wal_path = Path(f"{self._path}-wal")
         self._file: int | None = None
         self._wal: int | None = None
-        event.listen(engine, "do_connect", self._connecting)
-        event.listen(engine, "checkout", self._checked_out)
+        event.listen(engine, "do_connect", self._check_file_on_connect)
+        event.listen(engine, "checkout", self._check_file_on_checkout)
 
-    def current(self) -> int | None:
-        """The inode of the file; None if there is no file."""
+    def current_inode(self) -> int | None:
+        """Return None if there is no file."""
         return _inode(self._path)
 
-    def _connecting(self, _dialect: object, record: ConnectionPoolEntry, *_: object) -> None:
-        found = self.current()
-        if found != self._file and self._wal is not None:
+    def _check_file_on_connect(self, _dialect: object, record: ConnectionPoolEntry, *_: object) -> None:
+        inode = self.current_inode()
+        if inode != self._file and self._wal is not None:
             if self._wal == _inode(self._wal_path):
                 raise NotAStore(
                     f"the store {self._path} was removed or replaced while in use, but not its -wal file: "
                     "stop ganger, move the -wal and -shm files away, and start it again"
                 )
             self._wal = None
-        if found is None and not self.may_create:
+        if inode is None and not self.may_create:
             raise StoreRemoved(f"the store {self._path} was removed")
-        record.info["file"] = found
+        record.info["file"] = inode
 
-    def _checked_out(self, _connection: object, record: ConnectionPoolEntry, _proxy: object) -> None:
-        found = self.current()
-        if found is None or record.info["file"] not in (None, found):
+    def _check_file_on_checkout(
+        self, _connection: object, record: ConnectionPoolEntry, _proxy: object
+    ) -> None:
+        inode = self.current_inode()
+        if inode is None or record.info["file"] not in (None, inode):
             raise InvalidatePoolError
-        record.info["file"], self.may_create = found, False
-        if found != self._file or self._wal is None:
-            self._file, self._wal = found, _inode(self._wal_path)
+        record.info["file"], self.may_create = inode, False
+        if inode != self._file or self._wal is None:
+            self._file, self._wal = inode, _inode(self._wal_path)
 
 
 def _inode(path: Path) -> int | None:

@@ -16,26 +16,26 @@ import msgspec
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import canonical_json, decode_line
 from ganger.domain.log.hash_chain import GENESIS, chained_hash
-from ganger.store.beginnings import Beginning, Start, read_state_line
-from ganger.store.chain import EMPTY_HEAD, ChainChecker, Head, StoredEvent
+from ganger.store.beginnings import Beginning, Start, parse_state_line
+from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, StoredEvent
 from ganger.store.errors import BadArchive, StoreError
 from ganger.store.log import EventLog
 from ganger.store.verify import Progress
 
 FORMAT: Final = "ganger-log"
 VERSION: Final = 1
-"""For a whole log, not redacted."""
+"""The format version of a whole log that is not redacted."""
 WINDOW_VERSION: Final = 2
-"""For a log that begins at a state, or that is redacted."""
-CHUNK: Final = 2000
+"""The format version of a log that begins at a state, or that is redacted."""
+PROGRESS_INTERVAL: Final = 2000
 """Events between two reports of progress."""
 
 _GZIP: Final = b"\x1f\x8b"
-_MARKS: Final = (FORMAT.encode(), b'{"chainHash"', b'"format":"ganger-')
+_FORMAT_MARKERS: Final = (FORMAT.encode(), b'{"chainHash"', b'"format":"ganger-')
 _PREFIX: Final = b'{"hash":"'
-_MIDDLE: Final = b'","event":'
-_START: Final = b'","start":'
-_EVENT_AT: Final = len(_PREFIX) + 64 + len(_MIDDLE)
+_EVENT_KEY: Final = b'","event":'
+_START_KEY: Final = b'","start":'
+_EVENT_OFFSET: Final = len(_PREFIX) + 64 + len(_EVENT_KEY)
 
 
 class ArchiveHeader(msgspec.Struct, frozen=True, kw_only=True, rename="camel", omit_defaults=True):
@@ -58,13 +58,12 @@ class ArchiveHeader(msgspec.Struct, frozen=True, kw_only=True, rename="camel", o
     version: int
 
     @property
-    def lines(self) -> int:
-        """How many lines follow this one."""
+    def line_count(self) -> int:
+        """The number of lines after the header."""
         return self.start_lines + self.last_position - self.first_position + 1
 
 
-Content = tuple[StoredEvent, tuple[str, ...]]
-"""An event and its subjects."""
+EventWithSubjects = tuple[StoredEvent, tuple[str, ...]]
 
 
 @dataclass(frozen=True)
@@ -77,8 +76,8 @@ class Archive:
 
     header: ArchiveHeader
     start: Start | None
-    carried: Iterator[Content]
-    contents: Iterator[Content]
+    carried: Iterator[EventWithSubjects]
+    contents: Iterator[EventWithSubjects]
 
     @property
     def events(self) -> Iterator[StoredEvent]:
@@ -93,7 +92,7 @@ def export_log(
     beginning: Beginning | None = None,
     until: int | None = None,
     progress: Progress | None = None,
-) -> Head:
+) -> LogHead:
     """Write the log from `beginning` (None: its own) up to `until` or the head; return the last event's head.
 
     Raises StoreError if `until` is after the head or before the beginning, and CorruptLog where the chain is
@@ -110,8 +109,8 @@ def exported_lines(
     beginning: Beginning | None = None,
     until: int | None = None,
     progress: Progress | None = None,
-) -> tuple[Head, Iterator[bytes]]:
-    """What `export_log` returns, and the lines that it writes. The events are read as the lines are taken."""
+) -> tuple[LogHead, Iterator[bytes]]:
+    """Return the last event's head, and a lazy iterator of the lines that `export_log` writes."""
     start = log.beginning() if beginning is None else beginning
     first = EMPTY_HEAD if start is None else start.head
     last = log.head() if until is None else _head_at(log, until, first)
@@ -120,20 +119,22 @@ def exported_lines(
             f"cannot export positions {first.position + 1} to {last.position}: the first is after the last"
         )
 
-    def lines() -> Iterator[bytes]:
-        yield header_line(log.stream, start, last)
-        yield from start_rows(start)
+    def generate_lines() -> Iterator[bytes]:
+        yield format_header_line(log.stream, start, last)
+        yield from format_start_lines(start)
         checker = ChainChecker(first)
         for event in log.read(first.position, last.position):
             checker.check(event)
-            yield event_row(event.hash, event.line)
-            if progress is not None and event.position % CHUNK == 0:
+            yield format_event_line(event.hash, event.line)
+            if progress is not None and event.position % PROGRESS_INTERVAL == 0:
                 progress(event.position)
 
-    return last, lines()
+    return last, generate_lines()
 
 
-def header_line(stream: str, start: Beginning | None, last: Head, *, redacted: bool = False) -> bytes:
+def format_header_line(
+    stream: str, start: Beginning | None, last: LogHead, *, redacted: bool = False
+) -> bytes:
     """The first line of a file that begins at `start` and ends with `last`."""
     first = EMPTY_HEAD if start is None else start.head
     header = ArchiveHeader(
@@ -151,42 +152,40 @@ def header_line(stream: str, start: Beginning | None, last: Head, *, redacted: b
     return canonical_json(header) + b"\n"
 
 
-def start_rows(start: Beginning | None) -> Iterator[bytes]:
-    """The lines of the file that describe `start`."""
+def format_start_lines(start: Beginning | None) -> Iterator[bytes]:
     if start is not None:
-        for line, digest in start.chained():
-            yield _row(digest, _START, line)
+        for line, digest in start.lines_with_hashes():
+            yield _format_line(digest, _START_KEY, line)
 
 
-def event_row(digest: bytes, line: bytes) -> bytes:
-    """The line of the file for an event."""
-    return _row(digest, _MIDDLE, line)
+def format_event_line(digest: bytes, line: bytes) -> bytes:
+    return _format_line(digest, _EVENT_KEY, line)
 
 
 def may_be_archive(first_line: bytes) -> bool:
     """Whether a file with this first line is a `ganger-log` or a backup, perhaps a damaged one."""
-    return not first_line or any(mark in first_line for mark in _MARKS)
+    return not first_line or any(mark in first_line for mark in _FORMAT_MARKERS)
 
 
 def read_archive(source: Iterable[bytes]) -> Archive:
-    """The archive with the lines `source`, read up to the start. Raises BadArchive."""
+    """Read the lines `source` up to the log's start; the rest is read lazily. Raises BadArchive."""
     # Windows changes the ends of lines, which no hash covers.
     lines = enumerate((line[:-2] + b"\n" if line.endswith(b"\r\n") else line for line in source), 1)
     _, first = next(lines, (1, b""))
     header = parse_header(first)
     if not header.start_lines:
-        begin = Head(0, bytes.fromhex(header.chain_hash), 0)
-        return Archive(header, None, iter(()), _contents(header, begin, iter(()), lines))
+        begin = LogHead(0, bytes.fromhex(header.chain_hash), 0)
+        return Archive(header, None, iter(()), _parse_events(header, begin, iter(()), lines))
     start = _parse_start(header, lines)
-    carried = _carried(header, start, lines)
-    return Archive(header, start, carried, _contents(header, start.head, carried, lines))
+    carried = _parse_carried_events(header, start, lines)
+    return Archive(header, start, carried, _parse_events(header, start.head, carried, lines))
 
 
-def _row(digest: bytes, middle: bytes, line: bytes) -> bytes:
+def _format_line(digest: bytes, middle: bytes, line: bytes) -> bytes:
     return b"%b%b%b%b}\n" % (_PREFIX, digest.hex().encode(), middle, line)
 
 
-def _head_at(log: EventLog, position: int, first: Head) -> Head:
+def _head_at(log: EventLog, position: int, first: LogHead) -> LogHead:
     if position == first.position:
         return first
     event = log.get(position)
@@ -194,15 +193,15 @@ def _head_at(log: EventLog, position: int, first: Head) -> Head:
         raise StoreError(
             f"cluster {log.stream!r} has no position {position}: its log ends at {log.head().position}"
         )
-    return Head(position, event.hash, event.at)
+    return LogHead(position, event.hash, event.at)
 
 
 def _parse_start(header: ArchiveHeader, lines: Iterator[tuple[int, bytes]]) -> Start:
     """The state at which a window begins, from the second line. Raises BadArchive."""
     number, raw = next(lines, (2, b""))
-    line = _start_line(header, raw, number, GENESIS)
+    line = _parse_start_line(header, raw, number, GENESIS)
     try:
-        state = read_state_line(line)
+        state = parse_state_line(line)
     except CorruptLog as error:
         raise BadArchive(str(error), line=number) from error
     if state.position != header.first_position - 1:
@@ -210,15 +209,17 @@ def _parse_start(header: ArchiveHeader, lines: Iterator[tuple[int, bytes]]) -> S
             f"the state has position {state.position}, the first event has position {header.first_position}",
             line=number,
         )
-    return Start(Head(state.position, bytes.fromhex(header.chain_hash), state.at), line)
+    return Start(LogHead(state.position, bytes.fromhex(header.chain_hash), state.at), line)
 
 
-def _carried(header: ArchiveHeader, start: Start, lines: Iterator[tuple[int, bytes]]) -> Iterator[Content]:
-    """The carried events. Their hashes are those of the beginning's own chain."""
+def _parse_carried_events(
+    header: ArchiveHeader, start: Start, lines: Iterator[tuple[int, bytes]]
+) -> Iterator[EventWithSubjects]:
+    """Yield the carried events. Their hashes are those of the beginning's own chain."""
     digest, position = chained_hash(GENESIS, start.line), 0
     for number in range(3, header.start_lines + 2):
         _, raw = next(lines, (number, b""))
-        line = _start_line(header, raw, number, digest)
+        line = _parse_start_line(header, raw, number, digest)
         digest = chained_hash(digest, line)
         try:
             envelope = decode_line(line)
@@ -232,24 +233,24 @@ def _carried(header: ArchiveHeader, start: Start, lines: Iterator[tuple[int, byt
         raise BadArchive("the hash in the header differs from the hash of the last start line", line=1)
 
 
-def _start_line(header: ArchiveHeader, raw: bytes, number: int, before: bytes) -> bytes:
+def _parse_start_line(header: ArchiveHeader, raw: bytes, number: int, before: bytes) -> bytes:
     """The canonical line in `raw`, a start line that follows the hash `before`."""
     if not raw:
         raise BadArchive(f"the file is cut off: it should have {header.start_lines} start lines", line=number)
-    line, digest = _split(raw, _START, number, None)
+    line, digest = _split_line_and_hash(raw, _START_KEY, number, None)
     if digest != chained_hash(before, line):
         raise BadArchive("the hash does not match the line and the hash before it", line=number)
     return line
 
 
 def parse_header(line: bytes) -> ArchiveHeader:
-    """The header that `line` is. Raises BadArchive."""
+    """Parse and validate the first line of an archive. Raises BadArchive."""
     if not line:
         raise BadArchive(f"this is not a {FORMAT} file: it is empty or cut off", line=1)
     if line.startswith(_GZIP):
         raise BadArchive("this is compressed with gzip, not zstd: decompress it first", line=1)
     try:
-        claim = msgspec.json.decode(line, type=Claim)
+        claim = msgspec.json.decode(line, type=FormatHeader)
     except msgspec.DecodeError as error:
         raise BadArchive(f"this is not a {FORMAT} file: {error}", line=1) from error
     if claim.format != FORMAT:
@@ -283,9 +284,12 @@ def _check_header(header: ArchiveHeader) -> None:
         raise ValueError(f"version {header.version} does not fit the other fields")
 
 
-def _contents(
-    header: ArchiveHeader, begin: Head, carried: Iterator[Content], lines: Iterator[tuple[int, bytes]]
-) -> Iterator[Content]:
+def _parse_events(
+    header: ArchiveHeader,
+    begin: LogHead,
+    carried: Iterator[EventWithSubjects],
+    lines: Iterator[tuple[int, bytes]],
+) -> Iterator[EventWithSubjects]:
     deque(carried, maxlen=0)  # skip the carried events that were not read
     checker = ChainChecker(begin)
     number = 1 + header.start_lines
@@ -296,7 +300,7 @@ def _contents(
                 f"the file should end with position {header.last_position}, but more lines follow",
                 line=number,
             )
-        line, digest = _split(raw, _MIDDLE, number, position)
+        line, digest = _split_line_and_hash(raw, _EVENT_KEY, number, position)
         try:
             envelope = checker.check_line(line, digest)
         except CorruptLog as error:
@@ -315,12 +319,11 @@ def _contents(
         )
 
 
-def _split(raw: bytes, middle: bytes, number: int, position: int | None) -> tuple[bytes, bytes]:
-    """The canonical line and the hash of a line of the file."""
-    digest = raw[len(_PREFIX) : _EVENT_AT - len(middle)]
-    if raw[:_EVENT_AT] == _PREFIX + digest + middle and raw.endswith(b"}\n"):
+def _split_line_and_hash(raw: bytes, middle: bytes, number: int, position: int | None) -> tuple[bytes, bytes]:
+    digest = raw[len(_PREFIX) : _EVENT_OFFSET - len(middle)]
+    if raw[:_EVENT_OFFSET] == _PREFIX + digest + middle and raw.endswith(b"}\n"):
         with contextlib.suppress(ValueError):
-            return raw[_EVENT_AT:-2], _parse_hash(digest.decode())
+            return raw[_EVENT_OFFSET:-2], _parse_hash(digest.decode())
     what = "the line" if position is None else f"position {position}"
     raise BadArchive(
         f'{what} is cut off or not of the form {{"hash":…{middle[2:].decode()}…}}',
@@ -337,8 +340,8 @@ def _parse_hash(text: str) -> bytes:
     return digest
 
 
-class Claim(msgspec.Struct):
-    """Format and version in a header."""
+class FormatHeader(msgspec.Struct):
+    """The fields that the headers of all formats and versions have."""
 
     format: str
     version: int

@@ -25,15 +25,15 @@ from sqlalchemy import Connection, func, insert, select, update
 
 from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import canonical_json
-from ganger.store.beginning_rows import Origin, read_origin
+from ganger.store.beginning_rows import Origin, read_fork_origin
 from ganger.store.catalog import stream_names
-from ganger.store.chain import Head
+from ganger.store.chain import LogHead
 from ganger.store.engine import Store
 from ganger.store.errors import BadArchive, BadBackup, StoreNotEmpty
 from ganger.store.files.archive import FORMAT as LOG_FORMAT
-from ganger.store.files.archive import Archive, Claim, export_log, parse_header, read_archive
-from ganger.store.files.compression import decompressed, read_lines
-from ganger.store.files.importing import CHUNK, write_archive
+from ganger.store.files.archive import Archive, FormatHeader, export_log, parse_header, read_archive
+from ganger.store.files.compression import open_decompressed, read_lines
+from ganger.store.files.importing import CHUNK, import_archive
 from ganger.store.log import EventLog
 from ganger.store.tables import idempotency, recorder_pages, streams
 from ganger.store.verify import check_beginning
@@ -41,27 +41,27 @@ from ganger.store.verify import check_beginning
 FORMAT: Final = "ganger-backup"
 VERSION: Final = 1
 
-MOST_LINE: Final = 1 << 30
-"""Bytes of a line: no database stores a longer one."""
+MAX_LINE_BYTES: Final = 1 << 30
+"""No database stores a longer line."""
 
-TAKEOVERS: Final = 1_000
+RESTORE_EPOCH_OFFSET: Final = 1_000
 """Added to the epoch of each lease on restore. So a worker from before the restore cannot write, unless it
 has taken over more often since the backup."""
 
 Progress = Callable[[int, int], None]
 """Called with the number of events done, and of all events."""
 
-Told = Callable[[int], None]
-"""The same for one cluster: called with its position."""
+PositionCallback = Callable[[int], None]
+"""Reports the progress in one cluster: called with its position."""
 
 Line = TypeVar("Line", bound=msgspec.Struct)
 
 
-class Saved(NamedTuple):
+class BackedUpCluster(NamedTuple):
     """A cluster in a backup, and its newest event there."""
 
     name: str
-    head: Head
+    head: LogHead
 
 
 class _Header(msgspec.Struct, frozen=True, kw_only=True):
@@ -81,10 +81,10 @@ class _RecorderPage(msgspec.Struct, frozen=True, kw_only=True):
     number: int
 
 
-class _Cluster(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+class _ClusterHeader(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The line before the log of a cluster; `keys` idempotency keys follow the log.
 
-    `epoch` is that of its lease, `origin` says where a fork was made from another cluster. A recorder
+    `epoch` is that of its lease, `origin` records where a fork was made from another cluster. A recorder
     resumes from the pages in `recorder`.
     """
 
@@ -111,7 +111,7 @@ class _End(msgspec.Struct, frozen=True, kw_only=True):
 
 
 _NO_BACKUP: Final = "this is not a backup of ganger, or its beginning is missing"
-_Take = Callable[[_Cluster, Archive, Iterator[_Key], Told | None], None]
+_ClusterHandler = Callable[[_ClusterHeader, Archive, Iterator[_Key], PositionCallback | None], None]
 
 
 class _Stream(NamedTuple):
@@ -124,67 +124,83 @@ class _Stream(NamedTuple):
     epoch: int
 
 
-def write_backup(store: Store, out: BinaryIO, *, progress: Progress | None = None) -> list[Saved]:
+def write_backup(store: Store, out: BinaryIO, *, progress: Progress | None = None) -> list[BackedUpCluster]:
     """Write all clusters of `store` to `out` as they are now. Raises CorruptLog if a log is damaged."""
-    with store.frozen() as now:
+    with store.frozen_view() as now:
         return _write_clusters(now, out, progress)
 
 
-def _write_clusters(store: Store, out: BinaryIO, progress: Progress | None) -> list[Saved]:
+def _write_clusters(store: Store, out: BinaryIO, progress: Progress | None) -> list[BackedUpCluster]:
     with store.reading() as connection:
-        found = [(stream, _cluster(connection, stream)) for stream in _streams(connection)]
-    total = sum(stream.position for stream, _ in found)
-    hashed = _Hashed(out)
-    hashed.write(_line(_Header(clusters=len(found), events=total, format=FORMAT, version=VERSION)))
-    saved: list[Saved] = []
+        clusters = [
+            (stream, _read_cluster_header(connection, stream)) for stream in _read_streams(connection)
+        ]
+    total = sum(stream.position for stream, _ in clusters)
+    hashed = _HashingWriter(out)
+    hashed.write(_encode_line(_Header(clusters=len(clusters), events=total, format=FORMAT, version=VERSION)))
+    saved: list[BackedUpCluster] = []
     done = 0
-    for stream, cluster in found:
-        hashed.write(_line(cluster))
-        saved.append(Saved(stream.name, _write_log(store, hashed, stream, _of_all(done, total, progress))))
-        hashed.writelines(map(_line, _read_keys(store, stream)))
+    for stream, cluster in clusters:
+        hashed.write(_encode_line(cluster))
+        saved.append(
+            BackedUpCluster(
+                stream.name,
+                _write_log(store, hashed, stream, _cluster_progress_callback(done, total, progress)),
+            )
+        )
+        hashed.writelines(map(_encode_line, _read_idempotency_keys(store, stream)))
         done += stream.position
-    out.write(_line(_End(sha256=hashed.hexdigest())))
+    out.write(_encode_line(_End(sha256=hashed.hexdigest())))
     return saved
 
 
 def check_backup(file: BinaryIO, *, progress: Progress | None = None) -> None:
     """Read a whole backup. Raises BadBackup if it is not a backup, is cut off or was changed."""
 
-    def take(cluster: _Cluster, archive: Archive, keys: Iterator[_Key], told: Told | None) -> None:
+    def verify_cluster(
+        cluster: _ClusterHeader, archive: Archive, keys: Iterator[_Key], on_position: PositionCallback | None
+    ) -> None:
         for event in archive.events:
-            if told is not None and event.position % CHUNK == 0:
-                told(event.position)
+            if on_position is not None and event.position % CHUNK == 0:
+                on_position(event.position)
         deque(keys, maxlen=0)
 
-    _read(file, take, progress)
+    _for_each_cluster(file, verify_cluster, progress)
 
 
-def restore_backup(store: Store, file: BinaryIO, *, progress: Progress | None = None) -> list[Saved]:
+def restore_backup(
+    store: Store, file: BinaryIO, *, progress: Progress | None = None
+) -> list[BackedUpCluster]:
     """Write the clusters of a backup into `store`, which has none, in one transaction.
 
     Raises StoreNotEmpty, and BadBackup as `check_backup` does; then nothing is restored.
     """
-    saved: list[Saved] = []
+    saved: list[BackedUpCluster] = []
     with store.writing() as connection:
 
-        def take(cluster: _Cluster, archive: Archive, keys: Iterator[_Key], told: Told | None) -> None:
-            row = write_archive(
-                store, connection, cluster.name, archive, origin=cluster.origin, progress=told
+        def restore_cluster(
+            cluster: _ClusterHeader,
+            archive: Archive,
+            keys: Iterator[_Key],
+            on_position: PositionCallback | None,
+        ) -> None:
+            row = import_archive(
+                store, connection, cluster.name, archive, origin=cluster.origin, progress=on_position
             )
-            _write_keys(connection, row.id, keys)
-            _write_pages(connection, row.id, cluster.recorder)
+            _write_idempotency_keys(connection, row.id, keys)
+            _write_recorder_pages(connection, row.id, cluster.recorder)
             lease = update(streams).where(streams.c.id == row.id)
-            connection.execute(lease.values(lease_epoch=cluster.epoch + TAKEOVERS))
-            saved.append(Saved(cluster.name, Head(row.position, row.hash, row.at_us)))
+            connection.execute(lease.values(lease_epoch=cluster.epoch + RESTORE_EPOCH_OFFSET))
+            saved.append(BackedUpCluster(cluster.name, LogHead(row.position, row.hash, row.at_us)))
 
-        require_empty(store)
-        _read(file, take, progress)
+        require_empty_store(store)
+        _for_each_cluster(file, restore_cluster, progress)
     for name, head in saved:
-        store.change_feed.announce(name, head.position)
+        store.change_feed.announce_append(name, head.position)
     return saved
 
 
-def require_empty(store: Store) -> None:
+def require_empty_store(store: Store) -> None:
     """Raise StoreNotEmpty if `store` has a cluster."""
     names = stream_names(store)
     if names:
@@ -193,62 +209,59 @@ def require_empty(store: Store) -> None:
         )
 
 
-def _of_all(done: int, total: int, progress: Progress | None) -> Told | None:
-    """A callback for one cluster, which calls `progress`; `done` events of other clusters came before."""
+def _cluster_progress_callback(done: int, total: int, progress: Progress | None) -> PositionCallback | None:
+    """Adapt `progress` to one cluster, after `done` events of other clusters."""
     return None if progress is None else lambda position: progress(done + position, total)
 
 
-def _line(value: msgspec.Struct) -> bytes:
+def _encode_line(value: msgspec.Struct) -> bytes:
     return canonical_json(value) + b"\n"
 
 
 # Writing
 
 
-class _Hashed:
-    """Writes to a file and computes the hash of all that was written."""
-
+class _HashingWriter:
     def __init__(self, out: BinaryIO) -> None:
         self._out = out
         self._hash = hashlib.sha256()
 
     def write(self, content: bytes) -> int:
-        """As a file does."""
         self._hash.update(content)
         return self._out.write(content)
 
     def writelines(self, lines: Iterator[bytes]) -> None:
-        """As a file does."""
         for line in lines:
             self.write(line)
 
     def hexdigest(self) -> str:
-        """The hash so far."""
         return self._hash.hexdigest()
 
 
-def _streams(connection: Connection) -> list[_Stream]:
+def _read_streams(connection: Connection) -> list[_Stream]:
     query = select(
         streams.c.id, streams.c.name, streams.c.position, streams.c.hash, streams.c.lease_epoch
     ).where(streams.c.position > 0)
     return [_Stream._make(row) for row in connection.execute(query.order_by(streams.c.name))]
 
 
-def _cluster(connection: Connection, stream: _Stream) -> _Cluster:
+def _read_cluster_header(connection: Connection, stream: _Stream) -> _ClusterHeader:
     keys = select(func.count()).where(idempotency.c.stream_id == stream.id)
     pages = select(recorder_pages).where(recorder_pages.c.stream_id == stream.id).order_by("number")
-    return _Cluster(
+    return _ClusterHeader(
         epoch=stream.epoch,
         keys=connection.execute(keys).scalar_one(),
         name=stream.name,
-        origin=read_origin(connection, stream.name),
+        origin=read_fork_origin(connection, stream.name),
         recorder=[
             _RecorderPage(at=row.at_us, body=row.body, number=row.number) for row in connection.execute(pages)
         ],
     )
 
 
-def _write_log(store: Store, out: _Hashed, stream: _Stream, progress: Callable[[int], None] | None) -> Head:
+def _write_log(
+    store: Store, out: _HashingWriter, stream: _Stream, progress: Callable[[int], None] | None
+) -> LogHead:
     log = EventLog(store, stream.name)
     try:
         check_beginning(log)
@@ -262,7 +275,7 @@ def _write_log(store: Store, out: _Hashed, stream: _Stream, progress: Callable[[
     return head
 
 
-def _read_keys(store: Store, stream: _Stream) -> Iterator[_Key]:
+def _read_idempotency_keys(store: Store, stream: _Stream) -> Iterator[_Key]:
     """The idempotency keys that existed at the moment of the backup, page by page."""
     page = (
         select(idempotency.c.key, idempotency.c.first, idempotency.c.last, idempotency.c.digest)
@@ -284,11 +297,11 @@ def _read_keys(store: Store, stream: _Stream) -> Iterator[_Key]:
 # Reading
 
 
-class _Lines:
+class _BackupReader:
     """The lines of a backup, with their line ends, and the hash of those that were read."""
 
     def __init__(self, file: BinaryIO) -> None:
-        self._lines = read_lines(decompressed(file, growth=None), most=MOST_LINE)
+        self._lines = read_lines(open_decompressed(file, growth=None), most=MAX_LINE_BYTES)
         self._hash = hashlib.sha256()
         self._read = 0
 
@@ -296,7 +309,7 @@ class _Lines:
         return self
 
     def __next__(self) -> bytes:
-        """The next line. Raises BadBackup if there is none. `check_end` reads the last line."""
+        """The next line. Raises BadBackup if there is none. `verify_final_hash` reads the last line."""
         line = next(self._lines, b"")
         if not line.endswith(b"\n"):
             raise BadBackup(f"this backup is cut off after line {self._read}" if self._read else _NO_BACKUP)
@@ -304,44 +317,43 @@ class _Lines:
         self._hash.update(line)
         return line
 
-    def decoded(self, form: type[Line]) -> Line:
-        """The next line as a `form`. Raises BadBackup if it is something else."""
+    def decode_next_line(self, form: type[Line]) -> Line:
+        """Decode the next line as a `form`. Raises BadBackup if it is something else."""
         line = next(self)
         try:
             return msgspec.json.decode(line, type=form)
         except msgspec.DecodeError as error:
             raise BadBackup(f"this backup is damaged: line {self._read}: {error}") from error
 
-    def check_end(self) -> None:
+    def verify_final_hash(self) -> None:
         """Read the last line. Raises BadBackup if its hash is not that of the lines before it."""
         digest = self._hash.hexdigest()
-        if self.decoded(_End).sha256 != digest:
+        if self.decode_next_line(_End).sha256 != digest:
             raise BadBackup("this backup was changed: its hash differs from the one in its last line")
 
 
-def _read(file: BinaryIO, take: _Take, progress: Progress | None) -> None:
-    """Call `take` for each cluster of a backup with its log and its keys, which it must read in this
-    order."""
+def _for_each_cluster(file: BinaryIO, handle: _ClusterHandler, progress: Progress | None) -> None:
+    """Call `handle` for each cluster of a backup. It must read the log first, then the keys."""
     try:
-        lines = _Lines(file)
+        lines = _BackupReader(file)
         header = _parse_header(next(lines))
         done = 0
         for _ in range(header.clusters):
-            cluster = lines.decoded(_Cluster)
+            cluster = lines.decode_next_line(_ClusterHeader)
             first = next(lines)
             log = parse_header(first)
-            archive = read_archive(chain([first], islice(lines, log.lines)))
-            keys = (lines.decoded(_Key) for _ in range(cluster.keys))
-            take(cluster, archive, keys, _of_all(done, header.events, progress))
+            archive = read_archive(chain([first], islice(lines, log.line_count)))
+            keys = (lines.decode_next_line(_Key) for _ in range(cluster.keys))
+            handle(cluster, archive, keys, _cluster_progress_callback(done, header.events, progress))
             done += log.last_position
-        lines.check_end()
+        lines.verify_final_hash()
     except BadArchive as error:
         raise BadBackup(f"this backup is damaged: {error}") from error
 
 
 def _parse_header(line: bytes) -> _Header:
     try:
-        claim = msgspec.json.decode(line, type=Claim)
+        claim = msgspec.json.decode(line, type=FormatHeader)
         if (claim.format, claim.version) == (FORMAT, VERSION):
             return msgspec.json.decode(line, type=_Header)
     except msgspec.DecodeError as error:
@@ -356,14 +368,16 @@ def _parse_header(line: bytes) -> _Header:
     )
 
 
-def _write_pages(connection: Connection, stream_id: int, pages: list[_RecorderPage]) -> None:
-    """No recorder has epoch 0, so one from before the restore cannot write."""
-    rows = [{"number": page.number + TAKEOVERS, "at_us": page.at, "body": page.body} for page in pages]
+def _write_recorder_pages(connection: Connection, stream_id: int, pages: list[_RecorderPage]) -> None:
+    """Write the pages with epoch 0, which no recorder has: one from before the restore cannot write."""
+    rows = [
+        {"number": page.number + RESTORE_EPOCH_OFFSET, "at_us": page.at, "body": page.body} for page in pages
+    ]
     if rows:
         connection.execute(insert(recorder_pages).values(stream_id=stream_id, epoch=0), rows)
 
 
-def _write_keys(connection: Connection, stream_id: int, keys: Iterator[_Key]) -> None:
+def _write_idempotency_keys(connection: Connection, stream_id: int, keys: Iterator[_Key]) -> None:
     while page := list(islice(keys, CHUNK)):
         rows = [{"stream_id": stream_id, **msgspec.structs.asdict(key)} for key in page]
         connection.execute(insert(idempotency), rows)

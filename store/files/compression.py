@@ -17,24 +17,25 @@ import zstandard
 from ganger.domain.admission.encodings import TELLING_BYTES, converter_to_utf8
 from ganger.store.errors import BadArchive, TooLarge
 
-MOST_WINDOW: Final = 128 << 20
+MAX_WINDOW_BYTES: Final = 128 << 20
 """The largest window of the decompressor in bytes, which is also zstd's own default."""
 
-MOST_GROWTH: Final = 1_000
+MAX_EXPANSION: Final = 1_000
 """How many times larger than a compressed file its content may be. For logs it is 5 to 100 times."""
 
-MOST_GROWTH_OF_DUMP: Final = 200
-"""The same for a dump in gzip, beyond MOST_WHOLE. gzip looks back only 32 KiB, so even Pods that are nearly
+MAX_DUMP_EXPANSION: Final = 200
+"""The same for a dump in gzip, beyond `MAX_FILE_BYTES`. gzip looks back only 32 KiB, so even Pods that are
+nearly
 equal shrink just 50 times. With zstd they shrink over 300 times."""
 
-ALWAYS: Final = 64 << 10
+MIN_COUNTED_BYTES: Final = 64 << 10
 """The size in bytes that a smaller file counts as."""
 
-MOST_LINE: Final = 64 << 20
+MAX_LINE_BYTES: Final = 64 << 20
 """Bytes of a line. The longest line of a log is the state of a cluster: that of 400,000 Pods has this
 size."""
 
-MOST_WHOLE: Final = 256 << 20
+MAX_FILE_BYTES: Final = 256 << 20
 """Bytes of a file that is read into memory, such as the output of `kubectl get -o json` for 30,000 Pods."""
 
 _BUFFER: Final = 128 << 10
@@ -45,21 +46,21 @@ _GZIP: Final = b"\x1f\x8b"
 def open_archive(path: Path, mode: Literal["r", "w"]) -> BinaryIO:
     """The archive at `path`: read as UTF-8, written through zstd if its name ends in `.zst`."""
     if mode == "r":
-        return as_utf8_stream(decompressed(path.open("rb")))
+        return as_utf8_stream(open_decompressed(path.open("rb")))
     file = path.open("wb")
-    return compressed(file) if path.suffix == ".zst" else file
+    return open_zstd_writer(file) if path.suffix == ".zst" else file
 
 
-def compressed(file: BinaryIO, *, close: bool = True) -> BinaryIO:
-    """A file that writes to `file` through zstd. Closing it completes the data, and closes `file` if
-    `close`."""
+def open_zstd_writer(file: BinaryIO, *, close: bool = True) -> BinaryIO:
+    """Wrap `file`. Closing the result completes the data, and closes `file` if `close`."""
     writer = zstandard.ZstdCompressor(write_checksum=True).stream_writer(file, closefd=close)
     return io.BufferedWriter(cast(io.RawIOBase, writer))
 
 
-def decompressed(file: BinaryIO, *, growth: int | None = MOST_GROWTH, is_dump: bool = False) -> BinaryIO:
-    """The bytes of `file`, decompressed if it is compressed with zstd or gzip. Reading them may raise
-    BadArchive.
+def open_decompressed(
+    file: BinaryIO, *, growth: int | None = MAX_EXPANSION, is_dump: bool = False
+) -> BinaryIO:
+    """Wrap `file` to decompress it if it is zstd or gzip. Reading the result may raise BadArchive.
 
     `growth` is how many times larger than the file its content may be; None: no limit, for trusted files.
     """
@@ -68,9 +69,9 @@ def decompressed(file: BinaryIO, *, growth: int | None = MOST_GROWTH, is_dump: b
     if not begin.startswith((_ZSTD, _GZIP)):
         return buffered
     is_gzip = begin.startswith(_GZIP)
-    reader = _through_gzip if is_gzip else _through_zstd
-    when_large = MOST_GROWTH_OF_DUMP if is_dump and is_gzip else growth
-    return io.BufferedReader(_Decompressed(buffered, reader, growth, when_large), _BUFFER)
+    reader = _gzip_reader if is_gzip else _zstd_reader
+    when_large = MAX_DUMP_EXPANSION if is_dump and is_gzip else growth
+    return io.BufferedReader(_DecompressingReader(buffered, reader, growth, when_large), _BUFFER)
 
 
 def as_utf8_stream(file: BinaryIO) -> BinaryIO:
@@ -83,29 +84,29 @@ def as_utf8_stream(file: BinaryIO) -> BinaryIO:
         file.seek(-len(beginning), io.SEEK_CUR)
         if converter_to_utf8(beginning) is None:
             return file
-    return io.BufferedReader(_Converted(file), _BUFFER)
+    return io.BufferedReader(_Utf8Reader(file), _BUFFER)
 
 
-def read_lines(file: BinaryIO, *, most: int = MOST_LINE) -> Iterator[bytes]:
+def read_lines(file: BinaryIO, *, most: int = MAX_LINE_BYTES) -> Iterator[bytes]:
     """The lines of `file` with their ends. Raises BadArchive for a line of more than `most` bytes."""
-    return _limited(iter(partial(file.readline, most + 1), b""), most)
+    return _limit_line_length(iter(partial(file.readline, most + 1), b""), most)
 
 
-def read_edited_lines(file: BinaryIO, *, most: int = MOST_LINE) -> Iterator[bytes]:
+def read_universal_lines(file: BinaryIO, *, most: int = MAX_LINE_BYTES) -> Iterator[bytes]:
     """As `read_lines`, but CR and CRLF end a line, too, and become LF. Closes `file`."""
-    with io.TextIOWrapper(file, encoding="latin-1") as text:  # this encoding keeps each byte
+    with io.TextIOWrapper(file, encoding="latin-1") as text:  # this encoding preserves each byte
         lines = iter(partial(text.readline, most + 1), "")
-        yield from _limited((line.encode("latin-1") for line in lines), most)
+        yield from _limit_line_length((line.encode("latin-1") for line in lines), most)
 
 
-def _limited(lines: Iterator[bytes], most: int) -> Iterator[bytes]:
+def _limit_line_length(lines: Iterator[bytes], most: int) -> Iterator[bytes]:
     for number, line in enumerate(lines, 1):
         if len(line) > most:
             raise BadArchive(f"the line is longer than {most >> 20} MiB, the limit for a line", line=number)
         yield line
 
 
-def read_whole(file: BinaryIO, source: str, *, most: int = MOST_WHOLE) -> bytes:
+def read_whole_file(file: BinaryIO, source: str, *, most: int = MAX_FILE_BYTES) -> bytes:
     """The content of `file`, called `source` in messages. Raises TooLarge for more than `most` bytes."""
     content = io.BytesIO()  # gives its bytes without a copy
     while piece := file.read(_BUFFER):
@@ -116,23 +117,23 @@ def read_whole(file: BinaryIO, source: str, *, most: int = MOST_WHOLE) -> bytes:
 
 
 class _Readable(Protocol):
-    """What gives decompressed bytes."""
+    """A reader of decompressed bytes."""
 
     def readinto(self, buffer: bytearray | memoryview, /) -> int:
-        """Fill `buffer` as far as there is something; how many bytes that was."""
+        """Read into `buffer`, and return the number of bytes read."""
 
 
-def _through_zstd(file: BinaryIO) -> _Readable:
-    decompressor = zstandard.ZstdDecompressor(max_window_size=MOST_WINDOW)
+def _zstd_reader(file: BinaryIO) -> _Readable:
+    decompressor = zstandard.ZstdDecompressor(max_window_size=MAX_WINDOW_BYTES)
     return decompressor.stream_reader(file, read_across_frames=True, closefd=False)
 
 
-def _through_gzip(file: BinaryIO) -> _Readable:
+def _gzip_reader(file: BinaryIO) -> _Readable:
     return gzip.GzipFile(fileobj=file, mode="rb")
 
 
-class _Decompressed(io.RawIOBase):
-    """What a compressed file holds."""
+class _DecompressingReader(io.RawIOBase):
+    """Decompresses a file, and raises BadArchive if it expands too much."""
 
     def __init__(
         self,
@@ -141,7 +142,7 @@ class _Decompressed(io.RawIOBase):
         growth: int | None,
         when_large: int | None,
     ) -> None:
-        self._source = _Counted(file)
+        self._source = _CountingReader(file)
         self._growth = growth
         self._when_large = when_large
         self._reader = through(cast(BinaryIO, self._source))
@@ -154,12 +155,12 @@ class _Decompressed(io.RawIOBase):
         try:
             count = self._reader.readinto(buffer)
         except (zstandard.ZstdError, zlib.error, gzip.BadGzipFile, EOFError) as error:
-            limit = f" (its window is over {MOST_WINDOW >> 20} MiB)" if "memory" in str(error) else ""
-            raise self._bad(f"{error}{limit}") from error
+            limit = f" (its window is over {MAX_WINDOW_BYTES >> 20} MiB)" if "memory" in str(error) else ""
+            raise self._decompression_error(f"{error}{limit}") from error
         self._bytes += count
-        growth = self._when_large if self._bytes > MOST_WHOLE else self._growth
-        if growth is not None and self._bytes > growth * max(self._source.bytes, ALWAYS):
-            raise self._bad(
+        growth = self._when_large if self._bytes > MAX_FILE_BYTES else self._growth
+        if growth is not None and self._bytes > growth * max(self._source.bytes, MIN_COUNTED_BYTES):
+            raise self._decompression_error(
                 f"its content is more than {growth:,} times larger than the file; if you trust the"
                 " file, decompress it first"
             )
@@ -170,16 +171,16 @@ class _Decompressed(io.RawIOBase):
         self._source.file.close()
         super().close()
 
-    def _bad(self, why: str) -> BadArchive:
+    def _decompression_error(self, why: str) -> BadArchive:
         return BadArchive(f"cannot be decompressed: {why}", line=self._lines + 1)
 
 
-class _Converted(io.RawIOBase):
-    """What `file` holds, in UTF-8."""
+class _Utf8Reader(io.RawIOBase):
+    """Converts the content of `file` to UTF-8."""
 
     def __init__(self, file: BinaryIO) -> None:
         self._file = file
-        self._pieces = _in_utf8(file)
+        self._pieces = _utf8_chunks(file)
         self._ready = memoryview(b"")
 
     def readable(self) -> bool:
@@ -198,7 +199,7 @@ class _Converted(io.RawIOBase):
         super().close()
 
 
-def _in_utf8(file: BinaryIO) -> Iterator[bytes]:
+def _utf8_chunks(file: BinaryIO) -> Iterator[bytes]:
     beginning = file.read(TELLING_BYTES)
     convert = converter_to_utf8(beginning) or (lambda piece, _: piece)
     # `read1` does not wait for a full buffer, nor lose what came before a damaged part.
@@ -209,7 +210,7 @@ def _in_utf8(file: BinaryIO) -> Iterator[bytes]:
     yield convert(b"", True)
 
 
-class _Counted:
+class _CountingReader:
     """Counts the bytes that are read from a file."""
 
     def __init__(self, file: BinaryIO) -> None:
@@ -217,7 +218,6 @@ class _Counted:
         self.bytes = 0
 
     def read(self, size: int = -1) -> bytes:
-        """As a file does."""
         found = self.file.read(size)
         self.bytes += len(found)
         return found

@@ -7,19 +7,19 @@ from typing import Final
 from sqlalchemy import Connection
 
 from ganger.store.append import PendingRows
-from ganger.store.beginning_rows import Origin, write_origin, write_start
-from ganger.store.chain import Head
+from ganger.store.beginning_rows import Origin, write_fork_origin, write_start
+from ganger.store.chain import LogHead
 from ganger.store.engine import Store
 from ganger.store.errors import StreamNotEmpty
-from ganger.store.files.archive import Archive, Content, read_archive
+from ganger.store.files.archive import Archive, EventWithSubjects, read_archive
 from ganger.store.rows import StreamRow
 from ganger.store.verify import Progress
 
 CHUNK: Final = 2000
 """Events that are written at once, and between two reports of progress."""
 
-KNOWN_OBJECTS: Final = 1 << 18
-"""Objects whose ids an import keeps in memory. If there are more, all are dropped and looked up again."""
+MAX_CACHED_IDS: Final = 1 << 18
+"""The most object ids that an import caches. Beyond that, all are dropped and looked up again."""
 
 
 def import_log(
@@ -29,21 +29,22 @@ def import_log(
     *,
     origin: Origin | None = None,
     progress: Progress | None = None,
-) -> Head:
+) -> LogHead:
     """Import an archive into `stream`, which must be empty, in one transaction; return its head.
 
-    The events keep their positions, bytes and hashes, so the head hash is that of the exported log. `origin`
-    says of which other stream it is a fork. `source` is read while the stream is locked, so reading it must
-    not take long. Raises StreamNotEmpty; or BadArchive, with line and position, and then nothing is imported.
+    The events retain their positions, bytes and hashes, so the head hash is that of the exported log.
+    `origin` names the stream of which it is a fork. `source` is read while the stream is locked, so reading
+    it must not take long. Raises StreamNotEmpty; or BadArchive, with line and position, and then nothing is
+    imported.
     """
     archive = read_archive(source)
     with store.writing() as connection:
-        row = write_archive(store, connection, stream, archive, origin=origin, progress=progress)
-    store.change_feed.announce(stream, row.position)
-    return Head(row.position, row.hash, row.at_us)
+        row = import_archive(store, connection, stream, archive, origin=origin, progress=progress)
+    store.change_feed.announce_append(stream, row.position)
+    return LogHead(row.position, row.hash, row.at_us)
 
 
-def write_archive(
+def import_archive(
     store: Store,
     connection: Connection,
     stream: str,
@@ -52,14 +53,13 @@ def write_archive(
     origin: Origin | None = None,
     progress: Progress | None = None,
 ) -> StreamRow:
-    """Do what `import_log` does, in the caller's transaction, with an open archive; return the row of
-    `stream`."""
+    """Import an open archive as `import_log` does, in the caller's transaction; return the stream's row."""
     row = store.backend.lock_stream(connection, stream)
     if row.position:
         raise StreamNotEmpty(stream, row.position)
     if origin is not None:
-        write_origin(connection, row.id, origin)
-    writing = _StoredEvents(store, connection, stream, row)
+        write_fork_origin(connection, row.id, origin)
+    writing = _EventImporter(store, connection, stream, row)
     if archive.start is not None:
         write_start(connection, row.id, archive.start, bytes.fromhex(archive.header.start_hash))
         for chunk in _chunks(archive.carried):
@@ -72,11 +72,11 @@ def write_archive(
     return writing.row
 
 
-def _chunks(contents: Iterator[Content]) -> Iterator[list[Content]]:
+def _chunks(contents: Iterator[EventWithSubjects]) -> Iterator[list[EventWithSubjects]]:
     return iter(lambda: list(islice(contents, CHUNK)), [])
 
 
-class _StoredEvents:
+class _EventImporter:
     """Writes events that were stored elsewhere; `row` is the head of the stream so far."""
 
     def __init__(self, store: Store, connection: Connection, stream: str, row: StreamRow) -> None:
@@ -86,21 +86,21 @@ class _StoredEvents:
         self._stream = stream
         self._known: dict[str, int] = {}
 
-    def write(self, contents: Iterable[Content], *, begin: Head | None = None) -> None:
+    def write(self, contents: Iterable[EventWithSubjects], *, begin: LogHead | None = None) -> None:
         """Write `contents`. If `begin` is given, later events follow it."""
-        self._learn(contents)
+        self._load_object_ids(contents)
         pending = PendingRows(self._stream, self.row, self._known)
         for event, subjects in contents:
-            pending.add(event, subjects)
+            pending.add_stored_event(event, subjects)
         if begin is not None:
-            pending.begin(begin)
+            pending.start_after(begin)
         self._backend.write(self._connection, pending.rows())
         self.row = pending.head
         self._known.update(pending.new_ids)
 
-    def _learn(self, contents: Iterable[Content]) -> None:
+    def _load_object_ids(self, contents: Iterable[EventWithSubjects]) -> None:
         """Load the ids of all subjects of `contents` that the stream already has, and of few others."""
-        if len(self._known) > KNOWN_OBJECTS:
+        if len(self._known) > MAX_CACHED_IDS:
             self._known = {}
         if len(self._known) < self.row.objects:
             named = {subject for _, subjects in contents for subject in subjects}

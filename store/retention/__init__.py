@@ -1,1 +1,1 @@
-"""What keeps a long log small: compressed lines, pruning, and a report of sizes. Start with `pruning.py`."""
+"""Limits the size of a log: compressed lines, pruning, and a size report. Start with `pruning.py`."""

@@ -1,8 +1,9 @@
 """Removes the oldest events of a stream while other processes read and append.
 
-There are two steps. `cut` replaces the stream's beginning, which is one row: from then on the log begins
-later. `sweep` deletes what is before the beginning and is not carried, in short transactions. The log is
-valid after each of them, so a sweep that was killed only leaves rows for the next one.
+There are two steps. `move_log_start` replaces the stream's beginning, which is one row: from then on the log
+begins later. `delete_pruned_rows` deletes what is before the beginning and is not carried, in short
+transactions. The log is valid after each of them, so a sweep that was killed only leaves rows for the next
+one.
 """
 
 from collections.abc import Iterator, Sequence
@@ -15,10 +16,10 @@ from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.hash_chain import GENESIS, chained_hash
 from ganger.store.beginning_rows import read_checksums, write_start
 from ganger.store.beginnings import Start, checksum_of
-from ganger.store.brief_lock import briefly_locked
+from ganger.store.brief_lock import lock_stream_briefly
 from ganger.store.errors import StoreLocked
 from ganger.store.log import PAGE, EventLog
-from ganger.store.report_cache import delete_unused_jobs
+from ganger.store.report_cache import delete_unused_job_rows
 from ganger.store.tables import (
     beginnings,
     events,
@@ -34,14 +35,14 @@ from ganger.store.verify import Progress
 
 Key = TypeVar("Key", int, str)
 
-RECENT: Final = 100_000
+RECENT_EVENTS: Final = 100_000
 """Snapshots within so many events of the head all stay."""
 
 OLD_SPACING: Final = 20_000
 """Of older snapshots, one stays for so many events. Folding them takes less than a second."""
 
 
-def cut(log: EventLog, start: Start, carried: Sequence[int], *, expected: int) -> None:
+def move_log_start(log: EventLog, start: Start, carried: Sequence[int], *, expected: int) -> None:
     """Let `log` begin at `start`, with the older events at the sorted positions `carried`.
 
     Raises StoreLocked, and changes nothing, if it no longer begins after position `expected`.
@@ -63,25 +64,24 @@ def cut(log: EventLog, start: Start, carried: Sequence[int], *, expected: int) -
         connection.execute(delete(report_checkpoints).where(report_checkpoints.c.stream_id == stream_id))
 
 
-def sweep(log: EventLog, progress: Progress | None = None) -> None:
+def delete_pruned_rows(log: EventLog, progress: Progress | None = None) -> None:
     """Delete the rows that `log` does not need since it was cut, and most of its old snapshots."""
-    with log.frozen() as now, now.store.reading() as connection:
+    with log.frozen_view() as now, now.store.reading() as connection:
         stream_id = connection.scalar(select(streams.c.id).where(streams.c.name == log.stream)) or 0
         begins, carried = now.begins_after(), read_checksums(connection, log.stream)
     rows = _OldRows(log, stream_id, begins)
     if carried is not None:
         rows.delete_all(idempotency.c.key, position=idempotency.c.last)
         rows.delete_all(samples.c.position, position=samples.c.position)
-        delete_unused_jobs(log)
-        for page in rows.event_positions():
+        delete_unused_job_rows(log)
+        for page in rows.event_position_pages():
             rows.delete_events([position for position in page if position not in carried])
             if progress is not None:
                 progress(page[-1])
     rows.thin_snapshots()
 
 
-def events_up_to(log: EventLog, position: int) -> int:
-    """How many events up to `position` are stored."""
+def count_events_up_to(log: EventLog, position: int) -> int:
     query = (
         select(func.count())
         .join_from(streams, events, events.c.stream_id == streams.c.id)
@@ -99,15 +99,14 @@ class _OldRows:
         self._id = stream_id
         self._begins = begins
 
-    def event_positions(self) -> Iterator[Sequence[int]]:
-        """The positions of the stored events, page by page."""
-        return self._pages(events.c.position, events.c.position)
+    def event_position_pages(self) -> Iterator[Sequence[int]]:
+        return self._key_pages(events.c.position, events.c.position)
 
     def delete_all(self, key: Column[Key], *, position: Column[int]) -> None:
         """Delete the old rows of the table that has these two columns."""
-        for page in self._pages(key, position):
-            with briefly_locked(self._log) as connection:
-                self._delete(connection, key, page)
+        for page in self._key_pages(key, position):
+            with lock_stream_briefly(self._log) as connection:
+                self._delete_by_keys(connection, key, page)
 
     def delete_events(self, positions: Sequence[int]) -> None:
         """Delete events, their entries in the index by subject, and the objects that no other event names."""
@@ -120,8 +119,8 @@ class _OldRows:
         ]
         named = sorted({subject for subject, _ in entries})
         entry = delete(subjects).where(*(column == bindparam(column.name) for column in subjects.c))
-        with briefly_locked(self._log) as connection:
-            self._delete(connection, events.c.position, positions)
+        with lock_stream_briefly(self._log) as connection:
+            self._delete_by_keys(connection, events.c.position, positions)
             ids = self._log.store.backend.object_ids(connection, self._id, named)
             keys = [
                 {"stream_id": self._id, "object_id": ids[subject], "position": position}
@@ -131,11 +130,11 @@ class _OldRows:
             if keys:
                 connection.execute(entry, keys)
             for first in range(0, len(named), PAGE):
-                self._forget(connection, named[first : first + PAGE])
+                self._delete_unused_objects(connection, named[first : first + PAGE])
 
     def thin_snapshots(self) -> None:
         """Delete the snapshots up to the beginning, and the old ones that are close to each other."""
-        old = max(self._begins, self._log.head().position - RECENT)
+        old = max(self._begins, self._log.head().position - RECENT_EVENTS)
         query = select(snapshots.c.position).where(
             snapshots.c.stream_id == self._id, snapshots.c.position <= old
         )
@@ -143,10 +142,10 @@ class _OldRows:
             positions = sorted(connection.scalars(query), reverse=True)
         first_of_span = {each // OLD_SPACING: each for each in positions if each > self._begins}
         for position in set(positions) - set(first_of_span.values()):
-            with briefly_locked(self._log) as connection:  # one at a time, since they are large
-                self._delete(connection, snapshots.c.position, [position])
+            with lock_stream_briefly(self._log) as connection:  # one at a time, since they are large
+                self._delete_by_keys(connection, snapshots.c.position, [position])
 
-    def _forget(self, connection: Connection, named: Sequence[str]) -> None:
+    def _delete_unused_objects(self, connection: Connection, named: Sequence[str]) -> None:
         """Delete those of the objects that have no event. Writers see the count, and drop the ids that they
         have in memory."""
         used = exists().where(subjects.c.stream_id == self._id, subjects.c.object_id == objects.c.id)
@@ -156,7 +155,7 @@ class _OldRows:
             update(streams).where(streams.c.id == self._id).values(forgotten=streams.c.forgotten + count)
         )
 
-    def _pages(self, key: Column[Key], position: Column[int]) -> Iterator[Sequence[Key]]:
+    def _key_pages(self, key: Column[Key], position: Column[int]) -> Iterator[Sequence[Key]]:
         own = key.table.c.stream_id == self._id
         rest = first = select(key).where(own, position <= self._begins).order_by(key).limit(PAGE)
         while True:
@@ -167,5 +166,5 @@ class _OldRows:
             yield page
             rest = first.where(key > page[-1])
 
-    def _delete(self, connection: Connection, key: Column[Key], values: Sequence[Key]) -> None:
+    def _delete_by_keys(self, connection: Connection, key: Column[Key], values: Sequence[Key]) -> None:
         connection.execute(delete(key.table).where(key.table.c.stream_id == self._id, key.in_(values)))

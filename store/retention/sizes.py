@@ -1,4 +1,4 @@
-"""What takes the room in a store."""
+"""Measures the size of a store, by cluster, table and event type."""
 
 import msgspec
 from sqlalchemy import Connection, Integer, Table, func, literal, select
@@ -24,7 +24,7 @@ class ClusterSize(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class StoreSize(msgspec.Struct, frozen=True, rename="camel"):
-    """The room on disk, as in `DiskUse`, and the rows of each cluster."""
+    """The size on disk, as in `DiskUsage`, and the rows of each cluster."""
 
     disk_bytes: int
     free_bytes: int | None
@@ -32,26 +32,26 @@ class StoreSize(msgspec.Struct, frozen=True, rename="camel"):
     clusters: list[ClusterSize]
 
 
-def size_of(store: Store) -> StoreSize:
-    """The size of `store`. All its rows are read."""
+def measure_store_size(store: Store) -> StoreSize:
+    """Read all rows of `store`, and return their sizes."""
     query = select(streams.c.id, streams.c.name).where(streams.c.position > 0).order_by(streams.c.name)
     with store.reading() as connection:
-        disk = store.backend.disk_use(connection)
+        disk = store.backend.disk_usage(connection)
         clusters = [_cluster_size(connection, *stream) for stream in connection.execute(query).all()]
     tables = dict(sorted(disk.tables.items(), key=lambda table: (-table[1], table[0])))
     return StoreSize(disk.total, disk.free, tables, clusters)
 
 
 def _cluster_size(connection: Connection, stream_id: int, name: str) -> ClusterSize:
-    types = _rows_of(connection, events, stream_id)
+    types = _table_row_sizes(connection, events, stream_id)
     tables = [RowsSize("events", sum(each.rows for each in types), sum(each.bytes for each in types))]
     for table in metadata.sorted_tables:
         if "stream_id" in table.c and table is not events:
-            tables += _rows_of(connection, table, stream_id)
+            tables += _table_row_sizes(connection, table, stream_id)
     return ClusterSize(name, sorted(tables, key=_largest_first), sorted(types, key=_largest_first))
 
 
-def _rows_of(connection: Connection, table: Table, stream_id: int) -> list[RowsSize]:
+def _table_row_sizes(connection: Connection, table: Table, stream_id: int) -> list[RowsSize]:
     """The rows of a stream in `table`, if there are any; those of events by type."""
     lengths = [func.sum(func.length(column)) for column in table.c if not isinstance(column.type, Integer)]
     label = events.c.type if table is events else literal(table.name)

@@ -22,37 +22,44 @@ DICTIONARY: Final = Path(__file__).with_name("lines-40001.zdict")
 
 _OBSERVED: Final = b'{"actor":"observer"'
 _FRAME: Final = zstandard.FRAME_HEADER
-_MOST_LINE: Final = 1 << 30
+_MAX_LINE_BYTES: Final = 1 << 30
 _line: Final = itemgetter(StoredEvent._fields.index("line"))
 
 
-def packed(rows: Sequence[EventRow]) -> list[EventRow]:
-    """`rows` as they are stored."""
+def compress_rows(rows: Sequence[EventRow]) -> list[EventRow]:
+    """Return `rows` as they are stored: the observer's lines are compressed."""
     return [
-        (stream, position, kind, at, _zstd().compress(line) if line.startswith(_OBSERVED) else line, digest)
+        (
+            stream,
+            position,
+            kind,
+            at,
+            _zstd_contexts().compress(line) if line.startswith(_OBSERVED) else line,
+            digest,
+        )
         for stream, position, kind, at, line, digest in rows
     ]
 
 
-def unpacked(stored: list[StoredEvent]) -> list[StoredEvent]:
-    """Events with their plain lines. Raises CorruptLog, with the position."""
-    with suppress(TypeError):  # SQLite keeps any type in any column: `plain_line` tells where
+def decompress_events(stored: list[StoredEvent]) -> list[StoredEvent]:
+    """Return the events with their plain lines. Raises CorruptLog, with the position."""
+    with suppress(TypeError):  # SQLite allows any type in any column: `decompress_line` finds it
         if min(map(_line, stored), default=b"") >= b"{":
             return stored  # all are plain, since a frame begins with `(`
     return [
-        StoredEvent(position, kind, at, plain_line(line, position), digest)
+        StoredEvent(position, kind, at, decompress_line(line, position), digest)
         for position, kind, at, line, digest in stored
     ]
 
 
-def plain_line(stored: bytes, position: int) -> bytes:
-    """The line that is stored as `stored` at `position`. Raises CorruptLog."""
+def decompress_line(stored: bytes, position: int) -> bytes:
+    """Decompress the line at `position`, unless it is plain. Raises CorruptLog."""
     try:
         if not bytes.startswith(stored, _FRAME):
             return stored
-        if zstandard.frame_content_size(stored) > _MOST_LINE:  # so much memory would be allocated
+        if zstandard.frame_content_size(stored) > _MAX_LINE_BYTES:  # so much memory would be allocated
             raise CorruptLog("the compressed line has a wrong size", position=position)
-        return _zstd().decompress(stored)
+        return _zstd_contexts().decompress(stored)
     except (zstandard.ZstdError, TypeError) as error:
         raise CorruptLog(f"the line cannot be decompressed: {error}", position=position) from error
 
@@ -67,5 +74,5 @@ class _Zstd(threading.local):
 
 
 @cache
-def _zstd() -> _Zstd:
+def _zstd_contexts() -> _Zstd:
     return _Zstd(DICTIONARY.read_bytes())

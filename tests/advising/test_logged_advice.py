@@ -10,6 +10,6 @@ def test_the_decisions_of_a_scheduler_are_its_attempts(store):
     for name in "abc":
         world.add_pod(name)
         world.settle()
-    every = list(world.log.of_type(ATTEMPT, newest_first=True))
+    every = list(world.log.events_of_type(ATTEMPT, newest_first=True))
     assert len(every) == 3
     assert list(newest_decisions(world.cluster, until=None, limit=2)) == every[:2]

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from ganger.store.log import EventLog
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from support.commands.cli_world import SETTINGS, Ganger, MemoryCluster
 from support.commands.forking import Forked, python
 
@@ -124,7 +124,7 @@ def test_what_cannot_be_done(
 ) -> None:
     (folder / "older").touch()
     assert text in ganger.error("db", *words)
-    verify(EventLog(book.store, "default"), deep=True)
+    verify_log(EventLog(book.store, "default"), deep=True)
 
 
 @pytest.mark.parametrize(

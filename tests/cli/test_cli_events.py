@@ -126,7 +126,7 @@ def test_what_kubernetes_shows(
 
 def _when_decided(book: MemoryCluster) -> str:
     """The newest position, but while victims end if there are some."""
-    evictions = [event.position for event in book.cluster.log.of_type("PodEvicted")]
+    evictions = [event.position for event in book.cluster.log.events_of_type("PodEvicted")]
     return str(max(evictions, default=book.cluster.state.position))
 
 

@@ -11,7 +11,7 @@ from sqlalchemy import create_engine
 from ganger.store.engine import open_store
 from ganger.store.location import parse_location
 from ganger.store.log import EventLog
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from support.stores.drafts import draft, drafts
 from support.stores.postgres import pgbouncer
 
@@ -125,7 +125,7 @@ def test_nothing_stays_in_a_session_of_a_pooler(pooled):
             for _ in range(10):
                 log.append([draft()], at=1)
             log.append(drafts(300), at=1)
-            head = verify(log, deep=True)
+            head = verify_log(log, deep=True)
             with store.writing() as connection:
                 assert connection.exec_driver_sql(settings).one() == ("12s", "10s")
     assert head.position == 620

@@ -12,7 +12,7 @@ from crash.crashing import BEFORE, append_batch, batch_of, prepare
 from ganger.domain.log.envelope import decode_line
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from support.commands.forking import Forked
 from support.suite.rounds import rounds
 
@@ -75,16 +75,16 @@ def check(location: str, stream: str, scenario: str, *, whole: bool = False) -> 
     log = EventLog(store, stream)
     before = 0 if scenario == "first" else BEFORE
     size = len(batch_of(scenario))
-    head = verify(log, deep=True).position
+    head = verify_log(log, deep=True).position
     assert head in ((before + size,) if whole else (before, before + size))
     if scenario in ("group", "unlocked"):  # no key: only the caller can know
         store.close()
         return
     for _ in range(2):
         append_batch(log, scenario)
-    assert verify(log, deep=True).position == before + size
+    assert verify_log(log, deep=True).position == before + size
     assert {decode_line(event.line).batch for event in log.read(before)} == {before + 1}
-    assert [event.position for event in log.of_type("GroupAttempted")] == [before + size]
+    assert [event.position for event in log.events_of_type("GroupAttempted")] == [before + size]
     store.close()
 
 
@@ -102,12 +102,12 @@ def test_killed_at_some_moment(location: str, acknowledged: int) -> None:
 
     store = open_store(location, create=False, durable=False)
     log = EventLog(store, "default")
-    assert verify(log, deep=True).position >= nominated
+    assert verify_log(log, deep=True).position >= nominated
     batches: dict[int, int] = {}
     for event in log.read():
         batch = decode_line(event.line).batch
         batches[batch] = batches.get(batch, 0) + 1
     assert list(batches.values()) == list(range(1, len(batches) + 1))  # none is half there
     prepare(log)
-    verify(log, deep=True)
+    verify_log(log, deep=True)
     store.close()

@@ -34,7 +34,7 @@ from ganger.domain.log.events import (
     Wait,
 )
 from ganger.domain.nodes.plugins.registry import FILTERS, SCORES
-from ganger.store.databases.postgres import CONNECTING, POOLED, POOLED_SINGLE, SESSION
+from ganger.store.databases.postgres import AUTOCOMMIT_POOL_SIZE, LIBPQ_DEFAULTS, POOL_SIZE, SESSION_SETTINGS
 from soak.__main__ import SCENARIOS
 from support.api_servers.recorder_resources import RESOURCES
 from support.paths import REPO
@@ -144,10 +144,10 @@ def test_the_docs_say_of_every_plugin_what_can_be_configured() -> None:
 def test_the_docs_say_what_is_set_for_postgresql() -> None:
     text = (DOCS / "storage.md").read_text(encoding="utf-8")
     rows = dict(re.findall(r"^\| `(\w+)` \| (\w+) \|", text, flags=re.MULTILINE))
-    name = CONNECTING["fallback_application_name"]
-    assert rows | {"fallback_application_name": name} == CONNECTING | SESSION
+    name = LIBPQ_DEFAULTS["fallback_application_name"]
+    assert rows | {"fallback_application_name": name} == LIBPQ_DEFAULTS | SESSION_SETTINGS
     assert f"`application_name` `{name}`" in text
-    assert f"at most {POOLED + POOLED_SINGLE + 1} connections" in text
+    assert f"at most {POOL_SIZE + AUTOCOMMIT_POOL_SIZE + 1} connections" in text
 
 
 def _compatibility() -> dict[str, str]:

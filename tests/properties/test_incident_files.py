@@ -21,11 +21,11 @@ from ganger.replay.exporting.log_window import beginning_at, carried_positions, 
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.exporting.validate_log import validate
 from ganger.replay.replay import ArchivedLog, StoredLog, replay
-from ganger.store.chain import Head
-from ganger.store.files.archive import event_row, export_log, header_line, read_archive
+from ganger.store.chain import LogHead
+from ganger.store.files.archive import export_log, format_event_line, format_header_line, read_archive
 from ganger.store.files.importing import import_log
 from ganger.store.log import EventLog
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.books import Lines, MemoryCluster, lines_of
@@ -43,8 +43,8 @@ def cluster_of(book: MemoryCluster, log: EventLog) -> Cluster:
     """The same log in a store."""
     stored = Lines(lines_of(book)).stored
     last = stored[-1]
-    file = [header_line("x", None, Head(last.position, last.hash, last.at))]
-    file += [event_row(event.hash, event.line) for event in stored]
+    file = [format_header_line("x", None, LogHead(last.position, last.hash, last.at))]
+    file += [format_event_line(event.hash, event.line) for event in stored]
     import_log(log.store, log.stream, file)
     return opened(log, book.now)
 
@@ -85,7 +85,7 @@ def test_a_window_is_as_the_whole_log_from_there_on(
     log = imported(new_log(), out.getvalue())
     window = opened(log, book.now)
 
-    assert log.head() == head == verify(log, deep=True)
+    assert log.head() == head == verify_log(log, deep=True)
     assert log.begins_after() == begin
     assert encode_state(window.state) == encode_state(whole.state)
     for position in {begin, (begin + head.position) // 2, head.position}:
@@ -108,11 +108,13 @@ def test_a_redacted_log_decides_the_same_and_tells_no_name(
     begin = start_of_batch(whole.log, data.draw(st.sampled_from([0, whole.state.position // 2])))
     file = redacted(whole, begin)
     log = imported(new_log(), file)
-    verify(log, deep=True)
+    verify_log(log, deep=True)
     result = replay(StoredLog(log))
 
     assert result.same
-    assert result.attempts + result.unseen == len(list(whole.log.of_type("GroupAttempted", after=begin)))
+    assert result.attempts + result.unseen == len(
+        list(whole.log.events_of_type("GroupAttempted", after=begin))
+    )
     assert decisions(log, begin) == decisions(whole.log, begin)
     assert ORIGINALS.findall(file) == []
     start = read_archive(io.BytesIO(file)).start

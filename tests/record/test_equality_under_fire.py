@@ -15,7 +15,7 @@ from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import NotWatched, PodUpdated
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.store.engine import Store
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import records_of
@@ -51,7 +51,7 @@ def test_equality_under_fire(store: Store, location: str, tmp_path: Path) -> Non
             _check_equal(cluster, server, recorder)
         assert recorder.stop() == 0
 
-    verify(cluster.log)
+    verify_log(cluster.log)
     payloads = [EVENT_READER.decode_event(each.type, each.line).payload for each in cluster.log.read()]
     assert _told_twice(payloads) == []
     assert {"PodPlaced", "PodDeleted", "NodeUpdated"} <= {type(each).__name__ for each in payloads}

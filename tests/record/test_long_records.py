@@ -19,7 +19,7 @@ from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store, open_store
 from ganger.store.files.backup import restore_backup, write_backup
 from ganger.store.log import EventLog
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from ganger.whatif.whatif import whatif
 from ganger.why.question import why
 from support.api_servers.changing_api_server import ChangingApiServer
@@ -52,7 +52,7 @@ def test_a_backup_during_writes_and_prunes_can_be_recorded_into(store: Store, tm
         try:
             wait_for(lambda: log.begins_after() > 20 or any(task.done() for task in tasks))
             ((_, head),) = write_backup(store, file := io.BytesIO())
-            verify(log, deep=True)
+            verify_log(log, deep=True)
         finally:
             stop.set()
         for task in tasks:
@@ -61,7 +61,7 @@ def test_a_backup_during_writes_and_prunes_can_be_recorded_into(store: Store, tm
     with closing(open_store(str(tmp_path / "new.db"), create=True)) as new:
         restore_backup(new, io.BytesIO(file.getvalue()))
         restored = EventLog(new, "default")
-        assert verify(restored, deep=True) == head
+        assert verify_log(restored, deep=True) == head
         again = writer_of(restored)
         listed = "a/old", f"a/p{again.versions()['pods']}", "a/new"
         assert told(again.write([seen(listed_pod(key)) for key in listed], {})) == ["PodAdded a/new"]
@@ -74,7 +74,7 @@ def test_advice_is_carried_and_made_again_after_every_cut(sqlite_store: Store, n
     record = Advising(sqlite_store)
     record.write(read_changes(RECORDINGS / f"{name}.jsonl"))
     cluster, log = record.cluster, record.cluster.log
-    *_, last = log.of_type(ADVISED)
+    *_, last = log.events_of_type(ADVISED)
     for position in sample(range(cluster.position), every=4):
         prune(cluster, position)
         assert replay(StoredLog(log)).same
@@ -136,4 +136,4 @@ def test_record_with_retain_forgets_what_is_gone(
         recorder.wait_for_note("pruned ")
         assert recorder.stop() == 0
     assert cluster_of(log).get_object(POD, "default/stays") is not None
-    verify(log, deep=True)
+    verify_log(log, deep=True)

@@ -292,7 +292,7 @@ def test_refusals_get_advice(recording: Recording, namespaces: tuple[str, ...], 
         recording.until(lambda: recorder.progress.figures().agreements.total() == 2)
 
     assert recorder.progress.figures().agreements == {"agrees": 1, agreement: 1}
-    assert len(list(recording.cluster.log.of_type("Advised"))) == 2
+    assert len(list(recording.cluster.log.events_of_type("Advised"))) == 2
 
 
 @pytest.mark.parametrize("namespaces", [(), ("default",)])

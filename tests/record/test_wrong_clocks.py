@@ -18,7 +18,7 @@ from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import Unreachable
 from ganger.sources.api_server.opening import find_access
 from ganger.store.engine import open_store
-from ganger.store.leases import standing_of
+from ganger.store.leases import read_lease_status
 from ganger.testing.manifests import node, pod
 from ganger.worker.clocks import SystemClock, wall_us
 from ganger.worker.cluster import Cluster
@@ -130,7 +130,7 @@ def test_a_replica_leads_only_while_its_clock_is_right(real, location, caplog, o
         real.wait_for(lambda pods: node_of(pods[name]), f"{name} is bound")
 
     def holder():
-        return standing_of(first.cluster.log.store, "default").holder
+        return read_lease_status(first.cluster.log.store, "default").holder
 
     kubeconfig = real.folder / "admin.kubeconfig"
     with Machine().running(location, kubeconfig, replica) as first:

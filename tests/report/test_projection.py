@@ -207,7 +207,7 @@ def test_an_imported_record_ends_with_its_last_event_and_tells_what_it_lacks(sql
     prune(cluster, 300)
     assert run(sqlite_store, "DELETE FROM report_jobs") == 0
     found = projection_of(cluster)
-    assert (found.begin, found.end) == (log.before_first().at, log.head().at)
+    assert (found.begin, found.end) == (log.head_before_start().at, log.head().at)
     assert found.notes == (
         "The events before 2026-12-26T17:57:09Z were pruned or not exported, so that time is missing.",
         (

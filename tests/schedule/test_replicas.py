@@ -14,7 +14,7 @@ from ganger.record.writer import RecordWriter
 from ganger.schedule.leading import TRUSTED_S, Candidate
 from ganger.schedule.name_lease import NameTaken
 from ganger.store.errors import StaleEpoch, StoreUnavailable
-from ganger.store.leases import UNSETTLED, acquire, release, unsettled
+from ganger.store.leases import UNSETTLED, acquire, release, streams_with_pending_work
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.peers import TTL_S
@@ -42,7 +42,9 @@ def test_a_record_is_taken_over_with_its_past_and_only_own_pods_are_bound(world,
     with world.running(sqlite_path) as replica:
         replica.until_bound("a0", "a1")
         types = replica.types()
-        assert not unsettled(replica.cluster.log.store), "the workers of `serve` would take its lease"
+        assert not streams_with_pending_work(replica.cluster.log.store), (
+            "the workers of `serve` would take its lease"
+        )
     assert (types.count("PodAdded"), types.count("BindingCompleted"), types.count("PodBound")) == (4, 2, 0)
     assert world.server.nodes_of_pods() == {"a0": "n1", "a1": "n1", "other0": None, "other1": None}
     assert world.server.lease["spec"]["holderIdentity"] == ""

@@ -255,7 +255,7 @@ class _Attack:
             self._harness.figures.check(False, f"last seen: {last}\n{self._cluster.notes()[-3000:]}")
 
     def _leader(self) -> subprocess.Popen[bytes] | None:
-        standing = leases.standing_of(self._log.log.store, "default")
+        standing = leases.read_lease_status(self._log.log.store, "default")
         holder = (standing and standing.holder) or ""
         return next((each for each in self._replicas if f"/{each.pid}/" in holder), None)
 

@@ -180,14 +180,17 @@ def test_a_log_in_memory_answers_like_a_stored_one(tmp_path):
             log, head = cluster.log, cluster.log.head()
             found = (
                 log.history("PodGroup/default/g", after=3, limit=3, newest_first=True),
-                log.of_type("PodAdded", until=6),
+                log.events_of_type("PodAdded", until=6),
                 log.read_positions([4, 2, 99]),
                 log.read(),
             )
             events = [[each[:3] for each in part] for part in found]
             assert all(events)
             past = sorted(cluster.state_at(5).pods)
-            keys = [list(log.keys_with("Pod", "t/p-", page=2, newest_first=each)) for each in (False, True)]
+            keys = [
+                list(log.search_object_keys("Pod", "t/p-", page=2, newest_first=each))
+                for each in (False, True)
+            ]
             assert len(keys[0]) == 5
             return keys, head.position, log.position_at(head.at), cluster.manifests_at([4]), past, events
 

@@ -13,7 +13,7 @@ from ganger.store.chain import StoredEvent
 from ganger.store.errors import CommitConflict, IdempotencyMismatch, StaleEpoch
 from ganger.store.leases import acquire
 from ganger.store.log import EventLog
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from support.stores.drafts import draft, drafts
 
 NewLog = Callable[[], EventLog]
@@ -32,7 +32,7 @@ def test_a_batch_gets_the_next_positions(log: EventLog, size: int) -> None:
     assert [(e.batch, e.index, e.at) for e in envelopes] == [(3, index, 7) for index in range(size)]
     assert log.head() == (2 + size, appended.head_hash, 7)
     assert events[-1].hash == appended.head_hash
-    verify(log, deep=True)
+    verify_log(log, deep=True)
 
 
 def test_the_chain_starts_from_zero_bytes_and_runs_through_batches(log: EventLog) -> None:
@@ -49,7 +49,7 @@ def test_streams_of_one_store_know_nothing_of_each_other(log: EventLog, new_log:
     assert other.append(drafts(2), at=1).last == 2
     assert other.head().at == 1
     assert [e.position for e in other.history("Pod/default/p1")] == [2]
-    assert [verify(each, deep=True).position for each in (log, other)] == [3, 2]
+    assert [verify_log(each, deep=True).position for each in (log, other)] == [3, 2]
 
 
 def test_time_never_goes_back(log: EventLog) -> None:
@@ -87,7 +87,7 @@ def test_a_head_that_another_log_object_moved_is_seen(log: EventLog) -> None:
     with pytest.raises(PositionConflict):
         log.append([draft()], at=5, expected=5)
     assert [e.position for e in log.history("Pod/default/c")] == [3, 4]
-    verify(log, deep=True)
+    verify_log(log, deep=True)
 
 
 def test_a_repeated_key_gives_the_first_result(log: EventLog) -> None:
@@ -200,7 +200,7 @@ def test_independent_batches_have_independent_outcomes(log: EventLog, warm: bool
     assert outcomes[4].replayed  # type: ignore[union-attr]
     assert [decode_line(e.line).batch - start for e in log.read(start)] == [1, 1, 3, 4, 4]
     assert [e.at for e in log.read(start)] == [5, 5, 5, 6, 6]
-    verify(log, deep=True)
+    verify_log(log, deep=True)
 
 
 def test_only_refused_batches_append_nothing(log: EventLog) -> None:
@@ -221,12 +221,12 @@ def test_batches_that_build_on_each_other_stand_or_fall_together(log: EventLog, 
     assert log.head().position == 1 + moved
     outcomes = log.append_all(batches, expected=1 + moved)
     assert [outcome[:2] for outcome in outcomes] == [(2 + moved, 2 + moved), (3 + moved, 3 + moved)]  # type: ignore[index]
-    verify(log, deep=True)
+    verify_log(log, deep=True)
 
 
 def test_object_ids_survive_being_forgotten(log: EventLog, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("ganger.store.log.KNOWN_OBJECTS", 3)
+    monkeypatch.setattr("ganger.store.log.MAX_CACHED_IDS", 3)
     for _ in range(3):
         log.append(drafts(5), at=1)
     assert [e.position for e in log.history("Pod/default/p4")] == [5, 10, 15]
-    verify(log, deep=True)
+    verify_log(log, deep=True)

@@ -22,7 +22,7 @@ from ganger.store.files.archive import export_log, read_archive
 from ganger.store.files.compression import open_archive
 from ganger.store.files.importing import import_log
 from ganger.store.log import EventLog
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from support.stores.drafts import any_drafts, draft, drafts
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -75,10 +75,10 @@ def test_there_and_back_is_the_same_log(new_log: NewLog, batches: list[list[Draf
         log.append(batch, at=number)
     back = imported(new_log, exported(log))
     assert list(back.read()) == list(log.read())
-    assert back.head() == log.head() == verify(back, deep=True)
+    assert back.head() == log.head() == verify_log(back, deep=True)
     assert exported(back).splitlines()[1:] == exported(log).splitlines()[1:]
     assert back.append([draft()], at=99).first == log.head().position + 1
-    verify(back, deep=True)
+    verify_log(back, deep=True)
 
 
 def test_a_large_log(log: EventLog, new_log: NewLog) -> None:
@@ -90,7 +90,7 @@ def test_a_large_log(log: EventLog, new_log: NewLog) -> None:
     assert head == log.head()
     assert told == [2000, 4000, 5005]
     assert [e.position for e in back.history("Pod/default/shared")] == [1001, 2002, 3003, 4004, 5005]
-    verify(back, deep=True)
+    verify_log(back, deep=True)
 
 
 @pytest.mark.parametrize("name", ["x.jsonl", "x.jsonl.zst"])

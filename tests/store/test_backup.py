@@ -14,17 +14,23 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.log.envelope import Draft
-from ganger.store.beginning_rows import Origin, read_origin
+from ganger.store.beginning_rows import Origin, read_fork_origin
 from ganger.store.catalog import stream_names
 from ganger.store.chain import StoredEvent
 from ganger.store.engine import Store, open_store, upgrade_store
 from ganger.store.errors import BadBackup, StaleEpoch, StoreNotEmpty
 from ganger.store.files.archive import export_log
-from ganger.store.files.backup import TAKEOVERS, Saved, check_backup, restore_backup, write_backup
+from ganger.store.files.backup import (
+    RESTORE_EPOCH_OFFSET,
+    BackedUpCluster,
+    check_backup,
+    restore_backup,
+    write_backup,
+)
 from ganger.store.files.importing import import_log
 from ganger.store.leases import acquire
 from ganger.store.log import EventLog
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from support.commands.forking import Forked, python
 from support.stores.drafts import any_drafts, draft, drafts
 from support.suite.rounds import rounds
@@ -52,7 +58,7 @@ def backup_of(store: Store) -> bytes:
     return zstandard.ZstdCompressor(write_checksum=True).compress(out.getvalue())
 
 
-def restored(store: Store, backup: bytes) -> list[Saved]:
+def restored(store: Store, backup: bytes) -> list[BackedUpCluster]:
     """What `restore_backup` says of `backup`, which is a good one."""
     check_backup(io.BytesIO(backup))
     return restore_backup(store, io.BytesIO(backup))
@@ -73,19 +79,19 @@ def test_everything_comes_back(store: Store, other: Store) -> None:
 
     saved = restored(other, backup_of(store))
 
-    assert saved == [Saved(name, EventLog(store, name).head()) for name in ("a", "fork", "ü")]
+    assert saved == [BackedUpCluster(name, EventLog(store, name).head()) for name in ("a", "fork", "ü")]
     for name, head in saved:
-        assert verify(EventLog(other, name), deep=True) == head
+        assert verify_log(EventLog(other, name), deep=True) == head
         assert events_of(other, name) == events_of(store, name)
     with other.reading() as connection, store.reading() as before:
-        assert read_origin(connection, "fork") == read_origin(before, "fork") is not None
+        assert read_fork_origin(connection, "fork") == read_fork_origin(before, "fork") is not None
     log = EventLog(other, "a")
     assert log.append(drafts(2500, "x"), at=3, idempotency_key="k2") == appended._replace(replayed=True)
     assert log.append([draft("next")], at=4).first == appended.last + 1
     with pytest.raises(StaleEpoch):
         log.append([draft()], at=5, epoch=lease.epoch)
-    assert acquire(other, "a", "worker").epoch > lease.epoch + TAKEOVERS
-    verify(log, deep=True)
+    assert acquire(other, "a", "worker").epoch > lease.epoch + RESTORE_EPOCH_OFFSET
+    verify_log(log, deep=True)
 
 
 def events_of(store: Store, name: str) -> list[StoredEvent]:
@@ -136,7 +142,7 @@ def test_a_store_that_is_written_to(location: str, store: Store, other: Store) -
 
     restored(other, out.getvalue())
     log, live = EventLog(other, "busy"), EventLog(store, "busy")
-    assert verify(log, deep=True) == saved.head
+    assert verify_log(log, deep=True) == saved.head
     assert live.head().position > saved.head.position
     assert live.read_positions([saved.head.position])[0].hash == saved.head.hash
     assert log.append([draft()], at=10**9).first == saved.head.position + 1
@@ -219,7 +225,7 @@ def test_a_restore_that_is_killed_leaves_an_empty_store(location: str, store: St
     assert killed.returncode == -signal.SIGKILL
     assert stream_names(store) == []
     (saved,) = restored(store, (tmp_path / "backup").read_bytes())
-    assert verify(EventLog(store, "a"), deep=True) == saved.head
+    assert verify_log(EventLog(store, "a"), deep=True) == saved.head
 
 
 def test_a_store_with_clusters_is_left_alone(store: Store) -> None:

@@ -56,7 +56,7 @@ def test_it_reads_like_a_log_that_went_on(
     for subject in SUBJECTS:
         assert list(branch.history(subject, **chosen)) == list(whole.history(subject, **chosen))
     for kind in TYPES:
-        assert list(branch.of_type(kind, **chosen)) == list(whole.of_type(kind, **chosen))
+        assert list(branch.events_of_type(kind, **chosen)) == list(whole.events_of_type(kind, **chosen))
 
 
 def test_the_other_log_stays_as_it_is(log: EventLog) -> None:
@@ -67,7 +67,7 @@ def test_the_other_log_stays_as_it_is(log: EventLog) -> None:
     branch.append([draft("x")], at=2)
 
     assert log.head() == before
-    assert [event.position for event in branch.own()] == [3]
+    assert [event.position for event in branch.branch_events()] == [3]
     assert list(branch.read()) != list(log.read())
 
 

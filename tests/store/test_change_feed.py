@@ -174,9 +174,9 @@ def test_a_notice_that_comes_during_a_check_is_not_left_until_the_next(
     postgres_store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     notify = (
-        f"SELECT pg_notify('{postgres.CHANNEL}', '{postgres.notice('late', 7)}'), "
+        f"SELECT pg_notify('{postgres.CHANNEL}', '{postgres.format_notify_payload('late', 7)}'), "
         "(%s::int, %s::text[]), false"
     )
     monkeypatch.setattr(postgres, "_END_STALLED", notify)
-    with closing(postgres_store.backend.listen()) as listener, socket.socket() as never_woken:
+    with closing(postgres_store.backend.listen_for_appends()) as listener, socket.socket() as never_woken:
         assert listener.wait(never_woken) == [("late", 7)]

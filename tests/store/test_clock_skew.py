@@ -3,7 +3,7 @@
 import pytest
 
 from ganger.domain.kube.times import SECOND
-from ganger.store.clock_skew import EVERY_US, ClockSkew
+from ganger.store.clock_skew import COMPARE_INTERVAL_US, ClockSkew
 from ganger.store.engine import Store
 from ganger.store.errors import ClockWrong
 from ganger.store.log import EventLog
@@ -48,7 +48,7 @@ class Machine:
 def test_the_time_that_a_question_takes_is_no_skew(off: int, skew: int) -> None:
     machine = Machine()
     machine.off = off
-    assert ClockSkew(machine.database).measure(machine.wall) == skew
+    assert ClockSkew(machine.database).measure_skew(machine.wall) == skew
 
 
 @pytest.mark.parametrize(
@@ -80,7 +80,7 @@ def test_the_database_is_asked_seldom() -> None:
     for _ in range(100):
         skew.check(machine.wall, machine.steady)
     assert machine.questions == 1
-    machine.time += EVERY_US
+    machine.time += COMPARE_INTERVAL_US
     skew.check(machine.wall, machine.steady)
     assert machine.questions == 2
 
@@ -99,7 +99,7 @@ def test_a_clock_that_drifts_is_noticed() -> None:
 
 
 def test_the_clocks_of_one_machine_agree(store: Store) -> None:
-    assert store.clock_skew.measure(wall_us) == 0
+    assert store.clock_skew.measure_skew(wall_us) == 0
     store.clock_skew.check(wall_us, steady_us)
 
 

@@ -9,7 +9,7 @@ import pytest
 import zstandard
 
 from ganger.store.errors import BadArchive, TooLarge
-from ganger.store.files.compression import decompressed, open_archive, read_lines, read_whole
+from ganger.store.files.compression import open_archive, open_decompressed, read_lines, read_whole_file
 
 
 def packed(content: bytes, *, window_log: int = 0) -> io.BytesIO:
@@ -29,7 +29,7 @@ def test_what_is_written_is_read(tmp_path: Path, name: str) -> None:
 
 def test_several_compressed_files_in_a_row_are_one() -> None:
     both = io.BytesIO(packed(b"a\n").getvalue() + packed(b"b\n").getvalue())
-    assert decompressed(both).read() == b"a\nb\n"
+    assert open_decompressed(both).read() == b"a\nb\n"
 
 
 def test_gzip_is_known_by_its_first_bytes(tmp_path: Path) -> None:
@@ -41,7 +41,7 @@ def test_gzip_is_known_by_its_first_bytes(tmp_path: Path) -> None:
 @pytest.mark.parametrize("damage", [lambda file: file[:-9], lambda file: file[:-8] + b"12345678"])
 def test_damaged_gzip_is_refused(damage: Callable[[bytes], bytes]) -> None:
     with pytest.raises(BadArchive, match=r"cannot be decompressed: "):
-        decompressed(io.BytesIO(damage(gzip.compress(b"a\n" * 100)))).read()
+        open_decompressed(io.BytesIO(damage(gzip.compress(b"a\n" * 100)))).read()
 
 
 @pytest.mark.sampled(every=2)
@@ -49,14 +49,14 @@ def test_damaged_gzip_is_refused(damage: Callable[[bytes], bytes]) -> None:
 def test_a_small_file_does_not_grow_without_end(compress: Callable[[bytes], bytes]) -> None:
     bomb = compress(bytes(100 << 20))
     with pytest.raises(BadArchive, match="is more than 1,000 times larger than the file"):
-        decompressed(io.BytesIO(bomb)).read()
-    assert len(decompressed(io.BytesIO(bomb), growth=None).read()) == 100 << 20
+        open_decompressed(io.BytesIO(bomb)).read()
+    assert len(open_decompressed(io.BytesIO(bomb), growth=None).read()) == 100 << 20
 
 
 def test_a_window_that_takes_much_memory_is_refused() -> None:
-    assert decompressed(packed(b"a\n", window_log=27)).read() == b"a\n"
+    assert open_decompressed(packed(b"a\n", window_log=27)).read() == b"a\n"
     with pytest.raises(BadArchive, match="its window is over 128 MiB"):
-        decompressed(packed(b"a\n", window_log=28)).read()
+        open_decompressed(packed(b"a\n", window_log=28)).read()
 
 
 def test_a_line_has_a_limit() -> None:
@@ -68,6 +68,6 @@ def test_a_line_has_a_limit() -> None:
 
 
 def test_a_file_that_is_held_in_memory_has_a_limit() -> None:
-    assert read_whole(io.BytesIO(b"1234"), "x", most=4) == b"1234"
+    assert read_whole_file(io.BytesIO(b"1234"), "x", most=4) == b"1234"
     with pytest.raises(TooLarge, match=r"^x is larger than 2 MiB, the limit for such a file$"):
-        read_whole(io.BytesIO(bytes((2 << 20) + 1)), "x", most=2 << 20)
+        read_whole_file(io.BytesIO(bytes((2 << 20) + 1)), "x", most=2 << 20)

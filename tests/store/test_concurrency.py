@@ -9,7 +9,7 @@ import pytest
 from ganger.domain.errors import PositionConflict
 from ganger.domain.log.envelope import decode_line
 from ganger.store.log import EventLog
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from support.commands.forking import Forked
 from support.stores.drafts import draft
 
@@ -27,7 +27,7 @@ def test_processes(log: EventLog) -> None:
     said = [line.split() for process in processes for line in process.communicate()[0].splitlines()]
     assert [process.returncode for process in processes] == [0, 0]
 
-    head = verify(log, deep=True)
+    head = verify_log(log, deep=True)
     places = sorted((int(first), int(last), name, number) for name, number, first, last in said)
     assert len(places) == 2 * BATCHES
     assert [first for first, *_ in places] == [1, *(last + 1 for _, last, *_ in places[:-1])]
@@ -58,7 +58,7 @@ def test_threads_with_a_log_each(log: EventLog) -> None:
 
     with ThreadPoolExecutor(4) as pool:
         list(pool.map(work, "abcd"))
-    assert verify(log, deep=True).position == 160
+    assert verify_log(log, deep=True).position == 160
     assert [len(list(log.history(f"Pod/default/{name}"))) for name in "abcd"] == [20] * 4
 
 

@@ -8,7 +8,7 @@ import pytest
 from ganger.domain.admission.documents import read_documents
 from ganger.domain.admission.encodings import as_utf8
 from ganger.domain.errors import BadRequest
-from ganger.store.files.compression import as_utf8_stream, decompressed
+from ganger.store.files.compression import as_utf8_stream, open_decompressed
 
 TEXT = "kind: Pod\r\nnote: Fő 日本 😀\r\n"
 
@@ -32,7 +32,7 @@ def test_a_stream_is_converted_like_the_whole(encoding, mark, text):
     content = (mark + text).encode(encoding)
     assert as_utf8(content) == text.encode()
     for saved in (content, gzip.compress(content, 1)):
-        with as_utf8_stream(decompressed(io.BytesIO(saved))) as stream:
+        with as_utf8_stream(open_decompressed(io.BytesIO(saved))) as stream:
             assert stream.read() == text.encode()
 
 

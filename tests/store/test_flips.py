@@ -15,7 +15,7 @@ from ganger.store.errors import BadArchive, StoreError
 from ganger.store.files.archive import export_log, read_archive
 from ganger.store.files.importing import import_log
 from ganger.store.log import EventLog
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
@@ -79,7 +79,7 @@ def test_every_value_of_a_store_counts(cluster: Cluster, archive: bytes) -> None
         (tables.streams, {"id", "name", "lease_epoch", "lease_holder", "settled"}),
     ):
         found += _flip_all(log, table, stream_id, skipped)
-    verify(log, deep=True)
+    verify_log(log, deep=True)
     assert found > rounds(100, ci=300)
 
 
@@ -104,7 +104,7 @@ def _flip_all(log: EventLog, table: Table, stream_id: int, skipped: set[str]) ->
                         continue
                     connection.execute(update(table).where(*same).values(changed))
                 with pytest.raises((CorruptLog, StoreError)) as caught:
-                    verify(EventLog(log.store, log.stream), deep=True)
+                    verify_log(EventLog(log.store, log.stream), deep=True)
                 if table is tables.events and name in ("line", "hash"):
                     assert isinstance(caught.value, CorruptLog)
                     assert caught.value.position == row["position"]

@@ -7,7 +7,7 @@ import pytest
 
 from ganger.store.engine import Store
 from ganger.store.errors import StoreReadOnly, StoreUnavailable
-from ganger.store.health import Health, check_writable
+from ganger.store.health import HealthChecker, check_writable
 from ganger.store.log import EventLog
 from support.stores.growing import wait_for
 
@@ -32,7 +32,7 @@ def test_what_is_wrong_is_at_hand_also_while_the_store_does_not_answer() -> None
     def check() -> None:
         raise answers.get()
 
-    health = Health(check, steady=lambda: now)
+    health = HealthChecker(check, steady=lambda: now)
     assert health.failure is None
     now = 16.0
     assert isinstance(health.failure, StoreUnavailable)

@@ -10,14 +10,14 @@ from ganger.store.errors import LeaseHeld, StaleEpoch
 from ganger.store.leases import (
     UNSETTLED,
     Lease,
-    LeaseStanding,
+    LeaseStatus,
     acquire,
-    beat,
     release,
-    unsettled,
+    streams_with_pending_work,
+    write_heartbeat,
 )
 from ganger.store.log import EventLog
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from support.stores.drafts import draft
 from support.stores.leasing import current_lease
 
@@ -59,14 +59,14 @@ def test_a_holder_that_takes_it_again_fences_off_itself(log: EventLog) -> None:
     log.append([draft()], at=1, epoch=after.epoch)
 
 
-def _standings(store: Store) -> dict[str, LeaseStanding]:
-    return {each.stream: each for each in unsettled(store)}
+def _standings(store: Store) -> dict[str, LeaseStatus]:
+    return {each.stream: each for each in streams_with_pending_work(store)}
 
 
 def test_a_stream_is_settled_until_it_grows(store: Store) -> None:
     for name in ("a", "b"):
         EventLog(store, name).append([draft()], at=1)
-    assert _standings(store) == {name: LeaseStanding(name, 1, 0, None, None) for name in ("a", "b")}
+    assert _standings(store) == {name: LeaseStatus(name, 1, 0, None, None) for name in ("a", "b")}
     release(store, {acquire(store, "a", "me"): 1, acquire(store, "b", "me"): UNSETTLED})
     assert _standings(store).keys() == {"b"}
     EventLog(store, "a").append([draft()], at=2)
@@ -82,7 +82,7 @@ def test_a_heartbeat_changes_each_time_and_ends_with_the_last_lease(store: Store
     leases = [acquire(store, name, "me") for name in ("a", "b")]
     beats = [newest()]
     for _ in range(3):
-        beat(store, "me")
+        write_heartbeat(store, "me")
         beats.append(newest())
     assert None not in beats
     assert len(set(beats)) == 4
@@ -115,4 +115,4 @@ def test_two_fight_for_one_stream(log: EventLog) -> None:
     epochs = [epoch for _, epoch in both]
     assert epochs == sorted(epochs)  # nothing of an older epoch lands after a newer one
     assert len(set(epochs)) > 1
-    verify(log, deep=True)
+    verify_log(log, deep=True)

@@ -19,7 +19,7 @@ from ganger.store.engine import Store, open_store, schema_versions, upgrade_stor
 from ganger.store.log import EventLog
 from ganger.store.schema_revision import REVISION
 from ganger.store.tables import metadata
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from support.stores.drafts import draft, drafts
 from support.stores.postgres import Postgres
 
@@ -250,7 +250,7 @@ def test_a_full_disk_says_so_and_appends_nothing(sqlite_store: Store) -> None:
     limit_pages(sqlite_store, 1 << 30)
     assert log.head().position == 1
     assert log.append(drafts(1000), at=2, idempotency_key="k").first == 2
-    verify(log, deep=True)
+    verify_log(log, deep=True)
 
 
 def test_a_read_only_file_can_be_read(sqlite_path: Path) -> None:
@@ -258,7 +258,7 @@ def test_a_read_only_file_can_be_read(sqlite_path: Path) -> None:
     EventLog(writer, "default").append([draft()], at=1)
     store = open_store(f"sqlite:///file:{sqlite_path}?mode=ro&uri=true", create=True)
     log = EventLog(store, "default")
-    assert verify(log).position == 1
+    assert verify_log(log).position == 1
     with pytest.raises(errors.StoreReadOnly, match="is read-only"):
         log.append([draft()], at=1)
     store.close()
@@ -271,7 +271,7 @@ def test_a_file_where_nothing_can_be_written_can_be_read(sqlite_path: Path) -> N
     writer.close()
     store = open_store(f"sqlite:///file:{sqlite_path}?immutable=1&uri=true", create=False)
     try:
-        assert verify(EventLog(store, "default")).position == 1
+        assert verify_log(EventLog(store, "default")).position == 1
         assert [each.name for each in sqlite_path.parent.iterdir()] == [sqlite_path.name]
     finally:
         store.close()

@@ -12,10 +12,10 @@ from psycopg.errors import LockNotAvailable
 from sqlalchemy import Connection, make_url
 
 from ganger.store import errors
-from ganger.store.databases.postgres import POOLED, POOLED_SINGLE
+from ganger.store.databases.postgres import AUTOCOMMIT_POOL_SIZE, POOL_SIZE
 from ganger.store.engine import Store, open_store
 from ganger.store.log import PAGE, EventLog
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from support.stores.cutting import Cuttable
 from support.stores.drafts import draft, drafts
 from support.stores.growing import Heard
@@ -75,12 +75,12 @@ def test_a_paused_writer_is_passed_by_and_goes_on_with_what_came_meanwhile(
 
     assert pausing.append([draft()], at=1, snapshot_position=0, guard=pause).last == 3
     assert seen == [1, 2]
-    assert verify(other, deep=True).position == 3
+    assert verify_log(other, deep=True).position == 3
 
 
 @pytest.fixture
 def quick_checks(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("ganger.store.databases.postgres.CHECK_S", 0.02)
+    monkeypatch.setattr("ganger.store.databases.postgres.POLL_INTERVAL_S", 0.02)
     monkeypatch.setattr("ganger.store.databases.postgres.STALLED_S", 0.1)
 
 
@@ -220,7 +220,7 @@ def test_wherever_the_connection_is_cut_an_append_is_there_once(
                 break  # the whole conversation is shorter
         assert way.cuts >= 2
         log.store.close()
-    assert verify(EventLog(open_with(), "default"), deep=True).position == appended.last
+    assert verify_log(EventLog(open_with(), "default"), deep=True).position == appended.last
 
 
 @pytest.mark.parametrize("pieces", [0, 1])
@@ -346,17 +346,17 @@ def test_a_server_has_few_connections(postgres_store: Store, admin: psycopg.Conn
         others = "datname = current_database() AND pid <> pg_backend_pid()"
         found = admin.execute(f"SELECT count(*) FROM pg_stat_activity WHERE {others}").fetchone()
     assert found is not None
-    assert found[0] <= POOLED + POOLED_SINGLE + 1
+    assert found[0] <= POOL_SIZE + AUTOCOMMIT_POOL_SIZE + 1
     assert [log.head().position for log in logs] == [5] * 40
 
 
 def test_who_waits_too_long_for_a_connection_is_told(
     open_with: Callable[..., Store], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("ganger.store.databases.postgres.PATIENCE_S", 0.01)
+    monkeypatch.setattr("ganger.store.databases.postgres.POOL_TIMEOUT_S", 0.01)
     store = open_with()
     with ExitStack() as held:
-        for _ in range(POOLED):
+        for _ in range(POOL_SIZE):
             held.enter_context(store.reading())
         with pytest.raises(errors.StoreUnavailable, match=r"every connection .* is in use: try again"):
             EventLog(store, "default").head()

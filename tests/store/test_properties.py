@@ -15,7 +15,7 @@ from ganger.domain.log.envelope import Draft, decode_line
 from ganger.store.append import EventBatch
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from support.stores.drafts import SUBJECTS, TYPES, any_drafts, draft, drafts
 
 NewLog = Callable[[], EventLog]
@@ -46,7 +46,7 @@ def test_batches_split_differently_say_the_same(
     assert [told(log) for log in (one_by_one, together)] == [told(whole)] * 2
     assert [draft_of(line) for _, line in lines(whole)] == items
     for log in (whole, one_by_one, together):
-        assert verify(log, deep=True) == log.head()
+        assert verify_log(log, deep=True) == log.head()
 
 
 def lines(log: EventLog) -> list[tuple[int, bytes]]:
@@ -91,7 +91,7 @@ def test_history_and_type_are_filters_of_the_log(
 
     options = {"after": after, "until": until, "limit": limit, "newest_first": newest_first}
     assert [e.position for e in log.history(subject, **options)] == expected(lambda d: subject in d.subjects)  # type: ignore[arg-type]
-    assert [e.position for e in log.of_type(kind, **options)] == expected(lambda d: d.type == kind)  # type: ignore[arg-type]
+    assert [e.position for e in log.events_of_type(kind, **options)] == expected(lambda d: d.type == kind)  # type: ignore[arg-type]
 
 
 @given(st.lists(st.tuples(st.integers(0, 9), any_drafts(max_size=3)), max_size=8), st.integers(0, 10))
@@ -132,7 +132,7 @@ def test_a_flipped_bit_in_the_file_is_found_or_harmless(closed_store: Path, data
         undamaged.close()
         return
     try:
-        verify(EventLog(store, "default"), deep=True)
+        verify_log(EventLog(store, "default"), deep=True)
         assert everything(store) == everything(undamaged)
     except GangerError:
         pass

@@ -20,11 +20,11 @@ from ganger.store.errors import CommitConflict, StoreLocked
 from ganger.store.files.backup import restore_backup, write_backup
 from ganger.store.log import PAGE, EventLog
 from ganger.store.retention import pruning
-from ganger.store.retention.pruning import cut, sweep
+from ganger.store.retention.pruning import delete_pruned_rows, move_log_start
 from ganger.store.rows import Sample
 from ganger.store.samples import Samples
 from ganger.store.snapshots import Snapshots
-from ganger.store.verify import verify, verify_up_to
+from ganger.store.verify import verify_log, verify_up_to
 from support.stores.drafts import SUBJECTS, any_draft, draft, drafts
 from support.stores.migrating import down_and_up
 
@@ -39,9 +39,9 @@ def start_at(log: EventLog, position: int) -> Start:
 def prune(log: EventLog, position: int, carried: Sequence[int] = (), *, swept: bool = True) -> None:
     """Prune as another process does: `log` is not told."""
     other = EventLog(log.store, log.stream)
-    cut(other, start_at(other, position), carried, expected=other.begins_after())
+    move_log_start(other, start_at(other, position), carried, expected=other.begins_after())
     if swept:
-        sweep(other)
+        delete_pruned_rows(other)
 
 
 def rows_in(log: EventLog, table: Table) -> int:
@@ -64,9 +64,9 @@ def test_appends_and_prunes_in_any_order_leave_what_is_needed(new_log: NewLog, d
         kept = [each for each in kept if each.position > position or data.draw(st.booleans())]
         carried = [each.position for each in kept if each.position <= position]
         prune(log, position, carried, swept=data.draw(st.booleans()))
-        assert verify(log, deep=True) == head
-        assert [*log.carried(), *log.read()] == kept
-    sweep(log)
+        assert verify_log(log, deep=True) == head
+        assert [*log.carried_events(), *log.read()] == kept
+    delete_pruned_rows(log)
     about = {one: [each for each in kept if one in decode_line(each.line).subjects] for one in SUBJECTS}
     assert {one: list(log.history(one)) for one in SUBJECTS} == about
     assert rows_in(log, tables.events) == len(kept)
@@ -96,12 +96,12 @@ def test_a_prune_that_dies_before_any_commit_is_finished_by_the_next(store: Stor
         head = log.append(drafts(2), at=2).head_hash
         start, left = start_at(log, 3), commits
         try:
-            cut(log, start, [2], expected=0)
-            sweep(log)
+            move_log_start(log, start, [2], expected=0)
+            delete_pruned_rows(log)
         except InterruptedError:
             store.backend.close()
-            assert verify(log, deep=True).hash == head
-            sweep(log)
+            assert verify_log(log, deep=True).hash == head
+            delete_pruned_rows(log)
             assert (log.begins_after(), rows_in(log, tables.events)) in [(0, 5), (3, 3)]
         else:
             break
@@ -124,7 +124,7 @@ def test_no_table_grows_and_neither_does_the_file(sqlite_store: Store) -> None:
 
 
 def test_old_snapshots_are_thinned_out(log: EventLog, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(pruning, "RECENT", 3)
+    monkeypatch.setattr(pruning, "RECENT_EVENTS", 3)
     monkeypatch.setattr(pruning, "OLD_SPACING", 5)
     log.append(drafts(16), at=1)
     saved = Snapshots(log.store, log.stream, format=1, spacing=1)
@@ -132,7 +132,7 @@ def test_old_snapshots_are_thinned_out(log: EventLog, monkeypatch: pytest.Monkey
         saved.save(each.position, each.hash, b"state")
     prune(log, 2, [1], swept=False)
     assert saved.load(2).snapshot is None
-    sweep(log)
+    delete_pruned_rows(log)
     assert saved.positions() == [16, 15, 14, 10, 5, 3]
 
 
@@ -157,7 +157,7 @@ def test_of_two_prunes_at_once_the_slower_changes_nothing(log: EventLog) -> None
     slower = start_at(log, 3)
     prune(log, 2, swept=False)
     with pytest.raises(StoreLocked, match="has just pruned"):
-        cut(log, slower, [1], expected=0)
+        move_log_start(log, slower, [1], expected=0)
     assert log.begins_after() == 2
 
 
@@ -172,7 +172,7 @@ def test_a_damaged_carried_event_is_found_and_not_backed_up(
     with store.writing() as connection:
         connection.execute(damage.where(tables.events.c.position == 2))
     with pytest.raises(CorruptLog) as found:
-        verify(log)
+        verify_log(log)
     assert found.value.position == 2
     with pytest.raises(CorruptLog):
         write_backup(store, io.BytesIO())
@@ -193,7 +193,7 @@ def test_a_prune_takes_nothing_from_a_backup_that_has_begun(store: Store, tmp_pa
     write_backup(store, file := Overtaken())
     with closing(open_store(str(tmp_path / "new.db"), create=True)) as new:
         restore_backup(new, io.BytesIO(file.getvalue()))
-        assert verify(EventLog(new, "default"), deep=True) == head
+        assert verify_log(EventLog(new, "default"), deep=True) == head
 
 
 @pytest.mark.parametrize("swept", [True, False])
@@ -203,4 +203,4 @@ def test_a_pruned_log_survives_a_downgrade(store: Store, swept: bool) -> None:
     prune(log, 4, [1, 3], swept=swept)
     before = log.beginning(), log.head()
     down_and_up(store, "0007")
-    assert (log.beginning(), verify(log, deep=True)) == before
+    assert (log.beginning(), verify_log(log, deep=True)) == before

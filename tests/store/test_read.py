@@ -40,7 +40,9 @@ def test_read(log: EventLog, after: int, until: int | None, expected: list[int])
 
 def test_a_stream_that_is_not_there_is_empty(log: EventLog) -> None:
     assert log.head() == EMPTY_HEAD == (0, GENESIS, 0)
-    assert list(log.read()) == list(log.history("Pod/default/a")) == list(log.of_type("PodAdded")) == []
+    assert (
+        list(log.read()) == list(log.history("Pod/default/a")) == list(log.events_of_type("PodAdded")) == []
+    )
     assert log.get(1) is None
     assert log.position_at(10**18) == 0
 
@@ -105,7 +107,7 @@ def test_history_and_type(log: EventLog, by: str, options: dict[str, int], expec
     for number in range(1, 11):
         log.append([draft("odd", kind="Odd") if number % 2 else draft("even", kind="Even")], at=number)
     found = (
-        log.history("Pod/default/odd", **options) if by == "subject" else log.of_type("Odd", **options)  # type: ignore[arg-type]
+        log.history("Pod/default/odd", **options) if by == "subject" else log.events_of_type("Odd", **options)  # type: ignore[arg-type]
     )
     assert [event.position for event in found] == expected
 
@@ -114,7 +116,7 @@ def test_no_position_is_too_large_to_be_asked_for(log: EventLog) -> None:
     log.append([draft("a")], at=1)
     far = 2**70
     assert log.get(far) is None
-    for read in (log.read, partial(log.history, "Pod/default/a"), partial(log.of_type, "Odd")):
+    for read in (log.read, partial(log.history, "Pod/default/a"), partial(log.events_of_type, "Odd")):
         assert list(read(after=far)) == []
         assert list(read(after=far, until=far + 1)) == []
     assert [event.position for event in log.history("Pod/default/a", until=far)] == [1]
@@ -160,9 +162,9 @@ def test_many_histories_are_read_in_few_queries(log: EventLog, monkeypatch: pyte
     [
         pytest.param(lambda log: log.history("Pod/default/p7"), "subjects", id="history"),
         pytest.param(
-            lambda log: log.of_type(ATTEMPT, newest_first=True), "ix_events_attempts", id="attempts"
+            lambda log: log.events_of_type(ATTEMPT, newest_first=True), "ix_events_attempts", id="attempts"
         ),
-        pytest.param(lambda log: log.of_type(PLACEMENT), "ix_events_placements", id="placements"),
+        pytest.param(lambda log: log.events_of_type(PLACEMENT), "ix_events_placements", id="placements"),
         pytest.param(lambda log: log.read(3), "events", id="read"),
     ],
 )

@@ -13,9 +13,9 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.log.envelope import OBSERVER, Draft, encode_line
 from ganger.store.engine import Store
 from ganger.store.log import EventLog
-from ganger.store.retention.stored_lines import DICTIONARY, plain_line
+from ganger.store.retention.stored_lines import DICTIONARY, decompress_line
 from ganger.store.tables import events
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from support.stores.drafts import any_draft, drafts
 from support.stores.migrating import down_and_up
 
@@ -46,7 +46,7 @@ def test_any_mix_of_lines_is_read_as_written(new_log: Callable[[], EventLog], ba
     log.append(batch, at=1)
     lines = [encode_line(each, position=position, batch=1, at=1) for position, each in enumerate(batch, 1)]
     assert [each.line for each in log.read()] == lines
-    assert verify(log, deep=True) == log.head()
+    assert verify_log(log, deep=True) == log.head()
 
 
 @pytest.mark.parametrize("count", [3, 1001])
@@ -57,7 +57,7 @@ def test_a_downgrade_leaves_plain_lines_and_they_stay_readable(store: Store, cou
     down_and_up(store, "0008")
     assert stored_lines(store) == plain
     log.append(list(map(as_observed, drafts(1))), at=2)
-    assert verify(log, deep=True).position == count + 1
+    assert verify_log(log, deep=True).position == count + 1
 
 
 def test_damage_anywhere_in_a_compressed_line_is_found_at_its_position(sqlite_store: Store) -> None:
@@ -68,10 +68,10 @@ def test_damage_anywhere_in_a_compressed_line_is_found_at_its_position(sqlite_st
         with sqlite_store.writing() as connection:
             connection.execute(update(events).where(events.c.position == 2).values(line=bad))
         with pytest.raises(CorruptLog) as found:
-            verify(log)
+            verify_log(log)
         assert found.value.position == 2
 
 
 def test_a_wrong_size_is_not_allocated() -> None:
     with pytest.raises(CorruptLog, match="wrong size"):
-        plain_line(b"\x28\xb5\x2f\xfd\xc0\x00" + (1 << 40).to_bytes(8, "little"), 1)
+        decompress_line(b"\x28\xb5\x2f\xfd\xc0\x00" + (1 << 40).to_bytes(8, "little"), 1)

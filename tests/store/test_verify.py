@@ -14,7 +14,7 @@ from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.hash_chain import chained_hash
 from ganger.store.log import EventLog
 from ganger.store.tables import events, objects, streams, subjects
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from support.stores.drafts import any_drafts, draft, drafts
 
 NewLog = Callable[[], EventLog]
@@ -102,10 +102,10 @@ TAMPERS = [
 @pytest.mark.parametrize(("tamper", "position"), TAMPERS)
 def test_tampering_is_found(log: EventLog, tamper: Tamper, position: int) -> None:
     nine_events(log)
-    verify(log, deep=True)
+    verify_log(log, deep=True)
     damage(log, tamper)
     with pytest.raises(CorruptLog, match=f"^position {position}: ") as caught:
-        verify(log)
+        verify_log(log)
     assert caught.value.position == position
 
 
@@ -114,7 +114,7 @@ def test_time_that_goes_back_is_found(log: EventLog) -> None:
     damage(log, rechain(7, at=1))
     damage(log, set_event(7, at_us=1))
     with pytest.raises(CorruptLog, match="position 7: the time 1 is before the time of the last event, 2"):
-        verify(log)
+        verify_log(log)
 
 
 def drop_index(position: int) -> Tamper:
@@ -155,16 +155,16 @@ def forget_object(name: str) -> Tamper:
 def test_a_wrong_index_is_found_by_a_deep_look(log: EventLog, tamper: Tamper, position: int) -> None:
     nine_events(log)
     damage(log, tamper)
-    verify(log)
+    verify_log(log)
     with pytest.raises(CorruptLog) as caught:
-        verify(log, deep=True)
+        verify_log(log, deep=True)
     assert caught.value.position == position
 
 
 def test_progress_is_told(log: EventLog) -> None:
     log.append(drafts(10_001), at=1)
     told: list[int] = []
-    verify(log, progress=told.append)
+    verify_log(log, progress=told.append)
     assert told == [10_000]
 
 
@@ -176,7 +176,7 @@ def test_a_flipped_bit_is_found_where_it_is(
     log = new_log()
     for number, batch in enumerate(batches):
         log.append(batch, at=number)
-    assert verify(log, deep=True) == log.head()
+    assert verify_log(log, deep=True) == log.head()
     stored = list(log.read())
     if not stored:
         return
@@ -187,7 +187,7 @@ def test_a_flipped_bit_is_found_where_it_is(
     value[bit // 8] ^= 1 << bit % 8
     damage(log, set_event(event.position, **{column: bytes(value)}))
     with pytest.raises(CorruptLog) as caught:
-        verify(log)
+        verify_log(log)
     assert caught.value.position == event.position
 
 

@@ -46,7 +46,9 @@ class BesideTheModel(ClusterMachine):
 
     def each_pod_tells_its_part(self) -> None:
         """The Kubernetes Events of the cluster are those that its Pods tell of by themselves."""
-        added = (self.cluster.event(each.position).payload for each in self.cluster.log.of_type("PodAdded"))
+        added = (
+            self.cluster.event(each.position).payload for each in self.cluster.log.events_of_type("PodAdded")
+        )
         keys = {payload.key for payload in added if isinstance(payload, ev.PodAdded)}
         told = [event for key in sorted(keys) for event in events_about(self.cluster, key)]
         assert times_told(told) == times_told(recent_events(self.cluster, now=VIRTUAL_START_US + TTL_US - 1))

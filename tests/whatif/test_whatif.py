@@ -16,7 +16,7 @@ from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store
 from ganger.store.errors import StreamNotEmpty
 from ganger.store.tables import origins
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from ganger.testing.manifests import configuration
 from ganger.whatif.forking.outcomes import EntityOutcome, Victim
 from ganger.whatif.whatif import WhatIf, whatif
@@ -363,7 +363,7 @@ def test_the_log_stays_as_it_is(live: Live) -> None:
     assert not found.same
     assert live.cluster.log.head() == before
     assert live.cluster.refresh() == []
-    assert not list(live.cluster.log.of_type(PodBound.__name__, after=before.position))
+    assert not list(live.cluster.log.events_of_type(PodBound.__name__, after=before.position))
 
 
 @pytest.mark.parametrize("at", ["0", "5", None], ids=["the beginning", "the past", "now"])
@@ -378,7 +378,7 @@ def test_a_fork_that_is_kept_is_a_cluster(live: Live, at: str | None) -> None:
     assert replay(StoredLog(kept.log)).same
     assert next(each.type for each in history(kept, NODE, "n2")) == "NodeAdded"
     assert live.cluster.log.head() == before
-    verify(kept.log, deep=True)
+    verify_log(kept.log, deep=True)
     assert kept.apply([pod("more")])[0].change == "created"
 
 
@@ -389,7 +389,7 @@ def test_a_fork_of_a_fork(live: Live) -> None:
     found = whatif(kept, lambda fork: fork.delete([(NODE, "n1")]), save="again")
 
     assert found.changes == ("Node/n1 deleted",)
-    verify(Cluster.open(live.cluster.log.store, "again", clock=live.clock).log, deep=True)
+    verify_log(Cluster.open(live.cluster.log.store, "again", clock=live.clock).log, deep=True)
 
 
 def test_a_fork_is_not_kept_over_another_cluster(live: Live) -> None:
@@ -403,4 +403,4 @@ def test_a_parent_that_was_changed_is_found_out(live: Live) -> None:
         connection.execute(update(origins).values(hash=bytes(32)))
 
     with pytest.raises(CorruptLog, match="this fork and its parent 'default' must have the same event here"):
-        verify(Cluster.open(live.cluster.log.store, "kept", clock=live.clock).log)
+        verify_log(Cluster.open(live.cluster.log.store, "kept", clock=live.clock).log)

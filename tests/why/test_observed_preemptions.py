@@ -91,7 +91,7 @@ def test_a_single_pod_was_preempted(sqlite_store: Store, change: str, then: Mani
 )
 def test_history_names_what_has_disrupted_a_pod(sqlite_store: Store, reason: str, author: str) -> None:
     cluster = Advising(sqlite_store, node("n1"), _target(reason=reason)).cluster
-    (said,) = cluster.log.of_type("VerdictObserved")
+    (said,) = cluster.log.events_of_type("VerdictObserved")
     assert summary_of(cluster.event(said.position).payload, "Pod/default/p") == f"{author} says: {reason}"
 
 

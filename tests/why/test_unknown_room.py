@@ -222,5 +222,5 @@ def test_any_template_gets_an_answer(way: tuple[Any, ...], value: Any) -> None:
         cluster = Advising(store, *NODES, *DEVICES, TEMPLATE, DEFAULT_CLASS, _kueue(**pod_set)).cluster
         held = whatif(cluster, lambda _: []).held
         assert len(held) == len(queue_of(cluster, cluster.state, cluster.clock.now()).waiters)
-        if not any(cluster.log.of_type("NotUnderstood")):
+        if not any(cluster.log.events_of_type("NotUnderstood")):
             assert why(cluster, POD_GROUP, "default/g").finding

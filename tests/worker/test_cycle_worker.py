@@ -23,7 +23,7 @@ from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store
 from ganger.store.errors import CommitConflict, LeaseHeld, StaleEpoch
 from ganger.store.leases import UNSETTLED, acquire, release
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from ganger.worker import cycle_worker
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -75,7 +75,7 @@ class SearchContext:
 
     def attempts(self) -> list[ev.GroupAttempted]:
         found = []
-        for stored in self.cluster.log.of_type("GroupAttempted"):
+        for stored in self.cluster.log.events_of_type("GroupAttempted"):
             payload = EVENT_READER.decode_event(stored.type, stored.line).payload
             assert isinstance(payload, ev.GroupAttempted)
             found.append(payload)
@@ -88,7 +88,7 @@ class SearchContext:
         """The log folds to the State, and its chain holds."""
         events = [EVENT_READER.decode_event(each.type, each.line) for each in self.cluster.log.read()]
         assert encode_state(fold(State(), events)) == encode_state(self.state)
-        verify(self.cluster.log)
+        verify_log(self.cluster.log)
 
 
 @pytest.fixture

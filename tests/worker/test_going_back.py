@@ -11,9 +11,9 @@ from ganger.domain.errors import Expired
 from ganger.domain.log.events import NotWatched
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import NotAStore, StaleEpoch, StoreWentBack
-from ganger.store.leases import UNSETTLED, acquire, release, renew, standing_of
+from ganger.store.leases import UNSETTLED, acquire, read_lease_status, release, renew
 from ganger.store.log import EventLog
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from support.objects.build import node
@@ -44,7 +44,7 @@ def test_nothing_is_appended_and_the_log_is_folded_again(store: Store, location:
     assert cluster.position == 2 + refilled
     assert [each.position for each in cluster.log.history("Node/lost")] == [cluster.position]
     assert caplog.text.count("went back") == 1
-    verify(cluster.log)
+    verify_log(cluster.log)
 
 
 def test_a_recorder_notices_the_loss_of_resource_versions_alone(store: Store, location: str) -> None:
@@ -64,7 +64,7 @@ def test_an_epoch_that_is_given_out_twice_has_one_holder(store: Store, location:
     with pytest.raises(StaleEpoch):
         renew(store, lost)
     release(store, {lost: UNSETTLED})
-    assert standing_of(store, "default").holder == "b"
+    assert read_lease_status(store, "default").holder == "b"
 
 
 def test_a_watch_expires_and_the_next_one_follows_the_new_log(store: Store, location: str) -> None:

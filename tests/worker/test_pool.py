@@ -20,9 +20,9 @@ from ganger.replay.replay import StoredLog, replay
 from ganger.store.append import Appended
 from ganger.store.engine import Store, open_store
 from ganger.store.errors import StoreDamaged, StoreFull, StoreReadOnly
-from ganger.store.leases import acquire, unsettled
+from ganger.store.leases import acquire, streams_with_pending_work
 from ganger.store.log import EventLog
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from ganger.worker.clocks import Clock, SystemClock, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
@@ -99,7 +99,7 @@ def _bound(store: Store, name: str) -> Counter[str]:
     log = EventLog(store, name)
     return Counter(
         subject
-        for event in log.of_type("PodBound")
+        for event in log.events_of_type("PodBound")
         for subject in [event.line.decode().partition('"pod":"')[2].partition('"')[0]]
     )
 
@@ -113,7 +113,7 @@ def test_a_settled_cluster_is_given_back_and_opened_by_nobody(store: Store) -> N
     assert current_lease(store, "a") is not None
     _pass(int(LINGER_S + SEARCH_INTERVAL_S), server)
     assert current_lease(store, "a") is None
-    assert unsettled(store) == []
+    assert streams_with_pending_work(store) == []
     other = Server(store)
     _pass(3, other)
     assert other.opened == []
@@ -314,7 +314,7 @@ def test_whatever_the_clocks_say_each_pod_is_bound_once_and_soon(
             server.running = True
         _pass(int(SEARCH_INTERVAL_S), *servers)
         log = EventLog(store, "c")
-        verify(log)
+        verify_log(log)
         assert replay(StoredLog(log)).same
         assert not any(server.pool.paused or server.pool.ended for server in servers)
         store.close()

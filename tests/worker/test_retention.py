@@ -12,7 +12,7 @@ from ganger.domain.kube.kinds import KINDS
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from ganger.worker.cluster import Cluster
 from support.commands.cli_world import MemoryCluster, write_book
 from support.objects.build import group, node, pod
@@ -35,7 +35,7 @@ def present(cluster: Cluster) -> list[object]:
     fresh = reopened(cluster)
     state = fresh.state
     return [
-        verify(fresh.log, deep=True),
+        verify_log(fresh.log, deep=True),
         encode_state(state),
         [fresh.list_objects(kind) for kind in KINDS],
         [refusal_of(fresh, state, each) for each in state.pods.values()],

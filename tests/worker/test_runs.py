@@ -26,7 +26,7 @@ from ganger.store.engine import Store
 from ganger.store.errors import StaleEpoch, StoreUnavailable
 from ganger.store.leases import acquire
 from ganger.store.log import AppendOutcome
-from ganger.store.verify import verify
+from ganger.store.verify import verify_log
 from ganger.worker import cycle_worker
 from ganger.worker.atomic_commit import CommittingLog
 from ganger.worker.clocks import VirtualClock
@@ -91,7 +91,7 @@ class SearchContext(Asking):
         """The log folds to the State, its chain holds, and every decision comes out again."""
         events = [EVENT_READER.decode_event(each.type, each.line) for each in self.cluster.log.read()]
         assert encode_state(fold(State(), events)) == encode_state(self.cluster.state)
-        verify(self.cluster.log)
+        verify_log(self.cluster.log)
         assert replay(StoredLog(self.cluster.log)).same
         assert missed_retries(self.cluster.state, self.clock.now()) == []
 

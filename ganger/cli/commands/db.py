@@ -14,7 +14,7 @@ from ganger.cli.settings import Settings, pass_settings
 
 if TYPE_CHECKING:
     from ganger.store.engine import Store
-    from ganger.store.files.backup import Saved
+    from ganger.store.files.backup import BackedUpCluster
 
 FILE = click.Path(path_type=Path)
 
@@ -58,12 +58,12 @@ def restore(settings: Settings, file: Path) -> None:
     from ganger.cli.errors import CannotDo
     from ganger.cli.open_cluster import opened, save_snapshots
     from ganger.store.errors import BadBackup, StoreMissing
-    from ganger.store.files.backup import check_backup, require_empty, restore_backup
+    from ganger.store.files.backup import check_backup, require_empty_store, restore_backup
 
     with kept(file) as path:
         with path.open("rb") as content:
             with suppress(StoreMissing), opened(settings, create=False) as store:
-                require_empty(store)
+                require_empty_store(store)
             try:
                 with progress("checking") as bar:
                     check_backup(content, progress=bar)
@@ -88,10 +88,10 @@ def size(settings: Settings, output: str | None) -> None:
     """Show what takes the space: by table, and by cluster and type of event."""
     from ganger.cli.open_cluster import opened
     from ganger.cli.text.store_size import print_size
-    from ganger.store.retention.sizes import size_of
+    from ganger.store.retention.sizes import measure_store_size
 
     with opened(settings, create=False) as store:
-        found = size_of(store)
+        found = measure_store_size(store)
     if output == "json":
         print_json(found)
     else:
@@ -150,17 +150,17 @@ def _save_report_cache(store: "Store", name: str) -> None:
 def _writing(file: Path) -> Iterator[BinaryIO]:
     """The compressed stream to which a backup is written."""
     from ganger.cli.whole_files import whole_or_not_at_all
-    from ganger.store.files.compression import compressed
+    from ganger.store.files.compression import open_zstd_writer
 
     if file == STANDARD:
-        with compressed(sys.stdout.buffer, close=False) as out:
+        with open_zstd_writer(sys.stdout.buffer, close=False) as out:
             yield out
         return
-    with whole_or_not_at_all(file, private=True) as part, compressed(part.open("wb")) as out:
+    with whole_or_not_at_all(file, private=True) as part, open_zstd_writer(part.open("wb")) as out:
         yield out
 
 
-def _print(saved: "Sequence[Saved]") -> None:
+def _print(saved: "Sequence[BackedUpCluster]") -> None:
     """Print the head of each cluster, as `ganger log head` does."""
     if saved:
         rows = [[name, str(head.position), head.hash.hex()] for name, head in saved]
@@ -169,5 +169,5 @@ def _print(saved: "Sequence[Saved]") -> None:
         print_table(["CLUSTER", "POSITION", "HASH"], rows)
 
 
-def _clusters(saved: "Sequence[Saved]") -> str:
+def _clusters(saved: "Sequence[BackedUpCluster]") -> str:
     return "1 cluster" if len(saved) == 1 else f"{len(saved)} clusters"

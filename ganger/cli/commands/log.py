@@ -19,7 +19,7 @@ from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.stop_signals import unwinding
 from ganger.cli.targets import AskedPeriod
 from ganger.cli.whole_files import whole_or_not_at_all
-from ganger.store.chain import Head
+from ganger.store.chain import LogHead
 
 if TYPE_CHECKING:
     from ganger.cli.redaction_key import Codebook
@@ -54,7 +54,7 @@ def verify(settings: Settings) -> int:
     """Check the hash chain of the whole log. Exit code 1: it is broken; the position is printed."""
     from ganger.cli.open_cluster import open_log
     from ganger.domain.errors import CorruptLog
-    from ganger.store.verify import verify as verify_log
+    from ganger.store.verify import verify_log as verify_log
 
     with open_log(settings) as log:
         newest = log.head()
@@ -179,7 +179,7 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
         print(f"the log {'would continue' if dry_run else 'continues'} {_line(base)}")
 
 
-def _import_observed(settings: Settings, paths: Mapping[Path, Path]) -> Head:
+def _import_observed(settings: Settings, paths: Mapping[Path, Path]) -> LogHead:
     """Import what was observed of a cluster. `paths` says where the content of each file is."""
     from ganger.cli.archives import name_of
     from ganger.cli.observing import has_log, missing_in, tell_what_was_read
@@ -200,14 +200,14 @@ def _import_observed(settings: Settings, paths: Mapping[Path, Path]) -> Head:
     return head
 
 
-def _export_all(settings: Settings, file: Path | None) -> Head:
+def _export_all(settings: Settings, file: Path | None) -> LogHead:
     from ganger.cli.open_cluster import open_log
     from ganger.store.files.archive import export_log
     from ganger.store.verify import check_beginning
 
     with (
         open_log(settings) as live,
-        live.frozen() as log,
+        live.frozen_view() as log,
         _writing(file) as out,
         progress("exporting") as bar,
     ):
@@ -232,7 +232,7 @@ def _window(cluster: "Cluster", since: str | None, until: str | None) -> tuple[i
 
 def _export_window(
     cluster: "Cluster", file: Path | None, begin: int, end: int | None, codebook: "Codebook | None"
-) -> Head:
+) -> LogHead:
     """Write the events after `begin` up to `end`, with the pseudonyms of `codebook` if there is one."""
     from tempfile import TemporaryFile
 
@@ -249,7 +249,7 @@ def _export_window(
             beginning = beginning_at(cluster, begin)
             return export_log(cluster.log, out, beginning=beginning, until=end, progress=show)
         carried = carried_positions(cluster.log, cluster.state_at(begin)) if begin else ()
-        with cluster.log.frozen() as log:
+        with cluster.log.frozen_view() as log:
             head, codes = redact_log(
                 log,
                 out,
@@ -266,7 +266,7 @@ def _export_window(
 
 def _export_of_server(
     url: str, name: str, file: Path | None, period: AskedPeriod, codebook: "Codebook | None"
-) -> Head:
+) -> LogHead:
     """Pseudonyms are made on this machine, so that the key file stays here.
 
     Redacting reads the log from its beginning, several times. So that log goes into a temporary store first.
@@ -314,5 +314,5 @@ def _writing(file: Path | None) -> Iterator[BinaryIO]:
         yield out
 
 
-def _line(head: Head) -> str:
+def _line(head: LogHead) -> str:
     return f"{head.position} {head.hash.hex()}"

@@ -10,23 +10,23 @@ from ganger.cli.errors import CannotDo, FromServer
 from ganger.cli.source.client import Client
 from ganger.cli.targets import AskedPeriod
 from ganger.sources.http_client.transport import NoAnswer
-from ganger.store.chain import EMPTY_HEAD, Head
+from ganger.store.chain import EMPTY_HEAD, LogHead
 from ganger.store.errors import BadArchive
-from ganger.store.files.archive import CHUNK, parse_header, read_archive
+from ganger.store.files.archive import PROGRESS_INTERVAL, parse_header, read_archive
 from ganger.store.files.compression import read_lines
 
 if TYPE_CHECKING:
     from _typeshed import WriteableBuffer
 
 
-def download(client: Client, period: AskedPeriod, out: BinaryIO) -> Head:
+def download(client: Client, period: AskedPeriod, out: BinaryIO) -> LogHead:
     """Write the file for `period` to `out`, and return its head. Raises as `lines_from`."""
     with lines_from(client, period) as lines, progress("exporting") as bar:
         archive = read_archive(_copied(lines, out))
         head = EMPTY_HEAD if archive.start is None else archive.start.head
         for event in archive.events:
-            head = Head(event.position, event.hash, event.at)
-            if event.position % CHUNK == 0:
+            head = LogHead(event.position, event.hash, event.at)
+            if event.position % PROGRESS_INTERVAL == 0:
                 bar(event.position, archive.header.last_position)
     return head
 

@@ -47,7 +47,7 @@ def deleted_like(
     """What was deleted before `state` and has `part` in its name: groups first, each kind newest first."""
     for kind in kinds:
         present = records_of(state, kind.name)
-        keys = cluster.log.keys_with(kind.name, part, page=NEWEST, newest_first=True)
+        keys = cluster.log.search_object_keys(kind.name, part, page=NEWEST, newest_first=True)
         found = (
             _deleted(cluster, kind, key, state.position)
             for key in keys

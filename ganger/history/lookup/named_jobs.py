@@ -158,7 +158,7 @@ class JobFinder:
         found: list[Ref] = []
         kinds = (kind for kind in job_kinds_in(self._state) if kind in self._state.read_objects)
         for kind in dict.fromkeys(each.partition(".")[0] for each in kinds if _is_called(each, word)):
-            keys = log.keys_with(kind, name, page=NEWEST, newest_first=True)
+            keys = log.search_object_keys(kind, name, page=NEWEST, newest_first=True)
             refs = (Ref.of(f"{kind}/{key}") for key in keys)
             named = (ref for ref in refs if name == ref.name or (in_part and name in ref.name))
             near = (ref for ref in named if namespace in (None, ref.namespace) and self._is_gone(ref))

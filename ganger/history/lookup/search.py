@@ -104,7 +104,7 @@ def _named(
     def matches(key: str) -> bool:
         return part in (key if "/" in part else key.rpartition("/")[2]) and sees(f"{kind.name}/{key}")
 
-    logged = cluster.log.keys_with(kind.name, part, page=CANDIDATES)
+    logged = cluster.log.search_object_keys(kind.name, part, page=CANDIDATES)
     keys = {*islice(filter(matches, logged), CANDIDATES), *filter(matches, records_of(state, kind.name))}
     for key in sorted(keys, key=lambda key: (len(key), key)):
         yield FoundObject(kind, key, "")

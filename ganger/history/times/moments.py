@@ -83,7 +83,7 @@ def _utc(at: int) -> datetime:
 
 def begins_at(log: EventLog) -> int | None:
     """When `log` begins, in microseconds; None if it is empty."""
-    base = log.before_first()
+    base = log.head_before_start()
     if base.position:
         return base.at
     first = log.get(1)
@@ -110,7 +110,7 @@ def _time_at(cluster: Cluster, position: int) -> int:
     if position > head.position:
         raise Expired(f"position {position} is in the future: the log ends at {head.position}")
     stored = cluster.log.get(position) if position else None
-    return cluster.log.before_first().at if stored is None else stored.at
+    return cluster.log.head_before_start().at if stored is None else stored.at
 
 
 def _time_named(cluster: Cluster, text: str) -> int:

@@ -21,8 +21,8 @@ from ganger.domain.state.state import State
 from ganger.history.history import BOUND, NODE_DECIDED, attempt_of, newest_of
 from ganger.record.logged_gaps import gaps_by_kind
 from ganger.store.beginnings import Beginning, Start, StateLine
-from ganger.store.chain import Head
-from ganger.store.log import ATTEMPT, PAGE, EventLog, before_beginning
+from ganger.store.chain import LogHead
+from ganger.store.log import ATTEMPT, PAGE, EventLog, before_log_start_error
 from ganger.why.explaining.explain import attempt_at
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import records_of
@@ -47,7 +47,7 @@ def beginning_at(cluster: Cluster, position: int) -> Beginning | None:
     carried = [event.line for event in cluster.log.read_positions(carried_positions(cluster.log, state))]
     begins = cluster.log.begins_after()
     if stored is None or begins > start:  # it was pruned in the meantime
-        raise before_beginning(start, begins)
+        raise before_log_start_error(start, begins)
     first = start_of(state, stored.hash)
     return Beginning(first.head, first.line, carried)
 
@@ -55,7 +55,7 @@ def beginning_at(cluster: Cluster, position: int) -> Beginning | None:
 def start_of(state: State, chain_hash: bytes) -> Start:
     """The start of a window at `state`, whose last event has `chain_hash`."""
     line = StateLine(at=state.at, format=FORMAT, position=state.position, state=encode_state(state)).line
-    return Start(Head(state.position, chain_hash, state.at), line)
+    return Start(LogHead(state.position, chain_hash, state.at), line)
 
 
 def whole_batches(log: EventLog, since: int | None, until: int | None) -> tuple[int, int | None]:
@@ -82,7 +82,7 @@ def carried_positions(log: EventLog, state: State) -> list[int]:
     """The positions of the older events that explanations of the objects in `state` need."""
     found: set[int] = set()
     observed = state.observed is not None
-    decided = any(log.of_type(ATTEMPT, until=state.position, limit=1))
+    decided = any(log.events_of_type(ATTEMPT, until=state.position, limit=1))
     if observed:
         found.update(first.position for first in log.read_positions([1]))  # its ClusterObserved
         found.update(_lasting_gaps(log, state.position))

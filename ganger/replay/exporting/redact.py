@@ -31,10 +31,10 @@ from ganger.domain.state.state import State
 from ganger.replay.advise_again import AdviceAgain
 from ganger.replay.decide_again import DecisionsAgain, read_attempt
 from ganger.simulate.simulate import ACTOR as TRACE
-from ganger.store.beginning_rows import read_origin
+from ganger.store.beginning_rows import read_fork_origin
 from ganger.store.beginnings import Beginning, StateLine
-from ganger.store.chain import EMPTY_HEAD, ChainChecker, Head, StoredEvent
-from ganger.store.files.archive import event_row, header_line, start_rows
+from ganger.store.chain import EMPTY_HEAD, ChainChecker, LogHead, StoredEvent
+from ganger.store.files.archive import format_event_line, format_header_line, format_start_lines
 from ganger.store.log import ATTEMPT, EventLog
 from ganger.store.verify import check_beginning
 from ganger.worker.controllers.manager import ACTOR as CONTROLLER_MANAGER
@@ -65,7 +65,7 @@ def redact_log(
     carried: Sequence[int] = (),
     until: int | None = None,
     progress: Progress | None = None,
-) -> tuple[Head, dict[str, str]]:
+) -> tuple[LogHead, dict[str, str]]:
     """Write the events after `after` up to `until` or the head, with pseudonyms.
 
     Returns the head, and the pseudonym of every piece of a name: `codes` with new ones. `carried` are the
@@ -74,7 +74,7 @@ def redact_log(
     """
     saved = _saved_state(log)
     if after <= saved.position:
-        after, carried = saved.position, [stored.position for stored in log.carried()]
+        after, carried = saved.position, [stored.position for stored in log.carried_events()]
     last = log.head().position if until is None else until
     collector = Collector()
     numeric: dict[str, None] = {}
@@ -83,7 +83,7 @@ def redact_log(
     collecting = ReadRedactor(collector, numeric)
     for payload in not_carried(saved):
         collecting.payload(payload)
-    for stored in itertools.chain(log.carried(), log.read(saved.position, last)):
+    for stored in itertools.chain(log.carried_events(), log.read(saved.position, last)):
         payload = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(payload, SchedulerConfigured) and payload.added_plugins:
             raise _has_plugins(payload, stored.position)
@@ -98,8 +98,8 @@ def redact_log(
     with spool() as rows:
         for row in writing.rows(progress):
             rows.write(row)
-        out.write(header_line(STREAM, writing.beginning, writing.head, redacted=True))
-        out.writelines(start_rows(writing.beginning))
+        out.write(format_header_line(STREAM, writing.beginning, writing.head, redacted=True))
+        out.writelines(format_start_lines(writing.beginning))
         rows.seek(0)
         out.writelines(rows)
     return writing.head, dict(codes)
@@ -115,7 +115,7 @@ def _has_plugins(config: SchedulerConfigured, position: int) -> CannotRedact:
 
 def _saved_state(log: EventLog) -> State:
     """The State before the first event. Raises CannotRedact unless the carried events lead to it."""
-    start = log.start()
+    start = log.read_start()
     if start is None:
         return State()
     check_beginning(log)
@@ -126,14 +126,14 @@ def _saved_state(log: EventLog) -> State:
 
 
 def _carried_events(log: EventLog) -> Iterator[Event]:
-    return (EVENT_READER.decode_event(stored.type, stored.line) for stored in log.carried())
+    return (EVENT_READER.decode_event(stored.type, stored.line) for stored in log.carried_events())
 
 
 def _begins_late(log: EventLog) -> CannotRedact:
     """The error for a log that begins with a State which cannot be rebuilt."""
     begins = log.begins_after()
     with log.store.reading() as connection:
-        origin = read_origin(connection, log.stream)
+        origin = read_fork_origin(connection, log.stream)
     if origin is None:
         return CannotRedact(
             f"the log begins with a saved state, after position {begins}, which cannot be redacted: export"
@@ -162,7 +162,7 @@ class _RedactedLog:
         self._last = last
         self._begins = saved.position
         self._state = rebuilt_state(saved, _carried_events(log), redactor.payload)
-        self._again = DecisionsAgain(self._state, log.of_type(ATTEMPT, until=last))
+        self._again = DecisionsAgain(self._state, log.events_of_type(ATTEMPT, until=last))
         logged = log.history(ALL_ADVICE, after=self._begins, until=last)
         advice = ((each.position, redactor.advice(advice_in(each))) for each in logged)
         self._advice = AdviceAgain(self._state, advice)
@@ -174,13 +174,13 @@ class _RedactedLog:
     def rows(self, progress: Progress | None) -> Iterator[bytes]:
         """The lines of the file for the events after the beginning. The beginning is known after they were
         read."""
-        for stored in self._log.carried():
+        for stored in self._log.carried_events():
             payload = EVENT_READER.decode_event(stored.type, stored.line).payload
             self._chained(stored, decode_line(stored.line), self._redactor.payload(payload))
-        self.head = Head(self._begins, self.head.hash, self._state.at)
+        self.head = LogHead(self._begins, self.head.hash, self._state.at)
         if 0 < self._begins == self._after:
             self.beginning = self._begin()
-        checker = ChainChecker(self._log.before_first())
+        checker = ChainChecker(self._log.head_before_start())
         for stored in self._log.read(self._begins, self._last):
             self._again.look()
             self._advice.look()
@@ -190,7 +190,7 @@ class _RedactedLog:
             if stored.position == self._after:
                 self.beginning = self._begin()
             if stored.position > self._after:
-                yield event_row(self.head.hash, line)
+                yield format_event_line(self.head.hash, line)
             if progress is not None and stored.position % _PROGRESS_EVERY == 0:
                 progress(stored.position)
         self._end_batch(self._last)
@@ -199,7 +199,7 @@ class _RedactedLog:
         """The line of `stored` with another `payload`. It becomes the head."""
         made = draft_event(payload, actor=self._actor(envelope.actor), cause=envelope.cause)
         line = encode_line(made, position=stored.position, batch=envelope.batch, at=stored.at)
-        self.head = Head(stored.position, chained_hash(self.head.hash, line), stored.at)
+        self.head = LogHead(stored.position, chained_hash(self.head.hash, line), stored.at)
         if stored.position in self._carried_at:
             self._carried.append(line)
         return line

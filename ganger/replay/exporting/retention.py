@@ -9,8 +9,8 @@ from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import so_many
 from ganger.replay.exporting.log_window import carried_positions, start_of, start_of_batch
-from ganger.store.chain import Head
-from ganger.store.retention.pruning import cut, events_up_to, sweep
+from ganger.store.chain import LogHead
+from ganger.store.retention.pruning import count_events_up_to, delete_pruned_rows, move_log_start
 from ganger.store.verify import Progress, verify_up_to
 from ganger.worker.clocks import earliest_now
 from ganger.worker.cluster import Cluster
@@ -24,7 +24,7 @@ RETRY_S: Final = 300.0
 class Pruned(NamedTuple):
     """`removed` events are gone, and the log continues `base`. `carried` events up to `base` stay."""
 
-    base: Head
+    base: LogHead
     removed: int
     carried: int
 
@@ -36,21 +36,21 @@ def prune(cluster: Cluster, until: int, *, dry_run: bool = False, progress: Prog
     these events are damaged: the new beginning would hide that.
     """
     log = cluster.log
-    base = log.before_first()
+    base = log.head_before_start()
     last = max(base.position, min(until, log.head().position - 1))
     position = max(base.position, start_of_batch(log, last))
-    stored = events_up_to(log, position)
+    stored = count_events_up_to(log, position)
     if not dry_run:
-        sweep(log)  # what an earlier run has left must not be carried
+        delete_pruned_rows(log)  # what an earlier run has left must not be carried
     if position == base.position:
-        left = events_up_to(log, position)
+        left = count_events_up_to(log, position)
         return Pruned(base, stored - left, left)
     head = verify_up_to(log, position)
     state = cluster.state_at(position)
     carried = carried_positions(log, state)
     if not dry_run:
-        cut(log, start_of(state, head.hash), carried, expected=base.position)
-        sweep(log, progress)
+        move_log_start(log, start_of(state, head.hash), carried, expected=base.position)
+        delete_pruned_rows(log, progress)
     return Pruned(head, stored - len(carried), len(carried))
 
 

@@ -42,7 +42,7 @@ from ganger.sources.saved.messages import LOGS, SAVE_AGAIN, problem_with
 from ganger.sources.saved.objects import SavedObject
 from ganger.sources.saved.reader import Saved, SavedFile, is_container, read_saved
 from ganger.store.errors import BadArchive
-from ganger.store.files.compression import MOST_WHOLE, as_utf8_stream, open_archive, read_edited_lines
+from ganger.store.files.compression import MAX_FILE_BYTES, as_utf8_stream, open_archive, read_universal_lines
 
 if TYPE_CHECKING:
     from ganger.sources.reading.audit_logs import AuditLog
@@ -288,14 +288,14 @@ def _stream(path: Path, name: str, tally: Tally, opened: ExitStack) -> Source | 
         if _BEGIN_OF_LIST.match(file.read(_TELLING)):  # it may be one line, which is slow to read as such
             return None
     with _text_of(path) as file, suppress(BadArchive):  # a first line without end is no stream
-        first = islice(read_edited_lines(file), MOST_BLANK_LINES)
+        first = islice(read_universal_lines(file), MOST_BLANK_LINES)
         fields = _fields_of(next(filter(bytes.strip, first), b""))
     if fields.event and fields.resource:
         return Source("watch", _in_time(_recorded(opened.enter_context(_text_of(path)), name), tally))
     if fields.type and fields.object:
         return Source("watch", _in_time(_watched(opened.enter_context(_text_of(path)), name), tally))
     if _has_audited_lines(path):
-        lines = read_edited_lines(opened.enter_context(_text_of(path)))
+        lines = read_universal_lines(opened.enter_context(_text_of(path)))
         return _audited(lines, name, tally, opened)
     return None
 
@@ -309,7 +309,7 @@ def _text_of(path: Path) -> Iterator[BinaryIO]:
 def _has_audited_lines(path: Path) -> bool:
     """Whether one of the first lines of a file is of an audit log. Others may stand before it."""
     with _text_of(path) as file, suppress(BadArchive):
-        lines = islice(read_edited_lines(file, most=MOST_OF_OBJECT), MOST_BLANK_LINES)
+        lines = islice(read_universal_lines(file, most=MOST_OF_OBJECT), MOST_BLANK_LINES)
         return is_audit_log(takewhile(lambda line: not line.startswith(LOGS), lines))
     return False
 
@@ -317,7 +317,12 @@ def _has_audited_lines(path: Path) -> bool:
 def _audit_log_in(saved: Saved) -> bytes | None:
     """The text of a single file, if it is an audit log in one JSON document."""
     file = next((file for file in saved.files if not file.path), None)
-    if file is None or len(file.parts) != 1 or not file.parts[0].is_json or len(file.content) > MOST_WHOLE:
+    if (
+        file is None
+        or len(file.parts) != 1
+        or not file.parts[0].is_json
+        or len(file.content) > MAX_FILE_BYTES
+    ):
         return None
     first = list(islice(file.documents[0], 1))
     file.documents[0] = chain(first, file.documents[0])
@@ -369,7 +374,7 @@ def _recorded(file: BinaryIO, name: str) -> Iterator[_Line]:
 
 def _decoded(file: BinaryIO, name: str, form: Any) -> Iterator[tuple[Any, str]]:
     decode: Callable[[bytes], Any] = msgspec.json.Decoder(form).decode
-    for number, line in enumerate(read_edited_lines(file), 1):
+    for number, line in enumerate(read_universal_lines(file), 1):
         if line.strip():
             place = f"{name}, line {number}"
             try:

@@ -12,7 +12,7 @@ from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.needed_kinds import BUILT_IN
 from ganger.sources.saved.mapped_text import Text
 from ganger.sources.saved.messages import KIND_NAMES
-from ganger.store.files.compression import MOST_WHOLE
+from ganger.store.files.compression import MAX_FILE_BYTES
 
 CLUSTER_INFO: Final = (
     "`kubectl cluster-info dump` saves no PodGroups, PriorityClasses, budgets, volumes or devices, so they"
@@ -53,7 +53,7 @@ def is_about_scheduling(path: str, content: Text, asked: str = "") -> bool:
     return (
         is_named
         or bool(implied_by_path(path))
-        or len(content) > MOST_WHOLE
+        or len(content) > MAX_FILE_BYTES
         or bool(_NAMES_A_KIND.search(content))
         or bool(asked and re.search(_KIND_IS + re.escape(kind_word(asked).encode()), content, re.IGNORECASE))
     )

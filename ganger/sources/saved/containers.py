@@ -15,7 +15,7 @@ from typing import IO, Any, BinaryIO, Final, NamedTuple, cast
 from ganger.domain.errors import BadRequest
 from ganger.sources.saved.limits import MOST_OF_INDEX, MOST_UNPACKED, Allowance
 from ganger.store.errors import TooLarge
-from ganger.store.files.compression import decompressed
+from ganger.store.files.compression import open_decompressed
 
 BLOCK: Final = 512
 """Bytes of a header in a tar archive."""
@@ -91,7 +91,7 @@ def _in_zip(file: BinaryIO, name: str, allowance: Allowance) -> Iterator[Member]
 def _in_tar(file: BinaryIO, name: str, allowance: Allowance) -> Iterator[Member]:
     import tarfile
 
-    with closing(decompressed(file)) as content:
+    with closing(open_decompressed(file)) as content:
         stream = _Forward(content, name)
         with tarfile.open(fileobj=cast(IO[bytes], stream), mode="r:") as archive:
             for entry in archive:

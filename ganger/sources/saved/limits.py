@@ -9,7 +9,7 @@ from typing import IO, Final
 
 from ganger.sources.saved.mapped_text import WINDOW, MappedText, Text
 from ganger.store.errors import TooLarge
-from ganger.store.files.compression import MOST_WHOLE
+from ganger.store.files.compression import MAX_FILE_BYTES
 
 MOST_OF_DUMP: Final = 4 << 30
 """Bytes of a cluster in JSON. All other text has the limit MOST_WHOLE."""
@@ -85,8 +85,8 @@ class Allowance:
         self._of_others = self._within_limit(self._of_others + size)
 
     def _within_limit(self, size: int, advice: str = _ASK_FOR_LESS) -> int:
-        if size > MOST_WHOLE:
-            limit = f"{MOST_WHOLE >> 20} MiB, the limit for JSON and YAML other than a large dump in JSON"
+        if size > MAX_FILE_BYTES:
+            limit = f"{MAX_FILE_BYTES >> 20} MiB, the limit for JSON and YAML other than a large dump in JSON"
             raise TooLarge(f"{self._name} is larger than {limit}: {advice}")
         return size
 

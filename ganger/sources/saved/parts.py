@@ -12,7 +12,7 @@ from ganger.sources.saved.json_values import JsonList, NotJson, end_of_value, li
 from ganger.sources.saved.limits import MOST_OF_OBJECT, Allowance
 from ganger.sources.saved.mapped_text import WINDOW, Text, release
 from ganger.sources.saved.messages import CUT, MESSAGE, message_at
-from ganger.store.files.compression import MOST_WHOLE
+from ganger.store.files.compression import MAX_FILE_BYTES
 
 _BLANK: Final = re.compile(rb"(?>(?:[ \t\r\n]*\n|#[^\n]*+|%(?:YAML|TAG) [^\n]*+|[ \t\r]+\Z)*)")
 _MARKER: Final = re.compile(rb"(?:---|\.\.\.)(?=\s|\Z)[ \t]*")
@@ -78,7 +78,7 @@ def parts_of(content: Text, name: str, allowance: Allowance) -> Iterator[Part | 
 
 
 def _after_blanks(content: Text, start: int, allowance: Allowance) -> int:
-    found = _BLANK.match(content, start, start + MOST_WHOLE + 1)
+    found = _BLANK.match(content, start, start + MAX_FILE_BYTES + 1)
     end = start if found is None else found.end()
     allowance.count_other_text(end - start)
     return end
@@ -92,7 +92,7 @@ def _end_of_json(
     try:
         if not isinstance(content, bytes) and (listed := list_at(view, start, allowance)):
             return listed
-        end = end_of_value(view[: (stop := start + MOST_WHOLE + 1)], start)
+        end = end_of_value(view[: (stop := start + MAX_FILE_BYTES + 1)], start)
         if end - start > MOST_OF_OBJECT:
             allowance.count_other_text(end - start)
         return end
@@ -123,7 +123,7 @@ def _end_of_yaml(content: Text, start: int, allowance: Allowance) -> int:
     """
     first = _FIRST_KEY.match(content, start)
     keys = set() if first is None else {first[1]}
-    for found in _TOP.finditer(content, start, start + MOST_WHOLE + 1):
+    for found in _TOP.finditer(content, start, start + MAX_FILE_BYTES + 1):
         key, bracket = found.groups()
         is_whole = {b"apiVersion", b"kind"} < keys
         if not (key or bracket) or (is_whole and (bracket or (first is not None and key == first[1]))):

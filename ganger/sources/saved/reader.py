@@ -21,7 +21,7 @@ from ganger.sources.saved.messages import forbidden_in, is_failure, unknown_form
 from ganger.sources.saved.objects import SavedObject, objects_in_json
 from ganger.sources.saved.parts import Part, parts_of
 from ganger.store.errors import BadArchive, TooLarge
-from ganger.store.files.compression import as_utf8_stream, decompressed
+from ganger.store.files.compression import as_utf8_stream, open_decompressed
 
 
 @dataclass
@@ -76,7 +76,7 @@ def is_container(path: Path) -> bool:
     if path.is_dir():
         return True
     with path.open("rb") as file:
-        return is_archive(decompressed(file).read(BLOCK))
+        return is_archive(open_decompressed(file).read(BLOCK))
 
 
 def read_saved(
@@ -118,7 +118,7 @@ class _Reading:
 
     def add_file(self, file: BinaryIO) -> None:
         """Take a file that can seek."""
-        with closing(decompressed(cast(BinaryIO, BytesIO(file.read(2 << 20))))) as first:
+        with closing(open_decompressed(cast(BinaryIO, BytesIO(file.read(2 << 20))))) as first:
             beginning = first.read(BLOCK)
         file.seek(0)
         if problem := unknown_format(beginning):
@@ -170,7 +170,7 @@ class _Reading:
         return saved
 
     def _text_of(self, file: IO[bytes]) -> Text:
-        with as_utf8_stream(decompressed(cast(BinaryIO, file), is_dump=self._only_scheduling)) as text:
+        with as_utf8_stream(open_decompressed(cast(BinaryIO, file), is_dump=self._only_scheduling)) as text:
             return self.allowance.read_dump(text) if self._only_scheduling else self.allowance.read(text)
 
     def _cut(self, file: SavedFile) -> None:

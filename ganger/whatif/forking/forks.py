@@ -12,7 +12,7 @@ from ganger.history.times.moments import Moment
 from ganger.replay.exporting.log_window import beginning_at
 from ganger.store.beginning_rows import Origin
 from ganger.store.branch import Branch, BranchSnapshots
-from ganger.store.chain import Head
+from ganger.store.chain import LogHead
 from ganger.store.files.archive import export_log
 from ganger.store.files.importing import import_log
 from ganger.store.log import ATTEMPT, EventLog
@@ -91,7 +91,7 @@ class Pace:
     same times."""
 
     def __init__(self, log: EventLog, after: int, until: int) -> None:
-        found = log.of_type(ATTEMPT, after=after, until=until)
+        found = log.events_of_type(ATTEMPT, after=after, until=until)
         self._attempts = map(attempt_of, found)
         self._next = next(self._attempts, None)
         self._passed = 0
@@ -117,7 +117,7 @@ def pace_of(parent: Cluster, after: int, until: int) -> Pace | None:
     return None if parent.is_observed else Pace(parent.log, after, until)
 
 
-def keep(fork: Fork, name: str) -> Head:
+def keep(fork: Fork, name: str) -> LogHead:
     """Save `fork` as the stream `name` in the parent's store; return its head.
 
     The stream begins with the State at the fork and the events to which it refers. It also has the parent's

@@ -80,7 +80,7 @@ def _named_after(cluster: Cluster, job: Ref) -> Iterator[_OwnedObject]:
     subjects = [
         f"{kind}/{key}"
         for kind in sorted(kinds)
-        for key in log.keys_with(kind, part, page=PAGE)
+        for key in log.search_object_keys(kind, part, page=PAGE)
         if key.startswith(f"{job.namespace}/")
     ]
     for subject, stored in log.histories(subjects, until=log.head().position):

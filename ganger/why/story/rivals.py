@@ -210,7 +210,9 @@ def rivals_in_kueue(case: Case, since: int, until: tuple[int, int]) -> Rivals:
     for key, read in case.state.read_objects.get(KUEUE_WORKLOAD.name, {}).items():
         note(key, read.manifest, None)
     log, types = case.cluster.log, (ev.ObjectObserved.__name__, ev.ObjectGone.__name__)
-    events = (each for name in types for each in log.of_type(name, after=case.state.position, until=until[0]))
+    events = (
+        each for name in types for each in log.events_of_type(name, after=case.state.position, until=until[0])
+    )
     for stored in sorted(each for each in events if KUEUE_WORKLOAD.name.encode() in each.line):
         seen = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(seen, ev.ObjectObserved | ev.ObjectGone) and seen.kind == KUEUE_WORKLOAD.name:

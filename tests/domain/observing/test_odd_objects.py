@@ -86,7 +86,7 @@ def test_an_event_counts_only_in_its_namespace(
     target, event = pod("p"), _event(home, about)
     target["metadata"]["uid"] = "u"
     record = Advising(sqlite_store, *((event, target) if is_early else (target, event)))
-    assert any(record.cluster.log.of_type("VerdictObserved")) is (home == "default")
+    assert any(record.cluster.log.events_of_type("VerdictObserved")) is (home == "default")
 
 
 @pytest.mark.parametrize("field", ["message", "note", "reportingComponent", "uid"])

@@ -176,10 +176,10 @@ def test_pruning_keeps_what_exists_and_redaction_leaves_no_name(tmp_path):
         before = encode_state(cluster.state)
         assert prune(cluster, cluster.state.position).removed
         assert encode_state(Cluster.open(cluster.log.store, "observed", clock=cluster.clock).state) == before
-        assert not any(b"zzold" in each.line for each in cluster.log.carried())
+        assert not any(b"zzold" in each.line for each in cluster.log.carried_events())
         redacted = shared(cluster)
         bodies = [each.body for objects in redacted.state.read_objects.values() for each in objects.values()]
-        lines = [each.line for each in (*redacted.log.carried(), *redacted.log.read())]
+        lines = [each.line for each in (*redacted.log.carried_events(), *redacted.log.read())]
         assert not re.findall(rb"(?i)zz\w*|10\.9\.8\.7", b"".join([*bodies, *lines]))
         (hidden,) = redacted.state.pods.values()
         assert trouble_of(redacted.state, hidden)
