@@ -1,4 +1,4 @@
-"""What the user of one request may do and see.
+"""The rights of the user of one request.
 
 A right has one of the two forms of RBAC. Source: authorization.k8s.io/v1, SubjectAccessReviewSpec.
 """
@@ -12,7 +12,7 @@ import msgspec
 from ganger.domain.errors import Forbidden, Refused
 from ganger.worker.clocks import steady_us
 
-ACCESS: Final = "ganger.access"
+ACCESS_KEY: Final = "ganger.access"
 """The key in a request's scope for its UserAccess."""
 
 
@@ -45,8 +45,8 @@ class PathRight(msgspec.Struct, frozen=True):
 Right: TypeAlias = ResourceRight | PathRight
 
 
-def right_to_see(namespace: str = "") -> Right:
-    """The right of users who may learn the names in `namespace`, or in all namespaces."""
+def list_pods_right(namespace: str = "") -> Right:
+    """Return the right that lets a user learn the names in `namespace`, or in all namespaces."""
     return ResourceRight("list", "pods", namespace)
 
 
@@ -65,23 +65,23 @@ class Account(Protocol):
     @property
     def user(self) -> str: ...
 
-    def has(self, right: Right) -> bool:
+    def has_right(self, right: Right) -> bool:
         """Whether the user has `right`. Raises ServiceUnavailable if that is not known."""
 
-    def opens(self, cluster: str) -> bool:
-        """Whether the user's rights hold in this cluster of the store."""
+    def can_access_cluster(self, cluster: str) -> bool:
+        """Return whether the user's rights apply in this cluster of the store."""
 
 
 class Authority(Protocol):
-    """Knows tokens and rights."""
+    """Authenticates tokens, and provides their owners' rights."""
 
-    def account_of(self, token: str) -> Account:
+    def authenticate(self, token: str) -> Account:
         """The owner of `token`. Raises Unauthorized, or ServiceUnavailable if that is not known."""
 
 
 @dataclass(frozen=True)
 class AccessPolicy:
-    """Who may use a server. Without an `authority`, it asks for no token."""
+    """The access settings of a server. Without an `authority`, it asks for no token."""
 
     authority: Authority | None = None
     read_only: bool = False
@@ -97,59 +97,59 @@ class UserAccess:
     """The rights of `account` during one request; None has all rights.
 
     Each question has one answer for the whole request. Its first answer may have to wait for the API server.
-    So ask in a thread, and not with a lock. `user`, `sees_all` and `opens` never wait.
+    So ask in a thread, and not with a lock. `user`, `sees_all` and `can_access_cluster` never wait.
     """
 
     def __init__(self, account: Account | None) -> None:
         self._account = account
         self._answers: dict[Right, bool] = {}
         self.user = None if account is None else account.user
-        self.sees_all = self.has(right_to_see())
+        self.sees_all = self.has_right(list_pods_right())
 
-    def has(self, right: Right) -> bool:
+    def has_right(self, right: Right) -> bool:
         """Whether the user has `right`. Raises ServiceUnavailable if that is not known."""
         if self._account is None:
             return True
         if right not in self._answers:
-            self._answers[right] = self._account.has(right)
+            self._answers[right] = self._account.has_right(right)
         return self._answers[right]
 
-    def sees(self, namespace: str) -> bool:
+    def can_see_namespace(self, namespace: str) -> bool:
         """Whether answers may name `namespace` and its objects."""
-        return self.sees_all or self.has(right_to_see(namespace))
+        return self.sees_all or self.has_right(list_pods_right(namespace))
 
-    def opens(self, cluster: str) -> bool:
+    def can_access_cluster(self, cluster: str) -> bool:
         """Whether the user may use this cluster of the store, and learn its name."""
-        return self._account is None or self._account.opens(cluster)
+        return self._account is None or self._account.can_access_cluster(cluster)
 
     def require(self, *rights: Right) -> None:
         """Raise Forbidden, in Kubernetes' words, for the first of `rights` that is missing."""
         for right in rights:
-            if not self.has(right):
+            if not self.has_right(right):
                 raise Forbidden(f'forbidden: User "{self.user}" cannot {right}')
 
     def require_cluster(self, cluster: str) -> None:
-        """Raise Forbidden unless the user may use `cluster`. The text does not say whether it exists."""
-        if not self.opens(cluster):
+        """Raise Forbidden unless the user may use `cluster`. The text does not reveal whether it exists."""
+        if not self.can_access_cluster(cluster):
             raise Forbidden(f'forbidden: User "{self.user}" has no rights in the cluster "{cluster}"')
 
-    def answers(self) -> dict[Right, bool]:
+    def checked_rights(self) -> dict[Right, bool]:
         """Each right that was asked about so far, and whether the user has it."""
         return self._answers.copy()
 
-    def granted(self) -> list[Right]:
+    def granted_rights(self) -> list[Right]:
         """The rights on which the answer to the request relies so far."""
-        return [right for right, has in self.answers().items() if has]
+        return [right for right, has in self.checked_rights().items() if has]
 
 
 UNRESTRICTED: Final = UserAccess(None)
 
 
-def access_of(request: Mapping[str, Any]) -> UserAccess:
+def user_access_of(request: Mapping[str, Any]) -> UserAccess:
     """The access of a request, or of its scope. A route that needs no token has none."""
-    return cast(UserAccess, request[ACCESS])
+    return cast(UserAccess, request[ACCESS_KEY])
 
 
-def policy_of(request: Mapping[str, Any]) -> AccessPolicy:
+def access_policy_of(request: Mapping[str, Any]) -> AccessPolicy:
     """The policy of the server that a request, or its scope, has come to."""
     return cast(AccessPolicy, request["app"].state.policy)

@@ -7,17 +7,16 @@ from fastapi import Depends, FastAPI
 
 from ganger.api.access import AccessPolicy
 from ganger.api.auth import sign_in
-from ganger.api.auth.guard import Guard
+from ganger.api.auth.guard import AuthGuard
 from ganger.api.cluster_prefix import ClusterPrefix
 from ganger.api.clusters import Clusters
 from ganger.api.compression import Compression
 from ganger.api.concurrency_limits import AllSlots
-from ganger.api.cross_site import CrossSite
+from ganger.api.cross_site import CrossSiteGuard
 from ganger.api.docs_page import router as docs_page
 from ganger.api.errors import add_error_handlers
-from ganger.api.kubernetes.shortcut import Shortcut
+from ganger.api.kubernetes.fast_path import FastPath
 from ganger.api.pages import routes as pages
-from ganger.api.queries import known_alone
 from ganger.api.routers import (
     attempts,
     config,
@@ -40,8 +39,9 @@ from ganger.api.routers import (
     whatif,
     why,
 )
-from ganger.api.schemas import schemas_of_answers
+from ganger.api.schemas import response_schemas
 from ganger.api.tenants.answers import TenantFilter
+from ganger.api.url_parameters import reject_unknown_parameters
 from ganger.domain.log.scheduler_version import VERSION
 from ganger.domain.nodes.plugins.installed import load_with
 from ganger.worker.load_plugins import load_installed_plugin
@@ -60,7 +60,7 @@ class Application(FastAPI):
         """The OpenAPI document."""
         if self.openapi_schema is None:
             document = super().openapi()
-            schemas = document["components"]["schemas"] = schemas_of_answers()
+            schemas = document["components"]["schemas"] = response_schemas()
             for operations in document["paths"].values():
                 for operation in operations.values():
                     for body in operation.get("requestBody", {}).get("content", {}).values():
@@ -94,8 +94,8 @@ def create_app(
     app.state.clusters = clusters
     app.state.policy = policy or AccessPolicy()
     app.state.title = title
-    app.state.slots = AllSlots()
-    own = (
+    app.state.required_slots = AllSlots()
+    ganger_routers = (
         history.router,
         why.router,
         node_map.router,
@@ -108,20 +108,27 @@ def create_app(
         export.router,
         whatif.router,
     )
-    for router in (*own, timeline.router, attempts.router, log.router, state.router, replay.router):
-        app.include_router(router, dependencies=[Depends(known_alone)])
+    for router in (
+        *ganger_routers,
+        timeline.router,
+        attempts.router,
+        log.router,
+        state.router,
+        replay.router,
+    ):
+        app.include_router(router, dependencies=[Depends(reject_unknown_parameters)])
     for module in (health, discovery):
         app.include_router(module.router)
-    for router in (*objects.routers(), *kube_events.routers()):  # last, since they are many
+    for router in (*objects.object_routers(), *kube_events.event_routers()):  # last, since they are many
         app.router.routes += router.routes  # `include_router` would build each route a second time
     app.include_router(docs_page)
     for router in (sign_in.router, *pages.ROUTERS):
         app.include_router(router)
     add_error_handlers(app)
-    app.add_middleware(Shortcut)
+    app.add_middleware(FastPath)
     app.add_middleware(TenantFilter)
-    app.add_middleware(Guard, routes=app.routes)
+    app.add_middleware(AuthGuard, routes=app.routes)
     app.add_middleware(ClusterPrefix)
     app.add_middleware(Compression)
-    app.add_middleware(CrossSite, names=allowed_hosts)
+    app.add_middleware(CrossSiteGuard, names=allowed_hosts)
     return app

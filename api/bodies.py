@@ -11,19 +11,19 @@ import msgspec
 from fastapi import Request
 from starlette.requests import ClientDisconnect
 
-from ganger.api.errors import RequestEntityTooLarge, UnsupportedMediaType, bad_value
+from ganger.api.errors import RequestEntityTooLarge, UnsupportedMediaType, bad_value_error
 from ganger.api.protobuf import PROTOBUF, UnknownKind, read_protobuf
 from ganger.domain.admission.documents import read_documents, read_value
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import Kind
 
-LIMIT = 3 * 1024 * 1024
-"""Most bytes of a body, as in Kubernetes' API server."""
+MAX_BODY_BYTES = 3 * 1024 * 1024
+"""The same limit as in Kubernetes' API server."""
 
-_AT_ONCE = 64 * 1024
+_INLINE_JSON_BYTES = 64 * 1024
 """Bytes of JSON below which reading is faster than a change of thread."""
 
-MOST_OF_YAML = 50_000
+MAX_YAML_VALUES = 50_000
 """Most values of a body in YAML, which takes fifty times as long to read as JSON."""
 
 _READERS = ThreadPoolExecutor(2, "bodies")
@@ -38,7 +38,7 @@ _JSON = "application/json"
 MEDIA_TYPES = (_JSON, "application/yaml")
 
 
-async def read_object(request: Request) -> dict[str, Any] | None:
+async def parse_body_object(request: Request) -> dict[str, Any] | None:
     """The one object in the body; None if the body is empty.
 
     Raises RequestEntityTooLarge, UnsupportedMediaType, and BadRequest with line and column.
@@ -53,27 +53,27 @@ async def read_object(request: Request) -> dict[str, Any] | None:
         with suppress(UnknownKind):
             return read_protobuf(body)
     if media_type not in MEDIA_TYPES:
-        raise unknown_format(MEDIA_TYPES, f" (got {media_type or 'no Content-Type'})")
-    if media_type == _JSON and len(body) < _AT_ONCE:
-        return _decode(body, media_type)
-    return await asyncio.get_running_loop().run_in_executor(_READERS, _decode, body, media_type)
+        raise media_type_error(MEDIA_TYPES, f" (got {media_type or 'no Content-Type'})")
+    if media_type == _JSON and len(body) < _INLINE_JSON_BYTES:
+        return _decode_body(body, media_type)
+    return await asyncio.get_running_loop().run_in_executor(_READERS, _decode_body, body, media_type)
 
 
 async def read_manifest(request: Request, kind: Kind, api_version: str) -> dict[str, Any]:
     """The manifest in the body. It may leave out `kind` and `api_version`. Raises BadRequest."""
-    manifest = await read_object(request)
+    manifest = await parse_body_object(request)
     if manifest is None:
         raise BadRequest("body: Required value: the request has no object")
-    check_type(manifest, kind, api_version)
+    ensure_type_meta(manifest, kind, api_version)
     return manifest
 
 
-def check_type(manifest: dict[str, Any], kind: Kind, api_version: str) -> None:
+def ensure_type_meta(manifest: dict[str, Any], kind: Kind, api_version: str) -> None:
     """Add apiVersion and kind to `manifest` if it has none. Raises BadRequest if it has others."""
     for field, expected in (("apiVersion", api_version), ("kind", kind.name)):
         found = manifest.setdefault(field, expected)
         if found != expected:
-            raise bad_value(field, found, f"this path is for {api_version} {kind.name}")
+            raise bad_value_error(field, found, f"this path is for {api_version} {kind.name}")
 
 
 def media_type_of(request: Request) -> str:
@@ -81,7 +81,7 @@ def media_type_of(request: Request) -> str:
     return request.headers.get("content-type", "").partition(";")[0].strip().lower()
 
 
-def unknown_format(accepted: Iterable[str], why: str = "") -> UnsupportedMediaType:
+def media_type_error(accepted: Iterable[str], why: str = "") -> UnsupportedMediaType:
     """The refusal of a body in a format that is not `accepted`, with Kubernetes' text and then `why`."""
     return UnsupportedMediaType(
         "the body of the request was in an unknown format - accepted media types include:"
@@ -92,23 +92,23 @@ def unknown_format(accepted: Iterable[str], why: str = "") -> UnsupportedMediaTy
 async def read_body(request: Request) -> bytes:
     """The bytes of the body. Raises RequestEntityTooLarge."""
     length = request.headers.get("content-length", "0")
-    if length.isdecimal() and int(length) > LIMIT:
-        raise _too_large()
+    if length.isdecimal() and int(length) > MAX_BODY_BYTES:
+        raise _too_large_error()
     body = bytearray()
     try:
         async for chunk in request.stream():
             body += chunk
-            if len(body) > LIMIT:
-                raise _too_large()
+            if len(body) > MAX_BODY_BYTES:
+                raise _too_large_error()
     except ClientDisconnect as error:
         raise BadRequest("body: the connection ended before it") from error
     return bytes(body)
 
 
-def _decode(body: bytes, media_type: str) -> dict[str, Any]:
+def _decode_body(body: bytes, media_type: str) -> dict[str, Any]:
     if media_type == _JSON:
         _check_json(body)
-    documents = read_documents(body, "body", most_of_yaml=MOST_OF_YAML)
+    documents = read_documents(body, "body", most_of_yaml=MAX_YAML_VALUES)
     if len(documents) != 1:
         raise BadRequest(f"body: must be one object, not {len(documents)}")
     return documents[0].value
@@ -119,15 +119,15 @@ def _check_json(body: bytes) -> None:
     try:
         msgspec.json.decode(body, type=msgspec.Raw)
     except msgspec.DecodeError as error:
-        if (fault := _fault(body)) is None:
+        if (fault := _describe_json_error(body)) is None:
             read_value(body, "body")  # Python accepts more than JSON: this names the fault
         raise BadRequest(f"body: {fault or error}") from error
     except RecursionError as error:
         raise BadRequest("body: it is nested too deep") from error
 
 
-def _fault(body: bytes) -> str | None:
-    """Where JSON is malformed; None if Python's reader accepts it."""
+def _describe_json_error(body: bytes) -> str | None:
+    """Return None if Python's JSON reader accepts `body`."""
     try:
         json.loads(body)
     except json.JSONDecodeError as error:
@@ -137,5 +137,5 @@ def _fault(body: bytes) -> str | None:
     return None
 
 
-def _too_large() -> RequestEntityTooLarge:
-    return RequestEntityTooLarge(f"Request entity too large: limit is {LIMIT}")
+def _too_large_error() -> RequestEntityTooLarge:
+    return RequestEntityTooLarge(f"Request entity too large: limit is {MAX_BODY_BYTES}")

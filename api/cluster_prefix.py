@@ -5,42 +5,44 @@ import re
 
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from ganger.api.errors import bad_value, no_such_route, status_reply
+from ganger.api.errors import bad_value_error, error_response, unknown_route_error
 from ganger.domain.errors import BadRequest, GangerError
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE
 
-KEY = "ganger.cluster"
+CLUSTER_KEY = "ganger.cluster"
 """The key in a request's scope for the name of the cluster, if the path has one."""
 
 _PREFIX = re.compile(r"/clusters/([^/]+)(/.*)?")
 
 
 class ClusterPrefix:
-    """Removes both, so that each route is defined once. Refuses NUL, which PostgreSQL cannot store."""
+    """Strips prefix and slash, so each route is defined once. Refuses NUL, which PostgreSQL cannot store."""
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] == "http" and (refusal := _refusal_of_nul(scope)) is not None:
-            await status_reply(refusal)(scope, receive, send)
+        if scope["type"] == "http" and (refusal := _nul_byte_error(scope)) is not None:
+            await error_response(refusal)(scope, receive, send)
             return
         if scope["type"] == "http" and (match := _PREFIX.fullmatch(scope["path"])):
             name, path = match[1], match[2] or "/"
             if not CLUSTER_NAME.fullmatch(name):
-                await status_reply(bad_value("cluster", name, CLUSTER_NAME_RULE))(scope, receive, send)
+                await error_response(bad_value_error("cluster", name, CLUSTER_NAME_RULE))(
+                    scope, receive, send
+                )
                 return
-            scope = {**scope, "path": path, "raw_path": path.encode(), KEY: name}
+            scope = {**scope, "path": path, "raw_path": path.encode(), CLUSTER_KEY: name}
         if scope["type"] == "http" and scope["path"].endswith("/"):
             path = scope["path"].rstrip("/") or "/"
             scope = {**scope, "path": path, "raw_path": path.encode()}
         await self._app(scope, receive, send)
 
 
-def _refusal_of_nul(scope: Scope) -> GangerError | None:
+def _nul_byte_error(scope: Scope) -> GangerError | None:
     """The refusal of a request with NUL in its path or query; None if it has none."""
     if "\0" in scope["path"]:
-        return no_such_route()
+        return unknown_route_error()
     if b"%00" in scope["query_string"]:
         return BadRequest("the query contains NUL (%00), which no name and no value has")
     return None

@@ -11,13 +11,13 @@ from typing import Annotated, Final, cast
 
 from fastapi import Depends, Request
 
-from ganger.api.access import access_of
-from ganger.api.cluster_prefix import KEY
-from ganger.api.errors import bad_value
+from ganger.api.access import user_access_of
+from ganger.api.cluster_prefix import CLUSTER_KEY
+from ganger.api.errors import bad_value_error
 from ganger.api.kubernetes.watch_stream import Broadcast
 from ganger.api.log_stream import Tail
 from ganger.api.monitoring.metrics import Metrics
-from ganger.api.pages.kept_answers import KeptAnswers
+from ganger.api.pages.page_cache import PageCache
 from ganger.api.tenants.names import NameIndex
 from ganger.domain.errors import NotFound
 from ganger.store.engine import Store
@@ -41,22 +41,22 @@ OPENERS: Final = 4
 
 
 @dataclass(frozen=True)
-class Served:
-    """An open cluster, with the queue of its requests, the followers of its log, and its kept answers."""
+class ServedCluster:
+    """An open cluster, with its request queue, the followers of its log, and its cached answers."""
 
     cluster: Cluster
     log: EventLog
-    """The log that the followers and the kept answers are about."""
+    """The log that the followers and the cached answers are about."""
     requests: RequestBatcher
     tail: Tail
     broadcast: Broadcast
     help: KeptHelp
     trials: HelpTrials
-    pages: KeptAnswers
+    pages: PageCache
     names: NameIndex = field(default_factory=NameIndex)
     user: str | None = None
 
-    def used_by(self, user: str | None) -> "Served":
+    def as_user(self, user: str | None) -> "ServedCluster":
         """The same cluster, where changes are logged under the name of `user`."""
         return self if user is None else replace(self, user=user)
 
@@ -91,24 +91,23 @@ class Clusters:
         self.openers = ThreadPoolExecutor(OPENERS, "clusters")
         self._writers = ThreadPoolExecutor(WRITERS, "requests")
         self._opening: dict[str, threading.Lock] = {}
-        self._open = {} if saved is None else {default: self._serve(saved)}
+        self._open = {} if saved is None else {default: self._start_serving(saved)}
         self._closed = False
         self.open(default)
         self.health = HealthChecker(self._check_store)
-        self.workers = Pool(store, self._worker) if work else None
+        self.workers = Pool(store, self._create_worker) if work else None
         if self.workers is not None:
             self.workers.start()
 
-    def opened(self, name: str) -> Served | None:
+    def get_if_open(self, name: str) -> ServedCluster | None:
         """The cluster `name`; None if it is not open, or its store went back since."""
         served = self._open.get(name)
         return served if served is not None and served.log.seen.loss is None else None
 
-    def all(self) -> list[Served]:
-        """All open clusters."""
+    def all_open(self) -> list[ServedCluster]:
         return list(self._open.values())
 
-    def open(self, name: str, *, must_exist: bool = False) -> Served:
+    def open(self, name: str, *, must_exist: bool = False) -> ServedCluster:
         """The cluster `name`, opened if necessary.
 
         Raises NotFound if it `must_exist` and has no events, CorruptLog if its log is damaged.
@@ -118,24 +117,24 @@ class Clusters:
         with self._opening.setdefault(name, threading.Lock()):  # others need not wait for a long log
             served = self._open.get(name)
             if served is None:
-                served = self._open[name] = self._serve(self._checked(name))
+                served = self._open[name] = self._start_serving(self._verify_and_open(name))
             elif served.log.seen.loss is not None:
                 served.tail.close()
                 served.cluster.start_over()
                 self.store.change_feed.reset_rewound_streams()
-                served = self._open[name] = self._following(served.cluster, served.requests)
+                served = self._open[name] = self._build_served_cluster(served.cluster, served.requests)
             return served
 
-    def end_following(self) -> None:
+    def end_watches(self) -> None:
         """End the answers that follow a log."""
-        for served in self.all():
+        for served in self.all_open():
             served.tail.close()
 
     def close(self) -> None:
         """Answer the requests that were accepted, stop the workers and release their leases."""
         self._closed = True
         self.openers.shutdown()
-        for served in self.all():
+        for served in self.all_open():
             served.close()
         self._writers.shutdown()
         if self.workers is not None:
@@ -144,84 +143,83 @@ class Clusters:
 
     def _check_store(self) -> None:
         """Raise StoreError if this server could not write, or, if it only reads, could not read."""
-        self._notice_losses()
+        self._reopen_rewound_clusters()
         if self.store.read_only:
             check_readable(self.store)
             return
         check_writable(self.store)
         self.store.clock_skew.check(wall_us, steady_us)
 
-    def _notice_losses(self) -> None:
+    def _reopen_rewound_clusters(self) -> None:
         """End the watches of clusters whose store went back, also if no request comes."""
         try:
             behind = self.store.change_feed.reset_rewound_streams()
             check_readable(self.store)
         except StoreWentBack:
             behind = list(self._open)
-        for served in self.all():
+        for served in self.all_open():
             if served.log.stream in behind:
                 with suppress(StoreWentBack):  # the log remembers it
                     served.log.head()
             if served.log.seen.loss is not None:
                 self.open(served.log.stream)
 
-    def _checked(self, name: str) -> Cluster:
-        verify_log(EventLog(self.store, name), progress=self._check_open)
+    def _verify_and_open(self, name: str) -> Cluster:
+        verify_log(EventLog(self.store, name), progress=self._raise_if_closed)
         cluster = Cluster.open(self.store, name, clock=self._clock())
         if cluster.state.position == 0 and not CLUSTER_NAME.fullmatch(name):
-            raise bad_value("cluster", name, CLUSTER_NAME_RULE)
+            raise bad_value_error("cluster", name, CLUSTER_NAME_RULE)
         return cluster
 
-    def _serve(self, cluster: Cluster) -> Served:
+    def _start_serving(self, cluster: Cluster) -> ServedCluster:
         self.metrics.watch(cluster)
-        return self._following(cluster, RequestBatcher(cluster, self._writers))
+        return self._build_served_cluster(cluster, RequestBatcher(cluster, self._writers))
 
-    def _following(self, cluster: Cluster, requests: RequestBatcher) -> Served:
-        """`cluster` with new followers, and without kept answers."""
+    def _build_served_cluster(self, cluster: Cluster, requests: RequestBatcher) -> ServedCluster:
+        """Wrap `cluster` with new followers and empty caches."""
         tail = Tail(self.store, cluster.log.stream)
         kept = KeptHelp(cluster)
-        broadcast, pages = Broadcast(cluster, tail), KeptAnswers(cluster)
-        return Served(cluster, cluster.log, requests, tail, broadcast, kept, HelpTrials(kept), pages)
+        broadcast, pages = Broadcast(cluster, tail), PageCache(cluster)
+        return ServedCluster(cluster, cluster.log, requests, tail, broadcast, kept, HelpTrials(kept), pages)
 
-    def _check_open(self, _position: int) -> None:
-        """Raise StoreUnavailable once the server ends, so that it need not wait for the check of a long
-        log."""
+    def _raise_if_closed(self, _position: int) -> None:
+        """Raise StoreUnavailable at shutdown, so that it need not wait for the check of a long log."""
         if self._closed:
             raise StoreUnavailable("the server is shutting down: try again")
 
-    def _worker(self, name: str) -> Worker:
+    def _create_worker(self, name: str) -> Worker:
         cluster = self.open(name).cluster
-        return Worker(cluster, limits=SERVER_LIMITS, timed=self.metrics.timer(cluster))
+        return Worker(cluster, limits=SERVER_LIMITS, timed=self.metrics.attempt_timer(cluster))
 
 
-async def _all(request: Request) -> Clusters:
+async def _get_clusters(request: Request) -> Clusters:
     return cast(Clusters, request.app.state.clusters)
 
 
-async def existing(request: Request) -> Served:
+async def get_existing_cluster(request: Request) -> ServedCluster:
     """The cluster that the path selects. Raises NotFound."""
-    return await _find(request, must_exist=True)
+    return await _resolve_cluster(request, must_exist=True)
 
 
-async def _perhaps_new(request: Request) -> Served:
-    return await _find(request, must_exist=False)
+async def _get_or_create_cluster(request: Request) -> ServedCluster:
+    return await _resolve_cluster(request, must_exist=False)
 
 
-async def _find(request: Request, *, must_exist: bool) -> Served:
-    clusters = await _all(request)
-    name = request.scope.get(KEY, clusters.default)
-    served = clusters.opened(name)
+async def _resolve_cluster(request: Request, *, must_exist: bool) -> ServedCluster:
+    clusters = await _get_clusters(request)
+    name = request.scope.get(CLUSTER_KEY, clusters.default)
+    served = clusters.get_if_open(name)
     if served is None or (must_exist and served.cluster.position == 0):
         opening = partial(clusters.open, name, must_exist=must_exist)
         served = await asyncio.get_running_loop().run_in_executor(clusters.openers, opening)
-    return served.used_by(access_of(request).user)
+    return served.as_user(user_access_of(request).user)
 
 
-Existing = Annotated[Served, Depends(existing)]
+ExistingCluster = Annotated[ServedCluster, Depends(get_existing_cluster)]
 """The cluster that the path selects; 404 if there is none."""
 
-PerhapsNew = Annotated[Served, Depends(_perhaps_new)]
+AnyCluster = Annotated[ServedCluster, Depends(_get_or_create_cluster)]
 """The cluster that the path selects; a new one if there is none."""
 
-AllClusters = Annotated[Clusters, Depends(_all)]
+AllClusters = Annotated[Clusters, Depends(_get_clusters)]
 """All clusters of the server."""

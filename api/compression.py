@@ -14,7 +14,7 @@ from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from ganger.api.replies import JSON
 
-LEAST: Final = 14_000
+MIN_GZIP_BYTES: Final = 14_000
 """Bytes of the shortest answer that is compressed. Shorter ones arrive in one round trip anyway: TCP begins
 with ten packets."""
 
@@ -27,14 +27,14 @@ _GZIP: Final = 16 + zlib.MAX_WBITS
 
 
 class Compression:
-    """Compresses what `app` answers."""
+    """ASGI middleware that compresses the responses of `app`."""
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
         if scope["type"] == "http" and accepts_gzip(Headers(scope=scope).getlist("accept-encoding")):
-            send = _Answer(send).send
+            send = _GzipSender(send).send
         await self._app(scope, receive, send)
 
 
@@ -47,9 +47,8 @@ def accepts_gzip(accepted: Iterable[str]) -> bool:
     return False
 
 
-class _Answer:
-    """One answer on its way to the client. Its head waits for the first part of the body, which shows whether
-    there are more."""
+class _GzipSender:
+    """Sends one response. It delays the head until the first body part shows whether more follow."""
 
     def __init__(self, send: Send) -> None:
         self._send = send
@@ -63,25 +62,28 @@ class _Answer:
         if message["type"] == "http.response.body":
             body, more = message.get("body", b""), message.get("more_body", False)
             if self._head is not None:
-                await self._begin(self._head, len(body), more=more)
+                await self._send_headers(self._head, len(body), more=more)
                 self._head = None
             if self._gzip is not None:
-                message = {**message, "body": await run_in_threadpool(_part, self._gzip, body, more=more)}
+                message = {
+                    **message,
+                    "body": await run_in_threadpool(_compress_chunk, self._gzip, body, more=more),
+                }
         await self._send(message)
 
-    async def _begin(self, head: Message, size: int, *, more: bool) -> None:
+    async def _send_headers(self, head: Message, size: int, *, more: bool) -> None:
         """Send the head for a body whose first part has `size` bytes."""
         headers = MutableHeaders(raw=list(head["headers"]))
         kind = headers.get("content-type", "").partition(";")[0]
         if kind in (_HTML, JSON) and "content-encoding" not in headers:
             headers.add_vary_header("Accept-Encoding")
-            if (kind == _HTML) if more else (size >= LEAST):
+            if (kind == _HTML) if more else (size >= MIN_GZIP_BYTES):
                 self._gzip = zlib.compressobj(_LEVEL, wbits=_GZIP)
                 headers["Content-Encoding"] = "gzip"
                 del headers["content-length"]
         await self._send({**head, "headers": headers.raw})
 
 
-def _part(compressor: "zlib._Compress", body: bytes, *, more: bool) -> bytes:
-    """A part of a body, compressed; the client can read all of it at once."""
+def _compress_chunk(compressor: "zlib._Compress", body: bytes, *, more: bool) -> bytes:
+    """Compress and flush, so that the client can read the whole chunk at once."""
     return compressor.compress(body) + compressor.flush(zlib.Z_SYNC_FLUSH if more else zlib.Z_FINISH)

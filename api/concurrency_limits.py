@@ -16,11 +16,11 @@ from fastapi import Request
 from fastapi.responses import Response
 from fastapi.routing import APIRoute
 
-from ganger.api.access import access_of
+from ganger.api.access import user_access_of
 from ganger.api.errors import TooManyRequests
 from ganger.domain.errors import BadRequest
 
-MANY: Final = 500
+LARGE_LIST_SIZE: Final = 500
 """A list of more objects is slow. kubectl reads so many in one request."""
 
 
@@ -33,33 +33,33 @@ class Slots:
     """
 
     def __init__(self, made: int, waiting: int) -> None:
-        self._shared_limit = _Limit(made, waiting)
-        self._new_reader_limit = partial(_Limit, max(made - 1, 1), waiting)
-        self._reader_limits: WeakValueDictionary[str, _Limit] = WeakValueDictionary()
+        self._shared_limit = _QueuedSemaphore(made, waiting)
+        self._new_reader_limit = partial(_QueuedSemaphore, max(made - 1, 1), waiting)
+        self._reader_limits: WeakValueDictionary[str, _QueuedSemaphore] = WeakValueDictionary()
 
     @asynccontextmanager
-    async def taken(self, request: Request) -> AsyncIterator[None]:
-        """Wait for a slot and hold it in the context, in which `has_left` works.
+    async def acquire(self, request: Request) -> AsyncIterator[None]:
+        """Wait for a slot and occupy it in the context, in which `has_disconnected` works.
 
         The body of `request` must have been read. Raises TooManyRequests, and BadRequest if the client
         leaves.
         """
         request.state.left = threading.Event()
-        reader_limit = self._reader_limits.setdefault(_reader_name(request), self._new_reader_limit())
-        leaving = asyncio.ensure_future(_leaving(request))
+        reader_limit = self._reader_limits.setdefault(_client_identity(request), self._new_reader_limit())
+        leaving = asyncio.ensure_future(_wait_for_disconnect(request))
         try:
-            async with reader_limit.slot(leaving), self._shared_limit.slot(leaving):
+            async with reader_limit.acquire(leaving), self._shared_limit.acquire(leaving):
                 yield
         finally:
             leaving.cancel()
 
 
-def _reader_name(request: Request) -> str:
+def _client_identity(request: Request) -> str:
     """Return the user of `request`, or the address of its client if the server asks for no token."""
-    return access_of(request).user or (request.client.host if request.client else "")
+    return user_access_of(request).user or (request.client.host if request.client else "")
 
 
-class _Limit:
+class _QueuedSemaphore:
     """A semaphore of `made` slots, for which at most `waiting` requests wait."""
 
     def __init__(self, made: int, waiting: int) -> None:
@@ -67,14 +67,14 @@ class _Limit:
         self._waiting = waiting
 
     @asynccontextmanager
-    async def slot(self, leaving: asyncio.Future[None]) -> AsyncIterator[None]:
-        await self._enter(leaving)
+    async def acquire(self, leaving: asyncio.Future[None]) -> AsyncIterator[None]:
+        await self._wait_for_slot(leaving)
         try:
             yield
         finally:
             self._free.release()
 
-    async def _enter(self, leaving: asyncio.Future[None]) -> None:
+    async def _wait_for_slot(self, leaving: asyncio.Future[None]) -> None:
         if not self._free.locked():
             await self._free.acquire()
             return
@@ -106,45 +106,44 @@ class AllSlots:
 
 def slots_of(request: Request) -> AllSlots:
     """The slots of the server that answers `request`."""
-    return cast(AllSlots, request.app.state.slots)
+    return cast(AllSlots, request.app.state.required_slots)
 
 
 class SlotRoute(APIRoute):
     """A route whose answers are slow."""
 
-    def slots(self, request: Request) -> Slots | None:
+    def required_slots(self, request: Request) -> Slots | None:
         """The set from which the answer needs a slot; None if it needs none."""
         return slots_of(request).questions
 
     def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
         answer = super().get_route_handler()
 
-        async def in_slot(request: Request) -> Response:
-            slots = self.slots(request)
+        async def handle_in_slot(request: Request) -> Response:
+            slots = self.required_slots(request)
             if slots is None:
                 return await answer(request)
-            async with slots.taken(request):
+            async with slots.acquire(request):
                 return await answer(request)
 
-        return in_slot
+        return handle_in_slot
 
 
 class PastRoute(SlotRoute):
     """A route that is slow only for the past, since that State must be folded first."""
 
-    def slots(self, request: Request) -> Slots | None:
-        return slots_of(request).questions if asks_for_past(request) else None
+    def required_slots(self, request: Request) -> Slots | None:
+        return slots_of(request).questions if needs_past_state(request) else None
 
 
 class ScanRoute(SlotRoute):
     """A route whose lists are slow, since they read much of the log."""
 
-    def slots(self, request: Request) -> Slots | None:
+    def required_slots(self, request: Request) -> Slots | None:
         return None if "position" in request.path_params else slots_of(request).lists
 
 
-def asks_for_past(request: Request) -> bool:
-    """Whether `request` needs a past State."""
+def needs_past_state(request: Request) -> bool:
     parameters = request.query_params
     past = (
         parameters.get("at")
@@ -154,14 +153,13 @@ def asks_for_past(request: Request) -> bool:
     return request.method == "GET" and bool(past)
 
 
-def has_left(request: Request) -> bool:
+def has_disconnected(request: Request) -> bool:
     """Whether the client of `request`, which has a slot, has closed the connection."""
     left: threading.Event = request.state.left
     return left.is_set()
 
 
-async def _leaving(request: Request) -> None:
-    """Wait until the client closes the connection."""
+async def _wait_for_disconnect(request: Request) -> None:
     while (await request.receive())["type"] != "http.disconnect":
         pass
     request.state.left.set()

@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from starlette.datastructures import Headers
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from ganger.api.errors import bad_value, status_reply
+from ganger.api.errors import bad_value_error, error_response
 from ganger.domain.errors import BadRequest, Forbidden, GangerError
 
 _AUTHORITY: Final = re.compile(r"(\[[^\[\]]*\]|[^\[\]:]+)(?::(\d*))?")
@@ -25,21 +25,21 @@ _OWN_PAGES: Final = ("same-origin", "none")
 """`Sec-Fetch-Site` of requests by this server's own pages, and of addresses that the user typed."""
 
 
-class CrossSite:
+class CrossSiteGuard:
     """Passes a request to `app` if it is for localhost, an IP address or one of `names`, and not by another
     site."""
 
     def __init__(self, app: ASGIApp, names: Collection[str] = ()) -> None:
         self._app = app
-        self._names = frozenset(map(_plain, names))
+        self._names = frozenset(map(_normalize_hostname, names))
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] == "http" and (refusal := self._refusal(scope)) is not None:
-            await status_reply(refusal)(scope, receive, send)
+        if scope["type"] == "http" and (refusal := self._find_refusal(scope)) is not None:
+            await error_response(refusal)(scope, receive, send)
             return
         await self._app(scope, receive, send)
 
-    def _refusal(self, scope: Scope) -> GangerError | None:
+    def _find_refusal(self, scope: Scope) -> GangerError | None:
         headers = Headers(scope=scope)
         hosts = [host for host in headers.getlist("host") if host]
         if not hosts and scope["http_version"] == "1.0":  # not a browser: those send Host
@@ -47,41 +47,42 @@ class CrossSite:
         if len(hosts) != 1:
             return BadRequest(f"Host: there must be one, this request has {len(hosts) or 'none'}")
         (host,) = hosts
-        named = _authority(host)
+        named = _parse_host_port(host)
         if named is None:
-            return bad_value("Host", host, "must be a name or an address, with or without a port")
-        if not self._is_ours(named.name):
+            return bad_value_error("Host", host, "must be a name or an address, with or without a port")
+        if not self._is_allowed_host(named.name):
             return Forbidden(
                 f'Host: Invalid value: "{host}": must be localhost, an IP address, or a name that'
                 " `ganger serve --allowed-host` was given"
             )
-        if _is_of_another_site(headers, named) and not _is_a_link(headers, scope["method"]):
+        if _is_cross_site(headers, named) and not _is_link_navigation(headers, scope["method"]):
             return Forbidden("requests by web pages of other sites are refused")
         return None
 
-    def _is_ours(self, name: str) -> bool:
-        return name in self._names or name == "localhost" or name.endswith(".localhost") or _is_address(name)
+    def _is_allowed_host(self, name: str) -> bool:
+        return (
+            name in self._names or name == "localhost" or name.endswith(".localhost") or _is_ip_address(name)
+        )
 
 
-class _Authority(NamedTuple):
+class _HostPort(NamedTuple):
     """A host, ready to be compared; `port` is empty for the default of the scheme."""
 
     name: str
     port: str
 
 
-def _authority(text: str) -> _Authority | None:
+def _parse_host_port(text: str) -> _HostPort | None:
     """The host in a `Host` header, or in an `Origin` after the scheme; None if it is malformed."""
     match = _AUTHORITY.fullmatch(text)
-    return None if match is None else _Authority(_plain(match[1]), match[2] or "")
+    return None if match is None else _HostPort(_normalize_hostname(match[1]), match[2] or "")
 
 
-def _plain(name: str) -> str:
-    """`name` as DNS compares it."""
+def _normalize_hostname(name: str) -> str:
     return name.lower().removesuffix(".")
 
 
-def _is_address(name: str) -> bool:
+def _is_ip_address(name: str) -> bool:
     bracketed = name.startswith("[")
     try:
         return (ip_address(name.strip("[]")).version == 6) == bracketed
@@ -89,20 +90,20 @@ def _is_address(name: str) -> bool:
         return False
 
 
-def _is_of_another_site(headers: Headers, host: _Authority) -> bool:
+def _is_cross_site(headers: Headers, host: _HostPort) -> bool:
     """Whether a page of another site sent this, by `Sec-Fetch-Site` or, from older browsers, `Origin`."""
     if (site := headers.get("sec-fetch-site")) is not None:
         return site not in _OWN_PAGES
-    return any(not _is_same(origin, host) for origin in headers.getlist("origin"))
+    return any(not _is_same_origin(origin, host) for origin in headers.getlist("origin"))
 
 
-def _is_same(origin: str, host: _Authority) -> bool:
+def _is_same_origin(origin: str, host: _HostPort) -> bool:
     scheme, _, rest = origin.partition("://")
-    found, default = _authority(rest), _DEFAULT_PORTS.get(scheme, "")
+    found, default = _parse_host_port(rest), _DEFAULT_PORTS.get(scheme, "")
     return found is not None and (found.name, found.port or default) == (host.name, host.port or default)
 
 
-def _is_a_link(headers: Headers, method: str) -> bool:
+def _is_link_navigation(headers: Headers, method: str) -> bool:
     """Whether the user followed a link to this server, so that no other page can read the answer."""
     return (
         method in ("GET", "HEAD")

@@ -22,15 +22,14 @@ td { padding: .1rem 1rem .1rem 0; vertical-align: top; } details > div { margin:
 @router.get("/docs")
 async def docs(request: Request) -> Response:
     """Every route with its parameters and answers."""
-    return HTMLResponse(page(request.app.openapi()))
+    return HTMLResponse(render_openapi_html(request.app.openapi()))
 
 
-def page(document: Mapping[str, Any]) -> str:
-    """`document`, which is OpenAPI, as HTML."""
+def render_openapi_html(document: Mapping[str, Any]) -> str:
     sections: defaultdict[str, list[str]] = defaultdict(list)
     for path, operations in document["paths"].items():
         for method, operation in operations.items():
-            sections[operation["tags"][0]].append(_operation(method, path, operation))
+            sections[operation["tags"][0]].append(_operation_html(method, path, operation))
     info = document["info"]
     title = f"{escape(info['title'])} {escape(info['version'])}"
     body = "".join(f"<h2>{escape(tag)}</h2>{''.join(found)}" for tag, found in sections.items())
@@ -41,8 +40,8 @@ def page(document: Mapping[str, Any]) -> str:
     )
 
 
-def _operation(method: str, path: str, operation: Mapping[str, Any]) -> str:
-    parameters = "".join(_parameter(each) for each in operation.get("parameters", ()))
+def _operation_html(method: str, path: str, operation: Mapping[str, Any]) -> str:
+    parameters = "".join(_parameter_row_html(each) for each in operation.get("parameters", ()))
     answers = "".join(
         f"<tr><td>{code}</td><td>{escape(answer['description'])}</td></tr>"
         for code, answer in operation["responses"].items()
@@ -56,7 +55,7 @@ def _operation(method: str, path: str, operation: Mapping[str, Any]) -> str:
     )
 
 
-def _parameter(parameter: Mapping[str, Any]) -> str:
+def _parameter_row_html(parameter: Mapping[str, Any]) -> str:
     name, place = escape(parameter["name"]), escape(parameter["in"])
     described = escape(parameter.get("description", ""))
     return f"<tr><td><code>{name}</code></td><td>{place}</td><td>{described}</td></tr>"

@@ -65,46 +65,43 @@ class InternalError(Refused):
     reason = "InternalError"
 
 
-def bad_value(field: str, value: object, rule: str) -> BadRequest:
-    """The refusal of a value in a request: field, value and rule."""
+def bad_value_error(field: str, value: object, rule: str) -> BadRequest:
     return BadRequest(f"{field}: Invalid value: {json.dumps(value, default=str)}: {rule}")
 
 
-def bad_parameter(error: RequestValidationError) -> BadRequest:
-    """The refusal of a parameter, from FastAPI's error."""
+def bad_parameter_error(error: RequestValidationError) -> BadRequest:
+    """Convert FastAPI's first validation error to a BadRequest."""
     first = error.errors()[0]
-    return wrong_field(str(first["loc"][-1]), first)
+    return field_error(str(first["loc"][-1]), first)
 
 
-def wrong_field(field: str, found: Mapping[str, Any]) -> BadRequest:
-    """The refusal of `field`, from pydantic's error `found`."""
+def field_error(field: str, found: Mapping[str, Any]) -> BadRequest:
+    """Convert pydantic's error `found` about `field` to a BadRequest."""
     if found["type"] == "missing":
         return BadRequest(f"{field}: Required value")
     if found["type"] == "extra_forbidden":
         return BadRequest(f"{field}: unknown field")
-    return bad_value(field, found["input"], found["msg"].replace("Input should be", "must be"))
+    return bad_value_error(field, found["input"], found["msg"].replace("Input should be", "must be"))
 
 
-def no_such_route() -> NotFound:
-    """The refusal of an unknown path."""
+def unknown_route_error() -> NotFound:
     return NotFound(_NO_ROUTE)
 
 
-def no_such_method() -> MethodNotAllowed:
-    """The refusal of a method that a path does not have."""
+def wrong_method_error() -> MethodNotAllowed:
     return MethodNotAllowed(_NO_METHOD)
 
 
 def add_error_handlers(app: FastAPI) -> None:
     """Answer every error with a Status."""
-    app.add_exception_handler(GangerError, ganger_error)
-    app.add_exception_handler(HTTPException, _http_error)
-    app.add_exception_handler(RequestValidationError, _invalid_parameter)
-    app.add_exception_handler(Exception, _defect)
+    app.add_exception_handler(GangerError, handle_ganger_error)
+    app.add_exception_handler(HTTPException, _handle_http_error)
+    app.add_exception_handler(RequestValidationError, _handle_validation_error)
+    app.add_exception_handler(Exception, _handle_internal_error)
 
 
-def status_reply(error: GangerError) -> Response:
-    """`error` as a response."""
+def error_response(error: GangerError) -> Response:
+    """Return `error` as a response with a Kubernetes `Status`."""
     reply = json_reply(status_body(error), code=status_code(error))
     if isinstance(error, TooManyRequests):
         reply.headers["Retry-After"] = str(RETRY_AFTER_S)
@@ -113,10 +110,10 @@ def status_reply(error: GangerError) -> Response:
     return reply
 
 
-async def ganger_error(request: Request, error: Exception) -> Response:
+async def handle_ganger_error(request: Request, error: Exception) -> Response:
     """The answer for `error`, a GangerError; errors of the server are logged."""
     assert isinstance(error, GangerError)
-    reply = status_reply(error)
+    reply = error_response(error)
     if reply.status_code == 503:  # no traceback: an outage would fill the log with them
         log.warning("%s %s: %s", request.method, request.url.path, error)
     elif reply.status_code >= 500:
@@ -124,25 +121,25 @@ async def ganger_error(request: Request, error: Exception) -> Response:
     return reply
 
 
-async def _http_error(request: Request, error: Exception) -> Response:
+async def _handle_http_error(request: Request, error: Exception) -> Response:
     assert isinstance(error, HTTPException)
     match error.status_code:
         case 404:
-            return status_reply(no_such_route())
+            return error_response(unknown_route_error())
         case 405:
-            reply = status_reply(no_such_method())
+            reply = error_response(wrong_method_error())
             reply.headers.update(error.headers or {})
             return reply
         case _:
-            return status_reply(BadRequest(str(error.detail)))
+            return error_response(BadRequest(str(error.detail)))
 
 
-async def _invalid_parameter(request: Request, error: Exception) -> Response:
+async def _handle_validation_error(request: Request, error: Exception) -> Response:
     assert isinstance(error, RequestValidationError)
-    return status_reply(bad_parameter(error))
+    return error_response(bad_parameter_error(error))
 
 
-async def _defect(request: Request, error: Exception) -> Response:
-    return status_reply(
+async def _handle_internal_error(request: Request, error: Exception) -> Response:
+    return error_response(
         InternalError(f"an internal error of ganger: {type(error).__name__}; see the server's log")
     )

@@ -10,13 +10,13 @@ from typing import Any, Final, Protocol
 
 from uvicorn.protocols.http.httptools_impl import HttpToolsProtocol
 
-CHECK_S: Final = 10.0
-"""Seconds in which the headers of a request must arrive, and after them each `LEAST_BODY` bytes of its
+REQUEST_TIMEOUT_S: Final = 10.0
+"""Seconds in which the headers of a request must arrive, and after them each `MIN_BODY_BYTES` bytes of its
 body."""
 
-LEAST_BODY: Final = 1024
+MIN_BODY_BYTES: Final = 1024
 
-MOST_IDLE: Final = 512
+MAX_IDLE: Final = 512
 """Most connections without a request. For one more, the one that has been idle longest is closed."""
 
 
@@ -28,14 +28,14 @@ class Timer(Protocol):
         ...
 
 
-Later = Callable[[float, Callable[[], None]], Timer]
+CallLater = Callable[[float, Callable[[], None]], Timer]
 """Calls a function after a number of seconds."""
 
 
-class Idle:
+class IdleConnections:
     """The idle connections of one server, at most `most`."""
 
-    def __init__(self, most: int = MOST_IDLE) -> None:
+    def __init__(self, most: int = MAX_IDLE) -> None:
         self._most = most
         self._oldest_first: dict[asyncio.Transport, None] = {}
 
@@ -55,7 +55,7 @@ class Idle:
 class Connection(HttpToolsProtocol):
     """uvicorn's HTTP connection, closed if the client does not send the rest of a request in time."""
 
-    def __init__(self, *, idle: Idle, later: Later | None = None, **given: Any) -> None:
+    def __init__(self, *, idle: IdleConnections, later: CallLater | None = None, **given: Any) -> None:
         super().__init__(**given)
         self._idle = idle
         self._later = later or self.loop.call_later
@@ -67,7 +67,7 @@ class Connection(HttpToolsProtocol):
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         super().connection_made(transport)
         self._idle.add(transport)
-        self._check_later()
+        self._schedule_timeout_check()
 
     def connection_lost(self, exc: Exception | None) -> None:
         self._idle.discard(self.transport)
@@ -77,7 +77,7 @@ class Connection(HttpToolsProtocol):
     def on_headers_complete(self) -> None:
         self._turns += 1
         self._idle.discard(self.transport)
-        self._add_host_of_target()
+        self._add_host_from_absolute_url()
         super().on_headers_complete()
 
     def on_body(self, body: bytes) -> None:
@@ -90,28 +90,26 @@ class Connection(HttpToolsProtocol):
         if self.cycle.response_complete and not self.transport.is_closing():
             self._idle.add(self.transport)
 
-    def _check_later(self) -> None:
-        """Check every `CHECK_S` seconds whether the client has sent enough, and close the connection if
-        not."""
+    def _schedule_timeout_check(self) -> None:
+        """Close the connection unless the client sends enough in each `REQUEST_TIMEOUT_S` seconds."""
         turns, received = self._turns, self._received
 
-        def check() -> None:
-            if self._turns == turns and self._owes(received):
+        def close_if_stalled() -> None:
+            if self._turns == turns and self._is_client_stalled(received):
                 self.transport.close()
             else:
-                self._check_later()
+                self._schedule_timeout_check()
 
-        self._next_check = self._later(CHECK_S, check)
+        self._next_check = self._later(REQUEST_TIMEOUT_S, close_if_stalled)
 
-    def _owes(self, received: int) -> bool:
-        """Whether the server waits for the client, from which it had `received` so many bytes at the last
-        check."""
+    def _is_client_stalled(self, received: int) -> bool:
+        """Return whether the server waits for the client, which had sent `received` bytes before."""
         if not self._turns or self.cycle.response_complete:  # there is no request
             return True
-        going_on = self.flow.read_paused or self._received - received >= LEAST_BODY
+        going_on = self.flow.read_paused or self._received - received >= MIN_BODY_BYTES
         return self.cycle.more_body and not going_on
 
-    def _add_host_of_target(self) -> None:
+    def _add_host_from_absolute_url(self) -> None:
         """Add the host of a target such as `http://host/path`, which proxies get, so that it is checked like
         `Host`."""
         host = self.url.partition(b"://")[2].partition(b"/")[0]

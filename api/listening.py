@@ -10,7 +10,7 @@ class CannotListen(GangerError):
     """The address is in use, or is not one of this machine."""
 
 
-def listen(host: str, port: int, check: Callable[[str], None] | None = None) -> socket.socket:
+def open_listener(host: str, port: int, check: Callable[[str], None] | None = None) -> socket.socket:
     """A listening socket. `check` gets its IP address first, and may raise. Raises CannotListen."""
     family = socket.AF_INET6 if ":" in host else socket.AF_INET
     try:
@@ -22,8 +22,7 @@ def listen(host: str, port: int, check: Callable[[str], None] | None = None) -> 
         raise CannotListen(f"cannot listen on {host}:{port}: {error.strerror}") from error
 
 
-def url_of(listener: socket.socket, *, tls: bool = False) -> str:
-    """Where clients reach `listener`."""
+def listener_url(listener: socket.socket, *, tls: bool = False) -> str:
     address, port = listener.getsockname()[:2]
     scheme = "https" if tls else "http"
     return f"{scheme}://[{address}]:{port}" if ":" in address else f"{scheme}://{address}:{port}"

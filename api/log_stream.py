@@ -10,7 +10,7 @@ from typing import Final
 
 from starlette.concurrency import run_in_threadpool
 
-from ganger.api.replies import item
+from ganger.api.replies import encode_log_item
 from ganger.domain.errors import Expired
 from ganger.store.chain import StoredEvent
 from ganger.store.engine import Store
@@ -22,19 +22,19 @@ MEDIA_TYPE: Final = "text/event-stream"
 PAGE: Final = 500
 """Events that are read in one query."""
 
-SEARCHED_AT_ONCE: Final = 20_000
+TYPE_SCAN_RANGE: Final = 20_000
 """Positions in which one query looks for a type. Most types have no index."""
 
 HEARTBEAT_S: Final = 15.0
-"""Seconds without new events after which a client gets a comment, which keeps the connection open."""
+"""Seconds without new events after which a client gets a comment, so the connection stays open."""
 
 RETRY_S: Final = 1.0
 """Seconds until the next try if the log cannot be read."""
 
-NARROWED_PAUSE_S: Final = 0.1
+FILTERED_POLL_S: Final = 0.1
 """Seconds until a follower with a filter looks again. Without it, each commit would cost a query."""
 
-PASSING: Final = (StoreLocked, StoreUnavailable)
+TRANSIENT_ERRORS: Final = (StoreLocked, StoreUnavailable)
 """Errors after which followers try again."""
 
 _OPENED: Final = b": following\n\n"
@@ -81,51 +81,51 @@ class Tail:
         """End all waits."""
         with self._lock:
             self._closed = True
-            self._wake()
+            self._wake_waiters()
             if self._unsubscribe is not None:
                 self._unsubscribe()
 
     def _on_growth(self, stream: str, _position: int) -> None:
         if stream == self._stream:
             with self._lock:
-                self._wake()
+                self._wake_waiters()
 
-    def _wake(self) -> None:
+    def _wake_waiters(self) -> None:
         for loop, event in self._waiting:
             loop.call_soon_threadsafe(event.set)
         self._waiting.clear()
 
 
-async def opened(frames: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
+async def with_opening_comment(frames: AsyncIterator[bytes]) -> AsyncIterator[bytes]:
     """`frames` after a comment, which shows the client at once that it is connected."""
     yield _OPENED
     async for frame in frames:
         yield frame
 
 
-async def follow(
+async def stream_sse_events(
     events: EventLog, tail: Tail, after: int, subjects: Sequence[str] = (), types: Sequence[str] = ()
 ) -> AsyncIterator[bytes]:
     """The events after `after` as server-sent events, then each new one as it is appended.
 
-    `subjects` and `types` are as for `some_of`. The id of each is its position, so that a client can
-    resume after a lost connection. It has no name, since `onmessage` of a browser gets no named events.
+    `subjects` and `types` are as for `read_filtered_events`. The id of each is its position, so that a client
+    can resume after a lost connection. It has no name, since `onmessage` of a browser gets no named events.
     """
     heartbeat_at = time.monotonic() + HEARTBEAT_S
     while not tail.closed:
         try:
             page, after = await run_in_threadpool(_next_page, events, after, subjects, types)
-        except PASSING:
+        except TRANSIENT_ERRORS:
             await asyncio.sleep(RETRY_S)
             continue
         except (Expired, StoreWentBack):  # the client connects again, and gets 410 for a lost position
             return
         if page or time.monotonic() >= heartbeat_at:
-            yield b"".join(map(_frame, page)) or _HEARTBEAT
+            yield b"".join(map(_sse_frame, page)) or _HEARTBEAT
             heartbeat_at = time.monotonic() + HEARTBEAT_S
             continue
         if subjects or types:
-            await asyncio.sleep(NARROWED_PAUSE_S)
+            await asyncio.sleep(FILTERED_POLL_S)
         await tail.wait(after, heartbeat_at - time.monotonic())
 
 
@@ -134,43 +134,43 @@ def _next_page(
 ) -> tuple[list[StoredEvent], int]:
     """The next events for a follower, and the position up to which there are no others."""
     searched = events.head().position if subjects or types else after
-    page = some_of(events, after, PAGE, subjects, types)
+    page = read_filtered_events(events, after, PAGE, subjects, types)
     return page, page[-1].position if page else searched
 
 
-def some_of(
+def read_filtered_events(
     events: EventLog, after: int, count: int, subjects: Sequence[str], types: Sequence[str]
 ) -> list[StoredEvent]:
     """At most `count` events after `after`; 0 is the beginning, also of a log that begins later.
 
     With `subjects`, only the events about one of them; with `types`, only the events of one of these.
     """
-    first = first_kept(events, after)
+    first = resolve_start_position(events, after)
     if not subjects and not types:
         return list(events.read(first, first + count))
     head = events.head().position  # one end for all, or a commit between two queries would leave a gap
     if not subjects:
-        return list(islice(_of_types(events, first, head, count, types), count))
+        return list(islice(_events_of_types(events, first, head, count, types), count))
     limit = None if types else count
     about = heapq.merge(*(events.history(each, after=first, until=head, limit=limit) for each in subjects))
     return list(islice((each for each, _ in groupby(about) if not types or each.type in types), count))
 
 
-def _of_types(
+def _events_of_types(
     events: EventLog, after: int, head: int, count: int, types: Sequence[str]
 ) -> Iterator[StoredEvent]:
     """Yield the first `count` events of `types`, and maybe more.
 
     All types are searched range by range, or a rare type would cost the whole log for each page.
     """
-    for first in range(after, head, SEARCHED_AT_ONCE):
-        until = min(first + SEARCHED_AT_ONCE, head)
+    for first in range(after, head, TYPE_SCAN_RANGE):
+        until = min(first + TYPE_SCAN_RANGE, head)
         yield from heapq.merge(
             *(events.events_of_type(each, after=first, until=until, limit=count) for each in set(types))
         )
 
 
-def first_kept(events: EventLog, after: int) -> int:
+def resolve_start_position(events: EventLog, after: int) -> int:
     """`after`, or the position before the first event for 0. Raises Expired if the log begins later."""
     begins = events.begins_after()
     if 0 < after < begins:
@@ -178,5 +178,5 @@ def first_kept(events: EventLog, after: int) -> int:
     return after or begins
 
 
-def _frame(event: StoredEvent) -> bytes:
-    return b"id: %d\ndata: %b\n\n" % (event.position, item(event))
+def _sse_frame(event: StoredEvent) -> bytes:
+    return b"id: %d\ndata: %b\n\n" % (event.position, encode_log_item(event))

@@ -10,10 +10,10 @@ from ganger.store.chain import StoredEvent
 
 JSON = "application/json"
 
-MOST_WARNINGS: Final = 50
-LONGEST_WARNING: Final = 1000
-MOST_OF_WARNINGS: Final = 4096
-"""Most warnings of one answer, characters of one, and characters of all. Clients refuse larger headers."""
+MAX_WARNINGS: Final = 50
+MAX_WARNING_CHARS: Final = 1000
+MAX_TOTAL_WARNING_CHARS: Final = 4096
+"""Clients refuse larger headers."""
 
 _encode = msgspec.json.Encoder().encode
 
@@ -24,37 +24,37 @@ def json_reply(body: Any, *, code: int = 200, warnings: Iterable[str] = ()) -> R
 
 
 def bytes_reply(body: bytes, *, code: int = 200, warnings: Iterable[str] = ()) -> Response:
-    """`body`, which is JSON already."""
+    """Respond with `body`, which is JSON already."""
     reply = Response(body, status_code=code, media_type=JSON)
-    reply.raw_headers += [(b"warning", _warning(text)) for text in _first(list(warnings))]
+    reply.raw_headers += [(b"warning", _warning_header(text)) for text in _truncate_warnings(list(warnings))]
     return reply
 
 
-def item(event: StoredEvent) -> bytes:
-    """An event with its hash. It has the line of the log byte for byte."""
+def encode_log_item(event: StoredEvent) -> bytes:
+    """Encode an event with its hash as JSON, with the line of the log byte for byte."""
     return b'{"hash":"%b","event":%b}' % (event.hash.hex().encode(), event.line)
 
 
-def items_body(events: Sequence[StoredEvent], **more: Any) -> bytes:
+def encode_log_page(events: Sequence[StoredEvent], **more: Any) -> bytes:
     """A page of events in the given order, with the fields `more`."""
     fields = b"".join(b',"%b":%b' % (name.encode(), _encode(value)) for name, value in more.items())
-    return b'{"items":[%b]%b}' % (b",".join(map(item, events)), fields)
+    return b'{"items":[%b]%b}' % (b",".join(map(encode_log_item, events)), fields)
 
 
-def _first(warnings: Sequence[str]) -> Iterator[str]:
+def _truncate_warnings(warnings: Sequence[str]) -> Iterator[str]:
     """The first warnings, within the limits, and then how many are left out."""
-    usage = MOST_OF_WARNINGS
+    usage = MAX_TOTAL_WARNING_CHARS
     for place, text in enumerate(warnings):
-        if len(text) > LONGEST_WARNING:
-            text = f"{text[:LONGEST_WARNING]}..."
-        if len(text) > usage or place == MOST_WARNINGS:
+        if len(text) > MAX_WARNING_CHARS:
+            text = f"{text[:MAX_WARNING_CHARS]}..."
+        if len(text) > usage or place == MAX_WARNINGS:
             yield f"{len(warnings) - place} more warnings"
             return
         usage -= len(text)
         yield text
 
 
-def _warning(text: str) -> bytes:
+def _warning_header(text: str) -> bytes:
     """The value of a Warning header (RFC 7234 §5.5) in ASCII, with the code 299, as in Kubernetes."""
     printable = "".join(each if each.isprintable() else " " for each in text)
     escaped = printable.replace("\\", "\\\\").replace('"', '\\"')

@@ -1,4 +1,4 @@
-"""What answers look like, for the OpenAPI document.
+"""The schemas of responses, for the OpenAPI document.
 
 Most answers are encoded from a struct, which also describes them. The structs here describe the others, which
 are made of stored bytes and of plain objects.
@@ -63,15 +63,15 @@ _HIDDEN_SCHEMA: Final = {
 }
 
 
-def _described_schemas(roots: Sequence[type]) -> dict[str, Schema]:
+def _schemas_with_descriptions(roots: Sequence[type]) -> dict[str, Schema]:
     """The schemas of the structs `roots` and of all their parts, by name."""
     _, schemas = msgspec.json.schema_components(roots, ref_template=REFERENCE)
     for schema in schemas.values():
-        schema["description"] = _in_json(schema.get("description", ""))
-    for part in _parts(multi_type_info(roots), set()):
-        schema, texts = schemas[part.cls.__name__], _docstrings_of(part.cls)
+        schema["description"] = _to_json_wording(schema.get("description", ""))
+    for part in _walk_structs_and_enums(multi_type_info(roots), set()):
+        schema, texts = schemas[part.cls.__name__], _attribute_docstrings(part.cls)
         if isinstance(part, EnumType):
-            schema["description"] += _meanings_of_values(part.cls, texts)
+            schema["description"] += _describe_enum_values(part.cls, texts)
             continue
         for field in part.fields:
             if field.name in texts:
@@ -79,7 +79,7 @@ def _described_schemas(roots: Sequence[type]) -> dict[str, Schema]:
     return schemas
 
 
-def _parts(value: object, seen: set[type]) -> Iterator[StructType | EnumType]:
+def _walk_structs_and_enums(value: object, seen: set[type]) -> Iterator[StructType | EnumType]:
     """Each struct and enum in `value`, which is msgspec's information about types."""
     if isinstance(value, StructType | EnumType):
         if value.cls in seen:
@@ -90,45 +90,49 @@ def _parts(value: object, seen: set[type]) -> Iterator[StructType | EnumType]:
         value = msgspec.structs.astuple(value)
     if isinstance(value, tuple):
         for inner in value:
-            yield from _parts(inner, seen)
+            yield from _walk_structs_and_enums(inner, seen)
 
 
-def _meanings_of_values(values: type[enum.Enum], texts: dict[str, str]) -> str:
+def _describe_enum_values(values: type[enum.Enum], texts: dict[str, str]) -> str:
     """A list in Markdown, to follow a paragraph. It is empty if no value has a docstring."""
     lines = [f"\n- `{each.value}`: {texts[each.name]}" for each in values if each.name in texts]
     return "".join(["\n", *lines]) if lines else ""
 
 
-def _docstrings_of(cls: type) -> dict[str, str]:
+def _attribute_docstrings(cls: type) -> dict[str, str]:
     """The docstrings of the attributes of `cls` by name, including the inherited attributes."""
     texts: dict[str, str] = {}
     for base in reversed(cls.__mro__):
         if base.__module__.startswith("ganger."):
-            texts |= _docstrings_in(base.__module__).get(base.__name__, {})
+            texts |= _module_attribute_docstrings(base.__module__).get(base.__name__, {})
     return texts
 
 
 @cache
-def _docstrings_in(module: str) -> dict[str, dict[str, str]]:
+def _module_attribute_docstrings(module: str) -> dict[str, dict[str, str]]:
     """The docstrings of attributes in `module`, by class and attribute."""
     statements = ast.parse(inspect.getsource(sys.modules[module])).body
-    return {each.name: dict(_documented(each)) for each in statements if isinstance(each, ast.ClassDef)}
+    return {
+        each.name: dict(_parse_attribute_docstrings(each))
+        for each in statements
+        if isinstance(each, ast.ClassDef)
+    }
 
 
-def _documented(definition: ast.ClassDef) -> Iterator[tuple[str, str]]:
+def _parse_attribute_docstrings(definition: ast.ClassDef) -> Iterator[tuple[str, str]]:
     for pair in pairwise(definition.body):
         match pair:
             case (
                 ast.AnnAssign(target=ast.Name(id=name)) | ast.Assign(targets=[ast.Name(id=name)]),
                 ast.Expr(value=ast.Constant(value=str(text))),
             ):
-                yield name, _in_json(" ".join(text.split()))
+                yield name, _to_json_wording(" ".join(text.split()))
             case _:
                 continue
 
 
-def _in_json(text: str) -> str:
-    """A docstring with the names and values that JSON has."""
+def _to_json_wording(text: str) -> str:
+    """Rewrite a docstring with JSON's names and values: camelCase, and null for None."""
     named = re.sub(r"`[a-z]+(_[a-z]+)+`", lambda found: f"`{to_camel(found[0][1:-1])}`", text)
     return re.sub(r"\bNone\b", "null", named)
 
@@ -290,17 +294,17 @@ _ANSWERS: Final = (
 )
 
 
-def schemas_of_answers() -> dict[str, dict[str, Any]]:
+def response_schemas() -> dict[str, dict[str, Any]]:
     """The schemas of all answers and of their parts, by name."""
-    found = _described_schemas(_ANSWERS)
+    found = _schemas_with_descriptions(_ANSWERS)
     del found[LoggedEvent.__name__]  # Python gets this decoded event, but the routes send the stored line
     stored = {LoggedEvent.__name__: EVENT}
-    sent = {name: _as_sent(_with_renamed(schema, stored)) for name, schema in found.items()}
-    return sent | _schemas_of_events(sent[EVENT], taken=sent)
+    sent = {name: _require_defaulted_fields(_rename_refs(schema, stored)) for name, schema in found.items()}
+    return sent | _event_schemas(sent[EVENT], taken=sent)
 
 
-def _as_sent(schema: dict[str, Any]) -> dict[str, Any]:
-    """`schema` for readers of answers: fields with a default are always there."""
+def _require_defaulted_fields(schema: dict[str, Any]) -> dict[str, Any]:
+    """Mark the fields with a default as required: responses always have them."""
     fields: Mapping[str, dict[str, Any]] = schema.get("properties", {})
     always = {*schema.get("required", ()), *(name for name, each in fields.items() if "default" in each)}
     sent = dict(schema)
@@ -313,27 +317,27 @@ def _as_sent(schema: dict[str, Any]) -> dict[str, Any]:
     return sent
 
 
-def reference(answer: type | UnionType) -> dict[str, Any]:
+def schema_ref(answer: type | UnionType) -> dict[str, Any]:
     """The schema that refers to that of `answer`, or of each type of a union."""
     if isinstance(answer, UnionType):
-        return {"anyOf": [reference(each) for each in get_args(answer)]}
+        return {"anyOf": [schema_ref(each) for each in get_args(answer)]}
     return {"$ref": REFERENCE.format(name=answer.__name__)}
 
 
-def body_of(model: type[BaseModel]) -> dict[str, Any]:
+def request_body_schema(model: type[BaseModel]) -> dict[str, Any]:
     """The schema of a request's body. Its parts are in `$defs`, from where the document takes them."""
     return model.model_json_schema(ref_template="#/components/schemas/{model}")
 
 
-def answers(
+def route_responses(
     answer: type | UnionType, *refusals: int, code: int = 200, texts: Iterable[str] = ()
 ) -> dict[int | str, dict[str, Any]]:
-    """What a route answers: `answer`, also as text of the media types `texts`, or a Status for `refusals`."""
+    """Describe a route's responses: `answer`, also as the media types `texts`, or a Status for `refusals`."""
     content = {
-        JSON: {"schema": reference(answer)},
+        JSON: {"schema": schema_ref(answer)},
         **{each: {"schema": {"type": "string"}} for each in texts},
     }
-    refused = {"content": {JSON: {"schema": reference(Status)}}}
+    refused = {"content": {JSON: {"schema": schema_ref(Status)}}}
     return {code: {"content": content}, **dict.fromkeys(refusals, refused)}
 
 
@@ -343,18 +347,18 @@ def answers(
 # one schema for each type of event, with the shared fields of the envelope and the payload of that type.
 
 
-def _schemas_of_events(envelope: Schema, taken: Container[str]) -> dict[str, Schema]:
+def _event_schemas(envelope: Schema, taken: Container[str]) -> dict[str, Schema]:
     """The schemas of all events and of their parts, by name. `envelope` is the schema of `Envelope`.
 
     A payload has the name of its class. If an answer has `taken` that name, `Payload` is appended.
     """
-    parts = _described_schemas(list(PAYLOADS.values()))
+    parts = _schemas_with_descriptions(list(PAYLOADS.values()))
     names = {name: f"{name}Payload" if name in taken else name for name in parts}
     schemas = {
-        names[name]: _as_stored(_with_renamed(schema, names)) | {"title": names[name]}
+        names[name]: _stored_payload_schema(_rename_refs(schema, names)) | {"title": names[name]}
         for name, schema in parts.items()
     }
-    events = {kind: _event(kind, schemas[names[kind]], envelope["properties"]) for kind in PAYLOADS}
+    events = {kind: _event_schema(kind, schemas[names[kind]], envelope["properties"]) for kind in PAYLOADS}
     references = {kind: REFERENCE.format(name=event["title"]) for kind, event in events.items()}
     union = {
         "title": EVENT,
@@ -362,38 +366,40 @@ def _schemas_of_events(envelope: Schema, taken: Container[str]) -> dict[str, Sch
         "oneOf": [{"$ref": each} for each in references.values()],
         "discriminator": {"propertyName": "type", "mapping": references},
     }
-    wholes = (union, _shared(envelope), _HIDDEN_SCHEMA, *events.values())
+    wholes = (union, _envelope_fields_schema(envelope), _HIDDEN_SCHEMA, *events.values())
     return schemas | {each["title"]: each for each in wholes}
 
 
-def _with_renamed(schema: Any, names: Mapping[str, str]) -> Any:
+def _rename_refs(schema: Any, names: Mapping[str, str]) -> Any:
     """A copy of `schema` that refers to other schemas by their new `names`."""
     if isinstance(schema, list):
-        return [_with_renamed(each, names) for each in schema]
+        return [_rename_refs(each, names) for each in schema]
     if not isinstance(schema, dict):
         return schema
-    copy = {key: _with_renamed(value, names) for key, value in schema.items()}
+    copy = {key: _rename_refs(value, names) for key, value in schema.items()}
     if "$ref" in copy:
         name = copy["$ref"].rpartition("/")[2]
         copy["$ref"] = REFERENCE.format(name=names.get(name, name))
     return copy
 
 
-def _as_stored(part: Schema) -> Schema:
-    """The defaults stay in the schema, since a stored payload leaves out each field that has its default."""
-    return part | {"properties": {name: _for_generators(each) for name, each in part["properties"].items()}}
+def _stored_payload_schema(part: Schema) -> Schema:
+    """Adapt the fields for code generators. Defaults stay, since a stored payload omits such fields."""
+    return part | {
+        "properties": {name: _adapt_for_code_generators(each) for name, each in part["properties"].items()}
+    }
 
 
-def _for_generators(field: Schema) -> Schema:
+def _adapt_for_code_generators(field: Schema) -> Schema:
     if field.keys() <= {"description"}:  # a `msgspec.Raw`, which is a manifest or a part of a manifest
         return field | {"type": "object", "additionalProperties": True}
     if "prefixItems" in field.get("items", ()):
-        # A list of pairs. Some generators cannot read `items: false`, and `maxItems` says the same.
+        # A list of pairs. Some generators cannot read `items: false`, and `maxItems` means the same.
         return field | {"items": {key: value for key, value in field["items"].items() if key != "items"}}
     return field
 
 
-def _shared(envelope: Schema) -> Schema:
+def _envelope_fields_schema(envelope: Schema) -> Schema:
     fields = {name: each for name, each in envelope["properties"].items() if name not in ("type", "payload")}
     return {
         "title": _SHARED,
@@ -404,7 +410,7 @@ def _shared(envelope: Schema) -> Schema:
     }
 
 
-def _event(kind: str, payload: Schema, fields: Mapping[str, Schema]) -> Schema:
+def _event_schema(kind: str, payload: Schema, fields: Mapping[str, Schema]) -> Schema:
     """The event of the type `kind`. `fields` are those of the envelope."""
     content: Schema = {"$ref": REFERENCE.format(name=payload["title"])}
     if payload["required"]:  # otherwise an empty payload is valid already

@@ -16,13 +16,13 @@ import uvloop
 
 from ganger.api.access import AccessPolicy
 from ganger.api.app import create_app
-from ganger.api.auth.securing import check_exposure, open_policy
+from ganger.api.auth.policy_setup import open_access_policy, require_auth_if_exposed
 from ganger.api.auth.server_options import ServerOptions
 from ganger.api.clusters import Clusters
-from ganger.api.idle_connections import Connection, Idle
-from ganger.api.listening import listen, url_of
+from ganger.api.idle_connections import Connection, IdleConnections
+from ganger.api.listening import listener_url, open_listener
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
-from ganger.api.monitoring.scheduler_metrics import add_scheduler
+from ganger.api.monitoring.scheduler_metrics import register_scheduler_metrics
 from ganger.record.progress import RecorderProgress
 from ganger.schedule.figures import SchedulerFigures
 from ganger.store.engine import open_store
@@ -30,7 +30,7 @@ from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.listed_cluster import ListedCluster
 
-_GARBAGE_LIMIT: Final = 50_000
+_GC_THRESHOLD: Final = 50_000
 """How many new objects the garbage collector waits for. It looks through them in some milliseconds, while all
 requests wait."""
 
@@ -51,12 +51,15 @@ class Endpoint(NamedTuple):
 
 @contextmanager
 def open_endpoint(options: ServerOptions, cluster_name: str) -> Iterator[Endpoint]:
-    """Check `options` and take the port, without a store. Raises CannotListen, and as `open_policy`."""
+    """Check `options` and take the port, without a store.
+
+    Raises CannotListen, and as `open_access_policy`.
+    """
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(message)s")
     logging.getLogger("alembic").setLevel(logging.WARNING)
     with (
-        listen(options.host, options.port, partial(check_exposure, options)) as listener,
-        open_policy(options, cluster_name) as policy,
+        open_listener(options.host, options.port, partial(require_auth_if_exposed, options)) as listener,
+        open_access_policy(options, cluster_name) as policy,
     ):
         yield Endpoint(options, listener, policy)
 
@@ -78,36 +81,36 @@ def serve(
     read_only = endpoint.options.read_only
     with closing(open_store(store_url, create=not read_only, read_only=read_only)) as store:
         clusters = Clusters(store, cluster_name, clock=SystemClock, work=worker and not read_only)
-        _run(clusters, endpoint, recorder, scheduler)
+        _run_server(clusters, endpoint, recorder, scheduler)
     log.info("stopped")
     return 0
 
 
-def serve_saved(cluster: Cluster, endpoint: Endpoint) -> None:
+def serve_saved_cluster(cluster: Cluster, endpoint: Endpoint) -> None:
     """As `serve`, for the cluster of a file, whose time stands still."""
     if isinstance(cluster, ListedCluster):
         cluster.write_log()
     store, name = cluster.log.store, cluster.log.stream
-    _run(Clusters(store, name, clock=lambda: cluster.clock, work=False, saved=cluster), endpoint)
+    _run_server(Clusters(store, name, clock=lambda: cluster.clock, work=False, saved=cluster), endpoint)
 
 
-def _run(
+def _run_server(
     clusters: Clusters,
     endpoint: Endpoint,
     recorder: RecorderProgress | None = None,
     scheduler: SchedulerFigures | None = None,
 ) -> None:
-    _allow_connections()
+    _raise_open_file_limit()
     options, listener = endpoint.options, endpoint.listener
-    with _kept_signals() as signals, closing(clusters):
+    with _capture_stop_signals() as signals, closing(clusters):
         if recorder is not None:
             clusters.metrics.registry.register(RecorderMetrics(clusters.default, recorder))
         if scheduler is not None:
-            add_scheduler(clusters.metrics, scheduler)
-        url = url_of(listener, tls=options.tls_cert is not None)
+            register_scheduler_metrics(clusters.metrics, scheduler)
+        url = listener_url(listener, tls=options.tls_cert is not None)
         log.info("serving cluster %s of %s at %s", clusters.default, clusters.store.where, url)
         server = _Server(clusters, endpoint, signals)
-        _freeze_present_objects()
+        _freeze_gc()
         with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
             runner.run(server.serve(sockets=[listener]))
 
@@ -124,7 +127,7 @@ class _Server(uvicorn.Server):
                 create_app(clusters, options.allowed_hosts, endpoint.policy, endpoint.title),
                 ssl_certfile=options.tls_cert,
                 ssl_keyfile=options.tls_key,
-                http=cast(type[asyncio.Protocol], partial(Connection, idle=Idle())),
+                http=cast(type[asyncio.Protocol], partial(Connection, idle=IdleConnections())),
                 log_config=None,
                 access_log=False,
                 proxy_headers=False,
@@ -139,34 +142,34 @@ class _Server(uvicorn.Server):
         return bool(self._signals) or await super().on_tick(counter)
 
     async def shutdown(self, sockets: list[socket.socket] | None = None) -> None:
-        self._clusters.end_following()
+        self._clusters.end_watches()
         await super().shutdown(sockets)
 
 
-def _allow_connections() -> None:
-    """Raise the limit of open files as far as allowed: each watch has a connection."""
+def _raise_open_file_limit() -> None:
+    """Each watch has a connection, so take as many files as are allowed."""
     _, most = resource.getrlimit(resource.RLIMIT_NOFILE)
     with suppress(OSError, ValueError):  # some systems refuse the limit that they report
         resource.setrlimit(resource.RLIMIT_NOFILE, (most, most))
 
 
-def _freeze_present_objects() -> None:
+def _freeze_gc() -> None:
     """Exclude all present objects from garbage collection. Most of them stay until the end, and a collection
     that visits them stops all threads for tenths of a second."""
     gc.collect()
     gc.freeze()
-    gc.set_threshold(_GARBAGE_LIMIT)
+    gc.set_threshold(_GC_THRESHOLD)
 
 
 @contextmanager
-def _kept_signals() -> Iterator[list[int]]:
+def _capture_stop_signals() -> Iterator[list[int]]:
     """SIGTERM and SIGINT are only added to the list in the context. uvicorn raises them again once it has
     stopped, but then there is still something to close."""
-    kept: list[int] = []
+    received: list[int] = []
     stops = (signal.SIGTERM, signal.SIGINT)
-    before = {each: signal.signal(each, lambda number, _: kept.append(number)) for each in stops}
+    before = {each: signal.signal(each, lambda number, _: received.append(number)) for each in stops}
     try:
-        yield kept
+        yield received
     finally:
         for each, handler in before.items():
             signal.signal(each, handler)

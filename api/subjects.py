@@ -2,14 +2,14 @@
 
 from fastapi import Request
 
-from ganger.api.access import access_of, right_to_see
+from ganger.api.access import list_pods_right, user_access_of
 from ganger.api.tenants.names import namespace_of
 from ganger.domain.errors import BadRequest, NotFound
 from ganger.domain.findings.phrase import OF_ANY_NAMESPACE
 from ganger.domain.kube.kinds import Kind, kind_named
 
 
-def kind_in_path(text: str, *, namespaced: bool) -> Kind:
+def parse_path_kind(text: str, *, namespaced: bool) -> Kind:
     """The kind in a path, by any name that kubectl knows.
 
     Raises NotFound, also if the path has a namespace and the kind does not, or the reverse.
@@ -22,7 +22,7 @@ def kind_in_path(text: str, *, namespaced: bool) -> Kind:
     return kind
 
 
-def subject_of(request: Request, text: str, field: str = "entity") -> str:
+def parse_subject(request: Request, text: str, field: str = "entity") -> str:
     """The subject in `text`, the value of the parameter `field`, such as `PodGroup/default/trainer` for
     `pg/trainer`. Raises BadRequest, and Forbidden unless the user sees its namespace, which can wait."""
     word, _, key = text.partition("/")
@@ -34,9 +34,9 @@ def subject_of(request: Request, text: str, field: str = "entity") -> str:
         form = "KIND/NAMESPACE/NAME" if kind.namespaced else "KIND/NAME"
         raise BadRequest(f'{field}: Invalid value: "{text}": must be of the form {form}')
     subject = f"{kind.name}/{'/'.join(parts)}"
-    access, namespace = access_of(request), namespace_of(subject)
+    access, namespace = user_access_of(request), namespace_of(subject)
     if namespace is not None and not access.sees_all:
-        access.require(right_to_see(namespace))
+        access.require(list_pods_right(namespace))
     if kind.name in OF_ANY_NAMESPACE:
-        access.require(right_to_see())
+        access.require(list_pods_right())
     return subject

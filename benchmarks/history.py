@@ -13,7 +13,7 @@ from benchmarks.harness import AS_FAST, THE_COST, Row, median_ratio
 from benchmarks.sample_logs import filled, running, sample_log
 from benchmarks.workbench import scratch_store
 from ganger.api.app import create_app
-from ganger.api.clusters import Clusters, Existing
+from ganger.api.clusters import Clusters, ExistingCluster
 from ganger.domain.kube.kinds import NODE
 from ganger.history.history import events_of
 from ganger.store.engine import Store
@@ -95,7 +95,7 @@ def _with_model(clusters: Clusters) -> FastAPI:
     app.state.clusters = clusters
 
     @app.get("/history", response_model_exclude_unset=True)
-    def history(served: Existing) -> ModelledPage:
+    def history(served: ExistingCluster) -> ModelledPage:
         events = list(events_of(served.cluster.log, NODE, SUBJECT, limit=PAGE + 1))
         items = [
             {"hash": event.hash.hex(), "event": msgspec.json.decode(event.line)} for event in events[:PAGE]

@@ -1,1 +1,1 @@
-"""Who may ask what: tokens, the rights of each route, and signing in. Start with `guard.py`."""
+"""Authentication and authorization: tokens, each route's rights, signing in. Start with `guard.py`."""

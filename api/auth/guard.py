@@ -16,24 +16,24 @@ from starlette.routing import BaseRoute
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
 from ganger.api.access import (
-    ACCESS,
+    ACCESS_KEY,
     UNRESTRICTED,
     Authority,
     UserAccess,
-    access_of,
-    policy_of,
+    access_policy_of,
+    user_access_of,
 )
-from ganger.api.auth.rules import OPEN_PATHS, QUESTIONS_BY_POST, access_rules
-from ganger.api.auth.sign_in import is_page, refusal_page
-from ganger.api.auth.tokens import READING, token_in
-from ganger.api.cluster_prefix import KEY
-from ganger.api.errors import no_such_method, no_such_route, status_reply
+from ganger.api.auth.rules import OPEN_PATHS, READ_ONLY_POSTS, access_rules
+from ganger.api.auth.sign_in import is_ui_path, refusal_page
+from ganger.api.auth.tokens import READ_METHODS, extract_token
+from ganger.api.cluster_prefix import CLUSTER_KEY
+from ganger.api.errors import error_response, unknown_route_error, wrong_method_error
 from ganger.domain.errors import Forbidden, Refused
 
 RECHECK_US: Final = 1_000_000
 
 
-class Guard:
+class AuthGuard:
     """Passes to `app`, which has `routes`, the requests that the server's AccessPolicy allows."""
 
     def __init__(self, app: ASGIApp, routes: Sequence[BaseRoute]) -> None:
@@ -47,29 +47,31 @@ class Guard:
         try:
             answer = await self._admit(scope) if scope["type"] == "http" else self._app
         except Refused as refusal:
-            as_page = policy_of(scope).authority is not None and is_page(scope["path"])
-            answer = refusal_page(Request(scope), refusal) if as_page else status_reply(refusal)
+            as_page = access_policy_of(scope).authority is not None and is_ui_path(scope["path"])
+            answer = refusal_page(Request(scope), refusal) if as_page else error_response(refusal)
         await answer(scope, receive, send)
 
     async def _admit(self, scope: Scope) -> ASGIApp:
-        """What answers the request, whose access is then in `scope`. Raises a Refused."""
-        policy, answer = policy_of(scope), self._app
+        """Put the user's access into `scope`, and return the app that answers. Raises a Refused."""
+        policy, answer = access_policy_of(scope), self._app
         if policy.authority is None:
-            scope[ACCESS] = UNRESTRICTED
+            scope[ACCESS_KEY] = UNRESTRICTED
         else:
-            path, parameters = self._route_of(scope)
+            path, parameters = self._match_route(scope)
             if path in OPEN_PATHS:
                 return answer
             request = Request({**scope, "path_params": parameters})
-            scope[ACCESS] = await run_in_threadpool(self._authorize, policy.authority, request, path)
-            answer = partial(self._answer_user, policy.authority)
-        if scope["method"] not in READING and scope["path"] not in QUESTIONS_BY_POST:
+            scope[ACCESS_KEY] = await run_in_threadpool(self._authorize, policy.authority, request, path)
+            answer = partial(self._serve_authenticated, policy.authority)
+        if scope["method"] not in READ_METHODS and scope["path"] not in READ_ONLY_POSTS:
             policy.check_writable()
         return answer
 
-    async def _answer_user(self, authority: Authority, scope: Scope, receive: Receive, send: Send) -> None:
-        def check() -> None:
-            _access_by(authority, Request(scope)).require(*access_of(scope).granted())
+    async def _serve_authenticated(
+        self, authority: Authority, scope: Scope, receive: Receive, send: Send
+    ) -> None:
+        def recheck_rights() -> None:
+            _authenticate_request(authority, Request(scope)).require(*user_access_of(scope).granted_rights())
 
         async def send_uncached(message: Message) -> None:
             if message["type"] == "http.response.start":  # a cache would show it to other users
@@ -77,9 +79,9 @@ class Guard:
             await send(message)
 
         answer = partial(self._app, scope, receive)
-        await _answer_while_allowed(answer, send_uncached, check, policy_of(scope).now_us)
+        await _stream_while_authorized(answer, send_uncached, recheck_rights, access_policy_of(scope).now_us)
 
-    def _route_of(self, scope: Scope) -> tuple[str, dict[str, str]]:
+    def _match_route(self, scope: Scope) -> tuple[str, dict[str, str]]:
         """The path of the route that would answer, and the values of its parameters."""
         is_known = False
         for pattern, methods, path in self._routes:
@@ -87,10 +89,10 @@ class Guard:
                 if scope["method"] in methods:
                     return path, match.groupdict()
                 is_known = True
-        raise no_such_method() if is_known else no_such_route()
+        raise wrong_method_error() if is_known else unknown_route_error()
 
     def _authorize(self, authority: Authority, request: Request, path: str) -> UserAccess:
-        access = _access_by(authority, request)
+        access = _authenticate_request(authority, request)
         route = f"{'GET' if request.method == 'HEAD' else request.method} {path}"
         if route not in self._rules:
             raise Forbidden(f"forbidden: there is no right for {route}")
@@ -98,9 +100,9 @@ class Guard:
         return access
 
 
-def _access_by(authority: Authority, request: Request) -> UserAccess:
-    access = UserAccess(authority.account_of(token_in(request)))
-    access.require_cluster(request.scope.get(KEY, request.app.state.clusters.default))
+def _authenticate_request(authority: Authority, request: Request) -> UserAccess:
+    access = UserAccess(authority.authenticate(extract_token(request)))
+    access.require_cluster(request.scope.get(CLUSTER_KEY, request.app.state.clusters.default))
     return access
 
 
@@ -114,7 +116,7 @@ class _AccessEnded(Exception):
     """Stops the application. It has no handler for this error."""
 
 
-async def _answer_while_allowed(
+async def _stream_while_authorized(
     answer: Callable[[Send], Awaitable[None]],
     send: Send,
     check: Callable[[], None],
@@ -123,7 +125,7 @@ async def _answer_while_allowed(
     """Let `answer` use `send` until `check`, which has just passed, raises a Refused."""
     checked_at = now_us()
 
-    async def send_checked(message: Message) -> None:
+    async def send_if_authorized(message: Message) -> None:
         nonlocal checked_at
         if message.get("more_body") and now_us() - checked_at >= RECHECK_US:
             try:
@@ -134,6 +136,6 @@ async def _answer_while_allowed(
         await send(message)
 
     try:
-        await answer(send_checked)
+        await answer(send_if_authorized)
     except* _AccessEnded:
         await send({"type": "http.response.body", "body": b""})

@@ -1,6 +1,6 @@
 """Asks Kubernetes whose a token is (TokenReview), and what that user may do (SubjectAccessReview).
 
-Answers are kept for some seconds. Without an answer, a request is refused: an older one is never used.
+Answers are cached for some seconds. Without an answer, a request is refused: an older one is never used.
 Source: the delegated authentication and authorization of k8s.io/apiserver.
 """
 
@@ -15,7 +15,7 @@ from typing import Any, Final, Generic, TypeVar
 
 import msgspec
 
-from ganger.api.access import Account, PathRight, Right, Unauthorized, right_to_see
+from ganger.api.access import Account, PathRight, Right, Unauthorized, list_pods_right
 from ganger.api.errors import ServiceUnavailable
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import ClusterError, RequestRefused
@@ -25,11 +25,11 @@ from ganger.worker.clocks import steady_us
 
 Value = TypeVar("Value")
 
-KEEP_US: Final = 10_000_000
-MOST_TOKENS: Final = 4096
-MOST_RIGHTS: Final = 32_768
+CACHE_TTL_US: Final = 10_000_000
+MAX_CACHED_TOKENS: Final = 4096
+MAX_CACHED_RIGHTS: Final = 32_768
 CONNECTIONS: Final = 8
-PATIENCE_S: Final = 5
+TIMEOUT_S: Final = 5
 """Seconds to wait for a free connection, and then for the answer."""
 
 TOKEN_REVIEWS: Final = "/apis/authentication.k8s.io/v1/tokenreviews"
@@ -38,16 +38,16 @@ ACCESS_REVIEWS: Final = "/apis/authorization.k8s.io/v1/subjectaccessreviews"
 log = logging.getLogger("ganger.auth")
 
 
-class RecentAnswers(Generic[Value]):
-    """Keeps the `most` newest answers, each for `keep_us`. Any thread can use it."""
+class TtlCache(Generic[Value]):
+    """Caches the `most` newest values, each for `keep_us`. Any thread can use it."""
 
     def __init__(self, most: int, keep_us: int, now_us: Callable[[], int]) -> None:
         self._keep_us = keep_us
         self._now_us = now_us
         self._kept: BoundedStore[tuple[int, Value]] = BoundedStore(most)
 
-    def answer(self, question: Hashable, ask: Callable[[], Value]) -> Value:
-        """The recent answer to `question`, or that of `ask`. An error of `ask` is not kept."""
+    def get_or_compute(self, question: Hashable, ask: Callable[[], Value]) -> Value:
+        """Return the cached answer to `question`, or call `ask`. An error of `ask` is not cached."""
         now = self._now_us()
         known = self._kept.get(question)
         if known is not None and now < known[0]:
@@ -81,15 +81,15 @@ class _ReviewedAccount:
     cluster: str
     ask: Callable[[Right], bool]
 
-    def has(self, right: Right) -> bool:
+    def has_right(self, right: Right) -> bool:
         return self.ask(right)
 
-    def opens(self, cluster: str) -> bool:
+    def can_access_cluster(self, cluster: str) -> bool:
         return cluster == self.cluster
 
 
-class Reviews:
-    """The API server of `access` as an Authority. Its rights hold only in `cluster`: a namespace of the same
+class KubernetesAuthority:
+    """The API server of `access` as an Authority. Its rights apply only in `cluster`: a namespace of the same
     name in another cluster of the store may have other owners.
 
     A token must be for one of `audiences`; without any, for the API server itself.
@@ -105,18 +105,20 @@ class Reviews:
     ) -> None:
         self._audiences = audiences
         self._cluster = cluster
-        self._tokens = RecentAnswers[_ReviewStatus](MOST_TOKENS, KEEP_US, now_us)
-        self._rights = RecentAnswers[_ReviewStatus](MOST_RIGHTS, KEEP_US, now_us)
-        self._clients = [ApiClient(access, patience_s=PATIENCE_S) for _ in range(CONNECTIONS)]
+        self._tokens = TtlCache[_ReviewStatus](MAX_CACHED_TOKENS, CACHE_TTL_US, now_us)
+        self._rights = TtlCache[_ReviewStatus](MAX_CACHED_RIGHTS, CACHE_TTL_US, now_us)
+        self._clients = [ApiClient(access, patience_s=TIMEOUT_S) for _ in range(CONNECTIONS)]
         self._free: LifoQueue[ApiClient] = LifoQueue()
         for client in self._clients:
             self._free.put(client)
 
-    def check(self) -> None:
+    def check_reviews_allowed(self) -> None:
         """Raise ClusterError unless the API server answers both questions."""
         try:
-            self._post(TOKEN_REVIEWS, _token_review("none", self._audiences))
-            self._post(ACCESS_REVIEWS, _access_review(_UserInfo("system:anonymous"), right_to_see()))
+            self._post_review(TOKEN_REVIEWS, _token_review_body("none", self._audiences))
+            self._post_review(
+                ACCESS_REVIEWS, _access_review_body(_UserInfo("system:anonymous"), list_pods_right())
+            )
         except RequestRefused as error:
             if error.code != HTTPStatus.FORBIDDEN:
                 raise
@@ -127,27 +129,33 @@ class Reviews:
         for client in self._clients:
             client.close()
 
-    def account_of(self, token: str) -> Account:
-        status = self._status(self._tokens, TOKEN_REVIEWS, _token_review(token, self._audiences))
+    def authenticate(self, token: str) -> Account:
+        status = self._cached_review_status(
+            self._tokens, TOKEN_REVIEWS, _token_review_body(token, self._audiences)
+        )
         if not status.authenticated or not status.user.username:
             raise Unauthorized
         if self._audiences and set(self._audiences).isdisjoint(status.audiences):
             raise Unauthorized  # an authenticator that knows no audiences accepts the API server's tokens
-        return _ReviewedAccount(status.user.username, self._cluster, partial(self._allows, status.user))
+        return _ReviewedAccount(status.user.username, self._cluster, partial(self._is_allowed, status.user))
 
-    def _allows(self, user: _UserInfo, right: Right) -> bool:
-        return self._status(self._rights, ACCESS_REVIEWS, _access_review(user, right)).allowed
+    def _is_allowed(self, user: _UserInfo, right: Right) -> bool:
+        return self._cached_review_status(
+            self._rights, ACCESS_REVIEWS, _access_review_body(user, right)
+        ).allowed
 
-    def _status(self, recent: RecentAnswers[_ReviewStatus], path: str, review: bytes) -> _ReviewStatus:
-        try:  # a digest as the key has a fixed size, and holds no token
-            return recent.answer(sha256(review).digest(), partial(self._post, path, review))
+    def _cached_review_status(
+        self, recent: TtlCache[_ReviewStatus], path: str, review: bytes
+    ) -> _ReviewStatus:
+        try:  # a digest as the key has a fixed size, and contains no token
+            return recent.get_or_compute(sha256(review).digest(), partial(self._post_review, path, review))
         except ClusterError as error:
             log.warning("%s", error)
             raise ServiceUnavailable("rights cannot be checked now; see the server's log") from error
 
-    def _post(self, path: str, review: bytes) -> _ReviewStatus:
+    def _post_review(self, path: str, review: bytes) -> _ReviewStatus:
         try:
-            client = self._free.get(timeout=PATIENCE_S)
+            client = self._free.get(timeout=TIMEOUT_S)
         except Empty:
             raise ClusterError(f"all {CONNECTIONS} connections to the API server are busy") from None
         try:
@@ -156,16 +164,16 @@ class Reviews:
             self._free.put(client)
 
 
-def _token_review(token: str, audiences: tuple[str, ...]) -> bytes:
+def _token_review_body(token: str, audiences: tuple[str, ...]) -> bytes:
     spec = {"token": token, "audiences": audiences} if audiences else {"token": token}
-    return _encoded("authentication.k8s.io/v1", "TokenReview", spec)
+    return _encode_review("authentication.k8s.io/v1", "TokenReview", spec)
 
 
-def _access_review(user: _UserInfo, right: Right) -> bytes:
+def _access_review_body(user: _UserInfo, right: Right) -> bytes:
     field = "nonResourceAttributes" if isinstance(right, PathRight) else "resourceAttributes"
     spec = {"user": user.username, "uid": user.uid, "groups": user.groups, "extra": user.extra, field: right}
-    return _encoded("authorization.k8s.io/v1", "SubjectAccessReview", spec)
+    return _encode_review("authorization.k8s.io/v1", "SubjectAccessReview", spec)
 
 
-def _encoded(api_version: str, kind: str, spec: dict[str, Any]) -> bytes:
+def _encode_review(api_version: str, kind: str, spec: dict[str, Any]) -> bytes:
     return msgspec.json.encode({"apiVersion": api_version, "kind": kind, "spec": spec})

@@ -1,4 +1,4 @@
-"""Signing in to the pages, and out. The cookie holds the token itself, so the server keeps no sessions."""
+"""Signing in to the pages, and out. The cookie contains the token, so the server stores no sessions."""
 
 import re
 from typing import Final
@@ -8,48 +8,48 @@ from fastapi import APIRouter, Depends, Request
 from fastapi.responses import RedirectResponse, Response
 from starlette.concurrency import run_in_threadpool
 
-from ganger.api.access import Authority, Unauthorized, policy_of
-from ganger.api.auth.reviews import Reviews
-from ganger.api.auth.tokens import COOKIE, NoToken, well_formed
+from ganger.api.access import Authority, Unauthorized, access_policy_of
+from ganger.api.auth.reviews import KubernetesAuthority
+from ganger.api.auth.tokens import COOKIE, NoToken, parse_token
 from ganger.api.bodies import read_body
-from ganger.api.errors import no_such_route
+from ganger.api.errors import unknown_route_error
 from ganger.api.pages.links import ROOT, Links
-from ganger.api.pages.templating import html
+from ganger.api.pages.templating import html_response
 from ganger.domain.errors import BadRequest, Refused
 from ganger.worker.error_status import status_code
 
-LONGEST_TOKEN: Final = 4000
+MAX_TOKEN_BYTES: Final = 4000
 """Browsers drop a cookie of more than 4096 bytes."""
 
 _OWN_PAGE: Final = re.compile(rf"(/clusters/[a-z0-9][a-z0-9.-]*)?{ROOT}(/\w[\w.%:-]*)*(\?[!-~]*)?", re.ASCII)
 
 
-def _authority(request: Request) -> Authority:
+def _require_authority(request: Request) -> Authority:
     """Raises NotFound on a server that asks for no token."""
-    authority = policy_of(request).authority
+    authority = access_policy_of(request).authority
     if authority is None:
-        raise no_such_route()
+        raise unknown_route_error()
     return authority
 
 
-router = APIRouter(prefix=ROOT, include_in_schema=False, dependencies=[Depends(_authority)])
+router = APIRouter(prefix=ROOT, include_in_schema=False, dependencies=[Depends(_require_authority)])
 
 
 @router.get("/sign-in")
 def sign_in_form(request: Request) -> Response:
     """The form for a token."""
-    return _form(request, Links(request, None).to())
+    return _render_form(request, Links(request, None).to())
 
 
 @router.post("/sign-in")
 async def sign_in(request: Request) -> Response:
     """Keep a valid token in the cookie, and redirect to the page that the user wanted."""
-    form = dict(parse_qsl((await read_body(request))[: 8 * LONGEST_TOKEN].decode(errors="replace")))
+    form = dict(parse_qsl((await read_body(request))[: 8 * MAX_TOKEN_BYTES].decode(errors="replace")))
     wanted = form["next"] if _OWN_PAGE.fullmatch(form.get("next", "")) else ROOT
     try:
-        token = await run_in_threadpool(_accepted, _authority(request), form.get("token", ""))
+        token = await run_in_threadpool(_validate_token, _require_authority(request), form.get("token", ""))
     except Refused as refusal:
-        return _form(request, wanted, refusal)
+        return _render_form(request, wanted, refusal)
     reply = RedirectResponse(wanted, status_code=303)
     reply.set_cookie(COOKIE, token, httponly=True, samesite="lax", secure=_is_https(request))
     return reply
@@ -58,7 +58,7 @@ async def sign_in(request: Request) -> Response:
 @router.get("/sign-out")
 def sign_out_form() -> Response:
     """The button that signs out."""
-    return _page("Sign out", None, wanted=None)
+    return _render_page("Sign out", None, wanted=None)
 
 
 @router.post("/sign-out")
@@ -69,23 +69,22 @@ def sign_out(request: Request) -> Response:
     return reply
 
 
-def is_page(path: str) -> bool:
-    """Whether `path` is of a web page."""
+def is_ui_path(path: str) -> bool:
     return path in ("/", ROOT) or path.startswith(f"{ROOT}/")
 
 
 def refusal_page(request: Request, refusal: Refused) -> Response:
-    """What is shown instead of a page: the reason, and the form for a token."""
+    """Render the page that replaces a refused one: the reason, and the form for a token."""
     page = Links(request, None).to(quote(request.scope["path"].removeprefix(ROOT).rstrip("/")))
     query = request.scope["query_string"].decode(errors="replace")
-    return _form(request, f"{page}?{query}" if query else page, refusal)
+    return _render_form(request, f"{page}?{query}" if query else page, refusal)
 
 
-def _accepted(authority: Authority, text: str) -> str:
-    if len(text) > LONGEST_TOKEN:
-        raise BadRequest(f"token: Too long: may not be more than {LONGEST_TOKEN} bytes, to fit in a cookie")
-    token = well_formed(text)
-    authority.account_of(token)
+def _validate_token(authority: Authority, text: str) -> str:
+    if len(text) > MAX_TOKEN_BYTES:
+        raise BadRequest(f"token: Too long: may not be more than {MAX_TOKEN_BYTES} bytes, to fit in a cookie")
+    token = parse_token(text)
+    authority.authenticate(token)
     return token
 
 
@@ -94,15 +93,20 @@ def _is_https(request: Request) -> bool:
     return request.url.scheme == "https" or request.headers.get("origin", "").startswith("https://")
 
 
-def _form(request: Request, wanted: str, refusal: Refused | None = None) -> Response:
+def _render_form(request: Request, wanted: str, refusal: Refused | None = None) -> Response:
     title = "Sign in" if refusal is None or isinstance(refusal, Unauthorized) else "Not shown"
-    return _page(title, refusal, wanted=wanted, of_kubernetes=isinstance(_authority(request), Reviews))
+    return _render_page(
+        title,
+        refusal,
+        wanted=wanted,
+        of_kubernetes=isinstance(_require_authority(request), KubernetesAuthority),
+    )
 
 
-def _page(title: str, refusal: Refused | None, **values: object) -> Response:
+def _render_page(title: str, refusal: Refused | None, **values: object) -> Response:
     error = "" if refusal is None or isinstance(refusal, NoToken) else str(refusal)
     code = 200 if refusal is None else status_code(refusal)
-    page = html("sign_in.html", {"title": title, "error": error, "root": ROOT, **values}, code=code)
+    page = html_response("sign_in.html", {"title": title, "error": error, "root": ROOT, **values}, code=code)
     # With `no-referrer` a form is sent with `Origin: null`, and refused as that of another site.
     page.headers["Referrer-Policy"] = "same-origin"
     if isinstance(refusal, Unauthorized):

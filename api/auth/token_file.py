@@ -12,7 +12,7 @@ import yaml
 from msgspec import Meta, structs
 
 from ganger.api.access import Account, PathRight, Right, Unauthorized
-from ganger.api.auth.rules import QUESTIONS_BY_POST, READER_PATHS
+from ganger.api.auth.rules import READ_ONLY_POSTS, READER_PATHS
 from ganger.api.errors import ServiceUnavailable
 from ganger.domain.admission.encodings import as_utf8
 from ganger.domain.errors import GangerError
@@ -27,10 +27,10 @@ from ganger.domain.kube.kinds import (
 from ganger.worker.clocks import wall_us
 
 _ALL: Final = "*"
-_SHARED: Final = tuple(
+_SHARED_RESOURCES: Final = tuple(
     kind.plural for kind in (NODE, PRIORITY_CLASS, STORAGE_CLASS, DEVICE_CLASS, RESOURCE_SLICE)
 )
-"""What readers of any namespace may read."""
+"""The resources that readers of any namespace may read."""
 
 _Name = Annotated[str, Meta(pattern=r"^[^\x00-\x1f]+\Z")]
 
@@ -51,19 +51,19 @@ class _TokenEntry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     expires: Annotated[datetime, Meta(tz=True)] | None = None
     clusters: Annotated[frozenset[_Name], Meta(min_length=1)] = frozenset()
 
-    def has(self, right: Right) -> bool:
-        reads = _only_reads(right)
+    def has_right(self, right: Right) -> bool:
+        reads = _is_read_only(right)
         if not reads and not self.write:
             return False
         if _ALL in self.namespaces:
             return True
         if isinstance(right, PathRight):
             return reads and right.path in READER_PATHS
-        if right.resource in _SHARED:
+        if right.resource in _SHARED_RESOURCES:
             return reads
         return right.namespace in self.namespaces and (reads or right.resource != NAMESPACE.plural)
 
-    def opens(self, cluster: str) -> bool:
+    def can_access_cluster(self, cluster: str) -> bool:
         return cluster in self.clusters or _ALL in self.clusters
 
 
@@ -74,7 +74,7 @@ class _TokenList(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class TokenFile:
     """The Authority in the file at `path`, for a server of `cluster`. Raises BadTokenFile.
 
-    A change of the file holds from the next request on. While the file is not valid, no token is accepted.
+    A change of the file applies from the next request on. While the file is not valid, no token is accepted.
     """
 
     def __init__(self, path: Path, cluster: str, now_us: Callable[[], int] = wall_us) -> None:
@@ -82,11 +82,11 @@ class TokenFile:
         self._cluster = cluster
         self._now_us = now_us
         self._parsed: tuple[bytes | None, dict[bytes, _TokenEntry]] = (None, {})
-        self._entries()
+        self._load_entries()
 
-    def account_of(self, token: str) -> Account:
+    def authenticate(self, token: str) -> Account:
         try:
-            entry = self._entries().get(_digest(token))
+            entry = self._load_entries().get(_hash_token(token))
         except BadTokenFile as error:
             log.warning("%s", error)
             raise ServiceUnavailable("tokens cannot be checked now; see the server's log") from error
@@ -94,11 +94,11 @@ class TokenFile:
             raise Unauthorized
         return entry
 
-    def _entries(self) -> dict[bytes, _TokenEntry]:
-        known, entries = self._parsed
+    def _load_entries(self) -> dict[bytes, _TokenEntry]:
+        last_content, entries = self._parsed
         try:
             content = self._path.read_bytes()
-            if content != known:
+            if content != last_content:
                 entries = self._parse(content)
                 self._parsed = content, entries
         except OSError as error:
@@ -114,19 +114,19 @@ class TokenFile:
     def _parse(self, content: bytes) -> dict[bytes, _TokenEntry]:
         entries = {}
         for index, entry in enumerate(msgspec.convert(yaml.safe_load(as_utf8(content)), _TokenList).tokens):
-            digest = _digest(entry.token)
+            digest = _hash_token(entry.token)
             if digest in entries:
                 raise BadTokenFile(f"{self._path}: tokens[{index}].token: must differ from all other tokens")
             entries[digest] = structs.replace(entry, clusters=entry.clusters or frozenset([self._cluster]))
         return entries
 
 
-def _digest(token: str) -> bytes:
-    """The key by which a token is looked up, so that the time of a comparison says nothing about tokens."""
+def _hash_token(token: str) -> bytes:
+    """Return the lookup key of a token, so that the time of a comparison reveals nothing about tokens."""
     return hashlib.sha256(token.encode()).digest()
 
 
-def _only_reads(right: Right) -> bool:
+def _is_read_only(right: Right) -> bool:
     if isinstance(right, PathRight):
-        return right.verb == "get" or right.path in QUESTIONS_BY_POST
+        return right.verb == "get" or right.path in READ_ONLY_POSTS
     return right.verb in ("get", "list", "watch") or right.subresource == "whatif"

@@ -1,4 +1,4 @@
-"""Where a request has its token: in `Authorization`, or in the cookie of the pages."""
+"""Reads the token of a request from `Authorization`, or from the cookie of the pages."""
 
 import re
 from typing import Final
@@ -8,7 +8,7 @@ from starlette.requests import Request
 from ganger.api.access import Unauthorized
 
 COOKIE: Final = "ganger-token"
-READING: Final = ("GET", "HEAD")
+READ_METHODS: Final = ("GET", "HEAD")
 
 _TOKEN: Final = re.compile(r"[!-~]{1,16384}")
 
@@ -17,20 +17,20 @@ class NoToken(Unauthorized):
     """The request has no token at all."""
 
 
-def token_in(request: Request) -> str:
+def extract_token(request: Request) -> str:
     """The token of `request`. Raises Unauthorized.
 
     A browser adds the cookie by itself. So it counts only for reading, which is all that the pages do.
     """
     scheme, _, token = request.headers.get("authorization", "").partition(" ")
     if scheme.lower() == "bearer":
-        return well_formed(token)
-    if request.method in READING and COOKIE in request.cookies:
-        return well_formed(request.cookies[COOKIE])
+        return parse_token(token)
+    if request.method in READ_METHODS and COOKIE in request.cookies:
+        return parse_token(request.cookies[COOKIE])
     raise NoToken("this server needs a token")
 
 
-def well_formed(text: str) -> str:
+def parse_token(text: str) -> str:
     """`text` without spaces around it. Raises Unauthorized if it cannot be a token."""
     if not _TOKEN.fullmatch(token := text.strip()):
         raise Unauthorized

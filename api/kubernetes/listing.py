@@ -14,7 +14,7 @@ from typing import Any
 
 import msgspec
 
-from ganger.api.errors import bad_value
+from ganger.api.errors import bad_value_error
 from ganger.domain.admission import label_selectors
 from ganger.domain.admission.label_selectors import LabelSelector, SelectorRequirement, selects
 from ganger.domain.errors import BadRequest
@@ -60,40 +60,40 @@ _FIELDS = {
 }
 
 _DEFAULTS = {"spec.unschedulable": "false"}
-_STANDS_FOR = {"source": "reportingComponent"}
+_FIELD_ALIASES = {"source": "reportingComponent"}
 """Fields whose value is that of another one: an Event of the newer API has no source."""
 
 
-def parse_labels(text: str) -> LabelSelector:
+def parse_label_selector(text: str) -> LabelSelector:
     """The label selector in `text`; an empty one selects everything. Raises BadRequest."""
     try:
         return label_selectors.parse_labels(text)
     except ValueError as error:
-        raise bad_value("labelSelector", text, str(error)) from error
+        raise bad_value_error("labelSelector", text, str(error)) from error
 
 
-def parse_fields(text: str, kind: str) -> FieldSelector:
+def parse_field_selector(text: str, kind: str) -> FieldSelector:
     """The field selector in `text` for objects of `kind` (`Pod`, `Event.events.k8s.io`).
 
     Raises BadRequest, also for unknown fields.
     """
-    return tuple(_field_requirement(part, text, kind) for part in text.split(",") if part)
+    return tuple(_parse_field_requirement(part, text, kind) for part in text.split(",") if part)
 
 
-def selects_fields(selector: FieldSelector, manifest: Mapping[str, Any]) -> bool:
+def matches_field_selector(selector: FieldSelector, manifest: Mapping[str, Any]) -> bool:
     """Whether the fields of `manifest` meet every requirement; a missing field counts as empty."""
-    return all(requirement.test(_field(manifest, requirement.key)) for requirement in selector)
+    return all(requirement.test(_field_value(manifest, requirement.key)) for requirement in selector)
 
 
-def only_value(selector: FieldSelector, key: str) -> str | None:
+def required_field_value(selector: FieldSelector, key: str) -> str | None:
     """The value that the field `key` must have, None if it may have several."""
     return next((each.only for each in selector if each.key == key and each.only is not None), None)
 
 
-def _field_requirement(part: str, text: str, kind: str) -> SelectorRequirement:
+def _parse_field_requirement(part: str, text: str, kind: str) -> SelectorRequirement:
     match = _FIELD.fullmatch(part.strip())
     if match is None:
-        raise bad_value("fieldSelector", text, f"invalid selector: {part!r}; can't understand {part!r}")
+        raise bad_value_error("fieldSelector", text, f"invalid selector: {part!r}; can't understand {part!r}")
     key, value, wanted = match["key"], match["value"], match["operator"] != "!="
     known = _FIELDS.get(kind, _COMMON_FIELDS)
     if key not in known:
@@ -103,9 +103,9 @@ def _field_requirement(part: str, text: str, kind: str) -> SelectorRequirement:
     )
 
 
-def _field(manifest: Mapping[str, Any], path: str) -> str:
+def _field_value(manifest: Mapping[str, Any], path: str) -> str:
     value: Any = manifest
-    for name in _STANDS_FOR.get(path, path).split("."):
+    for name in _FIELD_ALIASES.get(path, path).split("."):
         value = value.get(name) if isinstance(value, Mapping) else None
     if value is None:
         return _DEFAULTS.get(path, "")
@@ -122,7 +122,7 @@ class Selection:
     fields: FieldSelector = ()
 
 
-class Continue(msgspec.Struct, frozen=True):
+class ContinueToken(msgspec.Struct, frozen=True):
     """Where the next page begins: after `key`, with the objects as of `position` at the time `now` (µs)."""
 
     position: int
@@ -136,31 +136,32 @@ class ListPage:
 
     items: list[dict[str, Any]]
     position: int
-    resume: Continue | None = None
+    resume: ContinueToken | None = None
     remaining: int | None = None
 
 
-def is_selected(selection: Selection, shown: Mapping[str, Any]) -> bool:
+def matches_selection(selection: Selection, shown: Mapping[str, Any]) -> bool:
     """Whether `selection` has the object `shown`, which is of its kind."""
     metadata = shown["metadata"]
     return (
         selection.namespace in (None, metadata.get("namespace"))
         and selects(selection.labels, metadata.get("labels") or {})
-        and selects_fields(selection.fields, shown)
+        and matches_field_selector(selection.fields, shown)
     )
 
 
-def encode_continue(resume: Continue) -> str:
-    """The `continue` token for the next page."""
+def encode_continue_token(resume: ContinueToken) -> str:
     return base64.urlsafe_b64encode(msgspec.json.encode(resume)).decode().rstrip("=")
 
 
-def decode_continue(token: str) -> Continue:
-    """The inverse of `encode_continue`. Raises BadRequest for any other text."""
+def decode_continue_token(token: str) -> ContinueToken:
+    """Raises BadRequest for any text that is not from `encode_continue_token`."""
     try:
-        return msgspec.json.decode(base64.urlsafe_b64decode(token + "=" * (-len(token) % 4)), type=Continue)
+        return msgspec.json.decode(
+            base64.urlsafe_b64decode(token + "=" * (-len(token) % 4)), type=ContinueToken
+        )
     except (binascii.Error, ValueError, msgspec.DecodeError) as error:
-        raise bad_value("continue", token, "must be the token of an earlier page") from error
+        raise bad_value_error("continue", token, "must be the token of an earlier page") from error
 
 
 def list_objects(
@@ -170,14 +171,14 @@ def list_objects(
     state: State | None = None,
     now: int | None = None,
     limit: int | None = None,
-    resume: Continue | None = None,
+    resume: ContinueToken | None = None,
 ) -> ListPage:
     """A page of the selected objects, now or in `state` at `now`, from `resume` on."""
     if now is None:
         now = cluster.clock.now() if state is None else state.at
     after = "" if resume is None else resume.key
-    records, counts, position = _candidates(cluster, selection, state, now, after)
-    shown = _selected(cluster, selection, records, counts)
+    records, counts, position = _candidate_records(cluster, selection, state, now, after)
+    shown = _selected_manifests(cluster, selection, records, counts)
     if limit is None:
         return ListPage(list(shown), position)
     items = list(islice(shown, limit))
@@ -186,10 +187,12 @@ def list_objects(
     last = items[-1]["metadata"]
     key = selection.kind.key_of(last.get("namespace"), last["name"])
     filtered = selection.labels or selection.fields
-    return ListPage(items, position, Continue(position, key, now), None if filtered else len(records) - limit)
+    return ListPage(
+        items, position, ContinueToken(position, key, now), None if filtered else len(records) - limit
+    )
 
 
-def _candidates(
+def _candidate_records(
     cluster: Cluster, selection: Selection, state: State | None, now: int, after: str
 ) -> tuple[list[Visible], Mapping[str, BudgetCounts], int]:
     """Copies of the records that may be selected, their counts, and the position that both are as of.
@@ -197,27 +200,27 @@ def _candidates(
     Copies, so that the worker need not wait while their manifests are read.
     """
     if state is not None:
-        return *_records(cluster, state, now, selection, after), state.position
+        return *_copy_matching_records(cluster, state, now, selection, after), state.position
     with cluster.lock:
         cluster.refresh()
-        return *_records(cluster, None, now, selection, after), cluster.state.position
+        return *_copy_matching_records(cluster, None, now, selection, after), cluster.state.position
 
 
-def _records(
+def _copy_matching_records(
     cluster: Cluster, state: State | None, now: int, selection: Selection, after: str
 ) -> tuple[list[Visible], Mapping[str, BudgetCounts]]:
     prefix = "" if selection.namespace is None else f"{selection.namespace}/"
     then = state or cluster.state
-    found = [
+    records = [
         copy.copy(cluster.record_as_of(record, state, now))
         for key, record in visible_records_of(then, selection.kind.name).items()
-        if key > after and key.startswith(prefix) and _may_match(selection.fields, record)
+        if key > after and key.startswith(prefix) and _may_match_fields(selection.fields, record)
     ]
-    found.sort(key=lambda record: record.key)
-    return found, pdb_statuses_of(then, selection.kind.name, [record.key for record in found])
+    records.sort(key=lambda record: record.key)
+    return records, pdb_statuses_of(then, selection.kind.name, [record.key for record in records])
 
 
-def _may_match(fields: FieldSelector, record: Visible) -> bool:
+def _may_match_fields(fields: FieldSelector, record: Visible) -> bool:
     """False if a field of the record shows that the object is not selected."""
     for requirement in fields:
         match requirement.key:
@@ -234,11 +237,11 @@ def _may_match(fields: FieldSelector, record: Visible) -> bool:
     return True
 
 
-def _selected(
+def _selected_manifests(
     cluster: Cluster, selection: Selection, records: list[Visible], counts: Mapping[str, BudgetCounts]
 ) -> Iterator[dict[str, Any]]:
     for shown in cluster.render_records(records, counts):
-        if is_selected(selection, shown):
+        if matches_selection(selection, shown):
             yield shown
 
 

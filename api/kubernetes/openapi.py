@@ -30,7 +30,7 @@ _METHODS = {
     "patch": "patch",
     "update": "put",
 }
-_OF_LISTS = ("create", "deletecollection", "list")
+_COLLECTION_VERBS = ("create", "deletecollection", "list")
 _PARAMETERS = {
     "create": ("dryRun", "fieldManager", "fieldValidation"),
     "delete": ("dryRun", "gracePeriodSeconds", "propagationPolicy"),
@@ -61,50 +61,53 @@ _BODIES = {
 
 
 @cache
-def index() -> dict[str, Any]:
+def v3_index() -> dict[str, Any]:
     """The paths of the documents, by API group and version."""
     return {
-        "paths": {path: {"serverRelativeURL": _address(path, found)} for path, found in _documents().items()}
+        "paths": {
+            path: {"serverRelativeURL": _document_url(path, found)}
+            for path, found in _v3_documents_by_path().items()
+        }
     }
 
 
-def document(path: str) -> dict[str, Any] | None:
+def v3_document(path: str) -> dict[str, Any] | None:
     """The document of the group and version at `path` (`api/v1`, `apis/policy/v1`); None if there is none."""
-    return _documents().get(path)
+    return _v3_documents_by_path().get(path)
 
 
 @cache
-def _documents() -> dict[str, dict[str, Any]]:
+def _v3_documents_by_path() -> dict[str, dict[str, Any]]:
     served: dict[str, list[Resource]] = {}
     for resource in all_resources():
         served.setdefault(resource.root.removeprefix("/"), []).append(resource)
-    return {path: _document(resources) for path, resources in served.items()}
+    return {path: _build_v3_document(resources) for path, resources in served.items()}
 
 
-def _document(served: list[Resource]) -> dict[str, Any]:
+def _build_v3_document(served: list[Resource]) -> dict[str, Any]:
     paths: dict[str, dict[str, Any]] = {}
     for resource in served:
         for verb in filter(_METHODS.get, resource.verbs):
-            place = resource.collection if verb in _OF_LISTS else resource.item
-            paths.setdefault(place, {})[_METHODS[verb]] = _operation(resource, verb)
+            place = resource.collection if verb in _COLLECTION_VERBS else resource.item
+            paths.setdefault(place, {})[_METHODS[verb]] = _build_operation(resource, verb)
     return {
         "openapi": "3.0.0",
         "info": {"title": "ganger", "version": VERSION},
         "paths": paths,
-        "components": {"schemas": {_schema_name(each): _schema(each) for each in served}},
+        "components": {"schemas": {_schema_name(each): _resource_schema(each) for each in served}},
     }
 
 
 @cache
-def version_2() -> dict[str, Any]:
-    """The document of version 2, for all API groups."""
-    documents = list(_documents().values())
+def v2_document() -> dict[str, Any]:
+    """Return the one OpenAPI 2 document, for all API groups."""
+    documents = list(_v3_documents_by_path().values())
     paths = {path: operations for each in documents for path, operations in each["paths"].items()}
     return {
         "swagger": "2.0",
         "info": documents[0]["info"],
         "paths": {
-            path: {method: _in_version_2(operation) for method, operation in operations.items()}
+            path: {method: _operation_to_v2(operation) for method, operation in operations.items()}
             for path, operations in paths.items()
         },
         "definitions": {
@@ -113,7 +116,7 @@ def version_2() -> dict[str, Any]:
     }
 
 
-def _in_version_2(operation: dict[str, Any]) -> dict[str, Any]:
+def _operation_to_v2(operation: dict[str, Any]) -> dict[str, Any]:
     body = operation.get("requestBody")
     older = {name: value for name, value in operation.items() if name != "requestBody"}
     older["parameters"] = [
@@ -127,17 +130,17 @@ def _in_version_2(operation: dict[str, Any]) -> dict[str, Any]:
     return older
 
 
-def _address(path: str, found: dict[str, Any]) -> str:
+def _document_url(path: str, content: dict[str, Any]) -> str:
     """The URL of a document, with its hash, so that clients can cache it."""
-    digest = hashlib.sha256(msgspec.json.encode(found)).hexdigest()
+    digest = hashlib.sha256(msgspec.json.encode(content)).hexdigest()
     return f"{ROOT}/{path}?hash={digest}"
 
 
-def _operation(resource: Resource, verb: str) -> dict[str, Any]:
+def _build_operation(resource: Resource, verb: str) -> dict[str, Any]:
     scope = "Namespaced" if resource.kind.namespaced else ""
     operation: dict[str, Any] = {
         "operationId": f"{verb}{resource.version.capitalize()}{scope}{resource.kind.name}",
-        "parameters": list(_parameters(resource, verb)),
+        "parameters": list(_operation_parameters(resource, verb)),
         "responses": {"200": {"description": "OK"}},
         "x-kubernetes-action": verb,
         "x-kubernetes-group-version-kind": _group_version_kind(resource),
@@ -148,9 +151,9 @@ def _operation(resource: Resource, verb: str) -> dict[str, Any]:
     return operation
 
 
-def _parameters(resource: Resource, verb: str) -> Iterator[dict[str, Any]]:
+def _operation_parameters(resource: Resource, verb: str) -> Iterator[dict[str, Any]]:
     in_path = ["namespace"] if resource.kind.namespaced else []
-    if verb not in _OF_LISTS:
+    if verb not in _COLLECTION_VERBS:
         in_path.append("name")
     for name in in_path:
         yield {"name": name, "in": "path", "required": True, "schema": {"type": "string"}}
@@ -163,7 +166,7 @@ def _schema_name(resource: Resource) -> str:
     return f"io.k8s.api.{group}.{resource.version}.{resource.kind.name}"
 
 
-def _schema(resource: Resource) -> dict[str, Any]:
+def _resource_schema(resource: Resource) -> dict[str, Any]:
     text = {"type": "string"}
     return {
         "type": "object",

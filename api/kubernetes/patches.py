@@ -12,9 +12,9 @@ from fastapi import Request
 from jsonpatch import JsonPatch, JsonPatchException
 from jsonpointer import JsonPointer, JsonPointerException
 
-from ganger.api.bodies import LIMIT, media_type_of, read_body, unknown_format
+from ganger.api.bodies import MAX_BODY_BYTES, media_type_error, media_type_of, read_body
 from ganger.api.errors import RequestEntityTooLarge
-from ganger.api.kubernetes.strategic_merge import rules_of, strategic_merge
+from ganger.api.kubernetes.strategic_merge import merge_rules_of, strategic_merge
 from ganger.domain.admission.documents import read_value
 from ganger.domain.admission.nesting import is_too_deep
 from ganger.domain.errors import BadRequest, FieldError, Invalid
@@ -28,7 +28,7 @@ PATCH_TYPES: Final = (JSON_PATCH, MERGE_PATCH, STRATEGIC_MERGE_PATCH)
 _APPLY: Final = ("application/apply-patch+yaml", "application/apply-patch+cbor")
 _NO_APPLY: Final = " (ganger has no server-side apply, since it does not track field ownership)"
 
-MOST_OPERATIONS: Final = 10_000
+MAX_OPERATIONS: Final = 10_000
 """Most operations of one JSON patch, as in Kubernetes."""
 
 Change: TypeAlias = Callable[[dict[str, Any]], Any]
@@ -50,25 +50,24 @@ async def read_patch(request: Request, kind: Kind) -> Patch:
     """
     media_type = media_type_of(request)
     if media_type not in PATCH_TYPES:
-        raise unknown_format(PATCH_TYPES, _NO_APPLY if media_type in _APPLY else "")
+        raise media_type_error(PATCH_TYPES, _NO_APPLY if media_type in _APPLY else "")
     body = await read_body(request)
-    change = _change(read_value(body, "error decoding patch"), media_type, kind)
+    change = _parse_patch(read_value(body, "error decoding patch"), media_type, kind)
     return Patch(body.decode("utf-8-sig"), change)
 
 
-def _change(patch: Any, media_type: str, kind: Kind) -> Change:
+def _parse_patch(patch: Any, media_type: str, kind: Kind) -> Change:
     if media_type == JSON_PATCH:
-        return _json_patch(patch)
+        return _parse_json_patch(patch)
     if not isinstance(patch, dict):
         raise BadRequest("error decoding patch: it must be an object")
     if media_type == MERGE_PATCH:
-        return lambda current: merge_patch(current, patch)
-    rules = rules_of(kind)
+        return lambda current: apply_merge_patch(current, patch)
+    rules = merge_rules_of(kind)
     return lambda current: strategic_merge(current, patch, rules)
 
 
-def merge_patch(current: Any, patch: Any) -> Any:
-    """`current` after a JSON merge patch."""
+def apply_merge_patch(current: Any, patch: Any) -> Any:
     if not isinstance(patch, Mapping):
         return patch
     merged = dict(current) if isinstance(current, Mapping) else {}
@@ -76,26 +75,26 @@ def merge_patch(current: Any, patch: Any) -> Any:
         if value is None:
             merged.pop(name, None)
         else:
-            merged[name] = merge_patch(merged.get(name), value)
+            merged[name] = apply_merge_patch(merged.get(name), value)
     return merged
 
 
-def _json_patch(patch: Any) -> Change:
+def _parse_json_patch(patch: Any) -> Change:
     """The change that a JSON patch makes. Raises BadRequest if it is not a list of operations."""
     if not isinstance(patch, list):
         raise BadRequest("error decoding patch: it must be a list of operations")
-    if len(patch) > MOST_OPERATIONS:
+    if len(patch) > MAX_OPERATIONS:
         raise RequestEntityTooLarge(
-            f"The allowed maximum operations in a JSON patch is {MOST_OPERATIONS}, got {len(patch)}"
+            f"The allowed maximum operations in a JSON patch is {MAX_OPERATIONS}, got {len(patch)}"
         )
     try:
         operations = [JsonPatch([operation]) for operation in patch]
     except (JsonPatchException, JsonPointerException) as error:
         raise BadRequest(f"error decoding patch: {error}") from error
-    return lambda current: _operated(current, operations)
+    return lambda current: _apply_json_patch(current, operations)
 
 
-def _operated(current: dict[str, Any], operations: list[JsonPatch]) -> Any:
+def _apply_json_patch(current: dict[str, Any], operations: list[JsonPatch]) -> Any:
     patched: Any = current
     copied = 0
     try:
@@ -104,27 +103,26 @@ def _operated(current: dict[str, Any], operations: list[JsonPatch]) -> Any:
             if step["op"] == "copy" and isinstance(
                 step.get("from"), str
             ):  # other faults are found when it is applied
-                copied += _size(JsonPointer(step["from"]).resolve(patched))
-                if copied > LIMIT:
-                    raise _does_not_apply(f"its copies have more than {LIMIT} bytes")
+                copied += _json_size(JsonPointer(step["from"]).resolve(patched))
+                if copied > MAX_BODY_BYTES:
+                    raise _patch_failed_error(f"its copies have more than {MAX_BODY_BYTES} bytes")
             patched = operation.apply(patched, in_place=index > 0)
     except (JsonPatchException, JsonPointerException) as error:
-        raise _does_not_apply(str(error)) from error
+        raise _patch_failed_error(str(error)) from error
     if is_too_deep(patched):
-        raise _does_not_apply("the object would be nested too deep")
+        raise _patch_failed_error("the object would be nested too deep")
     return patched
 
 
-def _size(value: Any) -> int:
+def _json_size(value: Any) -> int:
     """About how many characters `value` has as JSON."""
     if is_too_deep(value):
-        raise _does_not_apply("the object would be nested too deep")
+        raise _patch_failed_error("the object would be nested too deep")
     return len(json.dumps(value, default=str))
 
 
-def _does_not_apply(why: str) -> Invalid:
-    """The refusal of a patch that cannot be applied. Kubernetes' text lacks the reason, which is in the
-    causes."""
+def _patch_failed_error(why: str) -> Invalid:
+    """Build the error with Kubernetes' text, which lacks the reason; `why` is in the causes."""
     return Invalid(
         "the server rejected our request due to an error in our request",
         causes=[FieldError("UnexpectedServerResponse", why, "")],

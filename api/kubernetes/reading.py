@@ -7,18 +7,18 @@ from typing import Any, Final, NamedTuple
 
 from pydantic import BaseModel, Field
 
-from ganger.api.errors import bad_value
+from ganger.api.errors import bad_value_error
 from ganger.api.kubernetes.listing import (
     ListPage,
     Selection,
-    decode_continue,
-    encode_continue,
+    decode_continue_token,
+    encode_continue_token,
     list_objects,
-    parse_fields,
-    parse_labels,
+    parse_field_selector,
+    parse_label_selector,
 )
 from ganger.api.kubernetes.resource import Resource
-from ganger.api.queries import AT, MOST_INT64, check_reached, moment
+from ganger.api.url_parameters import AT_HELP, MAX_INT64, check_not_future, parse_moment
 from ganger.domain.admission import faults
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import Kind, not_found
@@ -45,7 +45,7 @@ class Selectors(BaseModel):
 class GetQuery(BaseModel):
     """The parameters of a GET of one object."""
 
-    at: str | None = Field(None, description=AT)
+    at: str | None = Field(None, description=AT_HELP)
     resource_version: str | None = Field(
         None, alias="resourceVersion", description="the answer is as of this position or a later one"
     )
@@ -57,7 +57,7 @@ class ListQuery(GetQuery, Selectors):
     resource_version_match: str | None = Field(
         None, alias="resourceVersionMatch", description="`Exact`: as of that position; else `NotOlderThan`"
     )
-    limit: int = Field(0, ge=0, le=MOST_INT64, description="at most so many; 0 for all")
+    limit: int = Field(0, ge=0, le=MAX_INT64, description="at most so many; 0 for all")
     resume: str = Field("", alias="continue", description="the token of the previous page")
     watch: bool = Field(False, description="follow the list: a line of JSON for each change")
     allow_watch_bookmarks: bool = Field(
@@ -67,7 +67,7 @@ class ListQuery(GetQuery, Selectors):
         None, alias="sendInitialEvents", description="begin a watch with all objects, then a bookmark"
     )
     timeout_seconds: int = Field(
-        0, alias="timeoutSeconds", ge=0, le=MOST_INT64, description="a watch ends after this time"
+        0, alias="timeoutSeconds", ge=0, le=MAX_INT64, description="a watch ends after this time"
     )
 
 
@@ -78,13 +78,13 @@ class View(NamedTuple):
     now: int | None = None
 
 
-def view_of(cluster: Cluster, query: GetQuery) -> View:
+def resolve_view(cluster: Cluster, query: GetQuery) -> View:
     """The view that `query` selects. Raises Expired for a position in the future, BadRequest."""
     if isinstance(query, ListQuery) and query.resume:
-        resume = decode_continue(query.resume)
+        resume = decode_continue_token(query.resume)
         return View(cluster.state_at(resume.position), resume.now)
     exact = isinstance(query, ListQuery) and query.resource_version_match == "Exact"
-    then = selected_moment(cluster, query.at, query.resource_version, exact=exact)
+    then = requested_moment(cluster, query.at, query.resource_version, exact=exact)
     return View() if then is None else View(cluster.state_at(then.position), then.now)
 
 
@@ -101,115 +101,123 @@ def get_object(
             shown = cluster.get_object(kind, key)
     if shown is None:
         raise not_found(kind, name)
-    return resource.shown(shown)
+    return resource.with_type_meta(shown)
 
 
-def list_body(
+def list_response_body(
     cluster: Cluster, resource: Resource, namespace: str | None, query: ListQuery, view: View
 ) -> dict[str, Any]:
     """A `PodList` or the like of what is in `view`. Raises BadRequest."""
-    selection = selection_of(resource, namespace, query)
-    resume = decode_continue(query.resume) if query.resume else None
+    selection = parse_selection(resource, namespace, query)
+    resume = decode_continue_token(query.resume) if query.resume else None
     page = list_objects(
         cluster, selection, state=view.state, now=view.now, limit=query.limit or None, resume=resume
     )
-    return body_of(page, resource)
+    return page_to_list_body(page, resource)
 
 
-def selection_of(resource: Resource, namespace: str | None, query: Selectors) -> Selection:
+def parse_selection(resource: Resource, namespace: str | None, query: Selectors) -> Selection:
     """The selection of `query`. Raises BadRequest."""
     return Selection(
         kind=resource.kind,
         namespace=namespace,
-        labels=parse_labels(query.label_selector),
-        fields=parse_fields(query.field_selector, resource.kind.qualified),
+        labels=parse_label_selector(query.label_selector),
+        fields=parse_field_selector(query.field_selector, resource.kind.qualified),
     )
 
 
-def body_of(page: ListPage, resource: Resource) -> dict[str, Any]:
+def page_to_list_body(page: ListPage, resource: Resource) -> dict[str, Any]:
     """A `PodList` or the like with the objects of `page`."""
     return {
         "kind": f"{resource.kind.name}List",
         "apiVersion": resource.api_version,
         "metadata": _list_metadata(page),
-        "items": [resource.shown(manifest) for manifest in page.items],
+        "items": [resource.with_type_meta(manifest) for manifest in page.items],
     }
 
 
-def selected_moment(
+def requested_moment(
     cluster: Cluster, at: str | None, version: str | None, *, exact: bool = False
 ) -> Moment | None:
     """The moment that a request selects; None for the present. Raises BadRequest, Expired for the future."""
     if at is not None:
         if version not in (None, "", "0"):
-            raise bad_value("at", at, "cannot be used together with resourceVersion")
-        return moment(cluster, at)
+            raise bad_value_error("at", at, "cannot be used together with resourceVersion")
+        return parse_moment(cluster, at)
     if version in (None, "", "0"):
         return None
     assert version is not None
-    position = position_of(version)
+    position = parse_position(version)
     if exact:
-        return moment(cluster, version)
-    check_reached(cluster, position, "resourceVersion")
+        return parse_moment(cluster, version)
+    check_not_future(cluster, position, "resourceVersion")
     return None
 
 
-def position_of(text: str, field: str = "resourceVersion") -> int:
-    """`text`, the value of `field`, as a position. Raises BadRequest if it is none."""
+def parse_position(text: str, field: str = "resourceVersion") -> int:
+    """Parse `text`, the value of `field`. Raises BadRequest if it is no position."""
     if not (text.isascii() and text.isdecimal()):
-        raise bad_value(field, text, "must be a position of the event log")
+        raise bad_value_error(field, text, "must be a position of the event log")
     return int(text)
 
 
 def _list_metadata(page: ListPage) -> dict[str, Any]:
     metadata: dict[str, Any] = {"resourceVersion": str(page.position)}
     if page.resume is not None:
-        metadata["continue"] = encode_continue(page.resume)
+        metadata["continue"] = encode_continue_token(page.resume)
     if page.remaining is not None:
         metadata["remainingItemCount"] = page.remaining
     return metadata
 
 
-def check_list(query: ListQuery) -> None:
+def validate_list_options(query: ListQuery) -> None:
     """Raise Invalid for parameters that a list cannot have."""
-    found = []
+    errors = []
     if match := query.resource_version_match:
         if not query.resource_version:
-            found.append(_no_match("resourceVersionMatch is forbidden unless resourceVersion is provided"))
+            errors.append(
+                _version_match_fault("resourceVersionMatch is forbidden unless resourceVersion is provided")
+            )
         if query.resume:
-            found.append(_no_match("resourceVersionMatch is forbidden when continue is provided"))
+            errors.append(_version_match_fault("resourceVersionMatch is forbidden when continue is provided"))
         if match not in (_EXACT, _NOT_OLDER_THAN):
-            found.append(faults.not_supported("resourceVersionMatch", match, [_EXACT, _NOT_OLDER_THAN, ""]))
+            errors.append(faults.not_supported("resourceVersionMatch", match, [_EXACT, _NOT_OLDER_THAN, ""]))
         if match == _EXACT and query.resource_version == "0":
-            found.append(_no_match('resourceVersionMatch "exact" is forbidden for resourceVersion "0"'))
+            errors.append(
+                _version_match_fault('resourceVersionMatch "exact" is forbidden for resourceVersion "0"')
+            )
     if query.send_initial_events is not None:
-        found.append(faults.forbidden("sendInitialEvents", "sendInitialEvents is forbidden for list"))
-    _refuse(found)
+        errors.append(faults.forbidden("sendInitialEvents", "sendInitialEvents is forbidden for list"))
+    _raise_if_invalid(errors)
 
 
-def check_watch(query: ListQuery) -> None:
+def validate_watch_options(query: ListQuery) -> None:
     """Raise Invalid for parameters that a watch cannot have, BadRequest for `at`."""
     if query.at is not None:
-        raise bad_value("at", query.at, "a watch cannot show the past: use resourceVersion")
-    found = []
+        raise bad_value_error("at", query.at, "a watch cannot show the past: use resourceVersion")
+    errors = []
     match = query.resource_version_match or ""
     if query.send_initial_events is not None and match != _NOT_OLDER_THAN:
-        found.append(
-            _no_match(f"sendInitialEvents requires setting resourceVersionMatch to {_NOT_OLDER_THAN}")
+        errors.append(
+            _version_match_fault(
+                f"sendInitialEvents requires setting resourceVersionMatch to {_NOT_OLDER_THAN}"
+            )
         )
     if match and query.send_initial_events is None:
-        found.append(
-            _no_match("resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided")
+        errors.append(
+            _version_match_fault(
+                "resourceVersionMatch is forbidden for watch unless sendInitialEvents is provided"
+            )
         )
     if match and match != _NOT_OLDER_THAN:
-        found.append(faults.not_supported("resourceVersionMatch", match, [_NOT_OLDER_THAN]))
-    _refuse(found)
+        errors.append(faults.not_supported("resourceVersionMatch", match, [_NOT_OLDER_THAN]))
+    _raise_if_invalid(errors)
 
 
-def _no_match(detail: str) -> FieldError:
+def _version_match_fault(detail: str) -> FieldError:
     return faults.forbidden("resourceVersionMatch", detail)
 
 
-def _refuse(found: list[FieldError]) -> None:
-    if found:
-        raise faults.refusal(_OPTIONS, "", found)
+def _raise_if_invalid(errors: list[FieldError]) -> None:
+    if errors:
+        raise faults.refusal(_OPTIONS, "", errors)

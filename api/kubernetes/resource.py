@@ -28,7 +28,7 @@ _WITH_STATUS = (
     DEVICE_TAINT_RULE,
 )
 _ALL_VERBS = ("create", "delete", "deletecollection", "get", "list", "patch", "update", "watch")
-_READING = ("get", "list")
+_READ_VERBS = ("get", "list")
 
 
 class Resource:
@@ -51,12 +51,12 @@ class Resource:
         self.item = f"{self.collection}/{{name}}"
         self.has_status = kind in _WITH_STATUS
 
-    def shown(self, manifest: Mapping[str, Any]) -> dict[str, Any]:
+    def with_type_meta(self, manifest: Mapping[str, Any]) -> dict[str, Any]:
         """`manifest` with the kind and version of this resource."""
         return {**manifest, "kind": self.kind.name, "apiVersion": self.api_version}
 
 
-def resources() -> Iterator[Resource]:
+def stored_resources() -> Iterator[Resource]:
     """All kinds of stored objects, in all their versions."""
     for kind in KINDS:
         verbs = tuple(verb for verb in _ALL_VERBS if kind is not NAMESPACE or verb != "deletecollection")
@@ -64,14 +64,14 @@ def resources() -> Iterator[Resource]:
             yield Resource(kind, version, verbs=verbs)
 
 
-CORE_EVENTS = Resource(EVENT, EVENT.version, verbs=_READING)
+CORE_EVENTS = Resource(EVENT, EVENT.version, verbs=_READ_VERBS)
 """Kubernetes Events, which are computed from the log and cannot be written."""
-GROUP_EVENTS = Resource(EVENT_OF_GROUP, EVENT_OF_GROUP.version, verbs=_READING)
-"""The same in the newer API."""
+GROUP_EVENTS = Resource(EVENT_OF_GROUP, EVENT_OF_GROUP.version, verbs=_READ_VERBS)
+"""Kubernetes Events in the newer API, `events.k8s.io`."""
 
 
 def all_resources() -> Iterator[Resource]:
     """All resources, with Events."""
-    yield from resources()
+    yield from stored_resources()
     yield CORE_EVENTS
     yield GROUP_EVENTS

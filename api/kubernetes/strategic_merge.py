@@ -105,8 +105,7 @@ _KINDS: Final[Mapping[Kind, Rules]] = {
 }
 
 
-def rules_of(kind: Kind) -> Rules:
-    """The rules of objects of `kind`."""
+def merge_rules_of(kind: Kind) -> Rules:
     return {"metadata": _METADATA, **_KINDS.get(kind, {})}
 
 
@@ -123,9 +122,9 @@ def strategic_merge(current: Mapping[str, Any], patch: Mapping[str, Any], rules:
         case "merge":
             pass
         case other:
-            raise _unknown_directive(other, patch)
-    merged = dict(_retained(current, patch))
-    for name in _touched(patch):
+            raise _unknown_directive_error(other, patch)
+    merged = dict(_apply_retain_keys(current, patch))
+    for name in _patched_field_names(patch):
         rule = rules.get(name, _PLAIN)
         if name in patch and patch[name] is None:
             merged.pop(name, None)
@@ -136,7 +135,7 @@ def strategic_merge(current: Mapping[str, Any], patch: Mapping[str, Any], rules:
     return merged
 
 
-def _touched(patch: Mapping[str, Any]) -> list[str]:
+def _patched_field_names(patch: Mapping[str, Any]) -> list[str]:
     """The fields that `patch` changes, directly or with a directive."""
     named = (
         name.removeprefix(_ORDER).removeprefix(_DELETE)
@@ -146,7 +145,7 @@ def _touched(patch: Mapping[str, Any]) -> list[str]:
     return list(dict.fromkeys(named))
 
 
-def _retained(current: Mapping[str, Any], patch: Mapping[str, Any]) -> Mapping[str, Any]:
+def _apply_retain_keys(current: Mapping[str, Any], patch: Mapping[str, Any]) -> Mapping[str, Any]:
     if _RETAIN_KEYS not in patch:
         return current
     keys = patch[_RETAIN_KEYS]
@@ -163,7 +162,7 @@ def _patched_value(current: Any, value: Any, rule: MergeRule) -> Any:
 
 def _patched_list(name: str, current: list[Any], patch: Mapping[str, Any], rule: MergeRule) -> Any:
     """The list `name`, whose value is `current`, after the patch of the object that it is in."""
-    gone = _scalars(patch.get(_DELETE + name, []), "invalid patch format of primitive list")
+    gone = _require_scalar_list(patch.get(_DELETE + name, []), "invalid patch format of primitive list")
     merged: Any = [item for item in current if isinstance(item, Mapping | list) or item not in gone]
     if name in patch:
         merged = _merged_list(merged, patch[name], rule)
@@ -172,18 +171,20 @@ def _patched_list(name: str, current: list[Any], patch: Mapping[str, Any], rule:
         return merged
     if not isinstance(order, list):
         raise BadRequest("invalid patch format of setElementOrder list")
-    return _ordered(merged, order, current, rule)
+    return _apply_element_order(merged, order, current, rule)
 
 
 def _merged_list(current: list[Any], value: Any, rule: MergeRule) -> Any:
     if not isinstance(value, list) or not (rule.is_set or rule.key):
         return _without_directives(value)
     if rule.is_set:
-        return list(dict.fromkeys([*current, *_scalars(value, "invalid patch format of primitive list")]))
-    return _merged_items(current, value, rule)
+        return list(
+            dict.fromkeys([*current, *_require_scalar_list(value, "invalid patch format of primitive list")])
+        )
+    return _merge_items_by_key(current, value, rule)
 
 
-def _merged_items(current: list[Any], items: list[Any], rule: MergeRule) -> list[Any]:
+def _merge_items_by_key(current: list[Any], items: list[Any], rule: MergeRule) -> list[Any]:
     changes = []
     gone = []
     replaced = False
@@ -194,65 +195,67 @@ def _merged_items(current: list[Any], items: list[Any], rule: MergeRule) -> list
             case None:
                 changes.append(item)
             case "delete":
-                gone.append(_identity(item, rule))
+                gone.append(_merge_key(item, rule))
             case "replace":
                 replaced = True
             case other:
-                raise _unknown_directive(other, item)
+                raise _unknown_directive_error(other, item)
     if replaced:
         return [_without_directives(item) for item in changes]
-    kept = [item for item in current if _identity_or_none(item, rule) not in gone]
-    places = _places(_identity_or_none(item, rule) for item in kept)
+    merged = [item for item in current if _key_or_none(item, rule) not in gone]
+    places = _first_indexes(_key_or_none(item, rule) for item in merged)
     for item in changes:
-        place = places.setdefault(_identity(item, rule), len(kept))
-        if place == len(kept):
-            kept.append(_without_directives(item))
+        place = places.setdefault(_merge_key(item, rule), len(merged))
+        if place == len(merged):
+            merged.append(_without_directives(item))
         else:
-            kept[place] = strategic_merge(kept[place], item, rule.within)
-    return kept
+            merged[place] = strategic_merge(merged[place], item, rule.within)
+    return merged
 
 
-def _ordered(merged: list[Any], order: list[Any], before: list[Any], rule: MergeRule) -> list[Any]:
-    """`merged`, with the items in `order` sorted by it. The other items stay where they were.
+def _apply_element_order(
+    merged: list[Any], order: list[Any], before: list[Any], rule: MergeRule
+) -> list[Any]:
+    """Sort those items of `merged` that are in `order` by it. The other items stay where they were.
 
-    An item in `order` and one that is not keep the order that they had `before`; if the first is new, it
+    An item in `order` and one that is not retain the order that they had `before`; if the first is new, it
     comes last.
     """
-    wanted = _places(_identity(item, rule) for item in order)
-    was = _places(_identity_or_none(item, rule) for item in before)
-    listed = [item for item in merged if _identity_or_none(item, rule) in wanted]
-    listed.sort(key=lambda item: wanted[_identity_or_none(item, rule)])
-    others = [item for item in merged if _identity_or_none(item, rule) not in wanted]
+    wanted = _first_indexes(_merge_key(item, rule) for item in order)
+    was = _first_indexes(_key_or_none(item, rule) for item in before)
+    listed = [item for item in merged if _key_or_none(item, rule) in wanted]
+    listed.sort(key=lambda item: wanted[_key_or_none(item, rule)])
+    others = [item for item in merged if _key_or_none(item, rule) not in wanted]
     result = []
     while listed and others:
-        place, other = (was.get(_identity_or_none(each[0], rule)) for each in (listed, others))
+        place, other = (was.get(_key_or_none(each[0], rule)) for each in (listed, others))
         first = place is not None and other is not None and place < other
         result.append((listed if first else others).pop(0))
     return result + listed + others
 
 
-def _places(identities: Iterable[Hashable]) -> dict[Hashable, int]:
+def _first_indexes(identities: Iterable[Hashable]) -> dict[Hashable, int]:
     found: dict[Hashable, int] = {}
     for place, identity in enumerate(identities):
         found.setdefault(identity, place)
     return found
 
 
-def _identity(item: Any, rule: MergeRule) -> Hashable:
+def _merge_key(item: Any, rule: MergeRule) -> Hashable:
     """The merge key of `item` in a patch. Raises BadRequest if it has none."""
-    identity = _identity_or_none(item, rule)
+    identity = _key_or_none(item, rule)
     if identity is None:
         raise BadRequest(f"map: {item} does not contain declared merge key: {rule.key}")
     return identity
 
 
-def _identity_or_none(item: Any, rule: MergeRule) -> Hashable:
+def _key_or_none(item: Any, rule: MergeRule) -> Hashable:
     if rule.key is not None:
         item = item.get(rule.key) if isinstance(item, Mapping) else None
     return item if isinstance(item, Hashable) else None
 
 
-def _scalars(items: Any, refusal: str) -> Sequence[Any]:
+def _require_scalar_list(items: Any, refusal: str) -> Sequence[Any]:
     if not isinstance(items, list) or any(isinstance(item, Mapping | list) for item in items):
         raise BadRequest(refusal)
     return items
@@ -279,5 +282,5 @@ def _is_deletion(item: Any) -> bool:
     return isinstance(item, Mapping) and item.get(_DIRECTIVE) in ("delete", "replace")
 
 
-def _unknown_directive(found: Any, patch: Mapping[str, Any]) -> BadRequest:
-    return BadRequest(f"unknown patch type '{found}' in map: {dict(patch)}")
+def _unknown_directive_error(directive: Any, patch: Mapping[str, Any]) -> BadRequest:
+    return BadRequest(f"unknown patch type '{directive}' in map: {dict(patch)}")

@@ -19,60 +19,62 @@ from ganger.tables.table_facts import Facts, facts_in, has_facts
 from ganger.worker.cluster import Cluster
 
 _META: Final = "meta.k8s.io/v1"
-_ASKED: Final = {"as": "table", "g": "meta.k8s.io", "v": "v1"}
+_TABLE_ACCEPT: Final = {"as": "table", "g": "meta.k8s.io", "v": "v1"}
 
 
-class Tables:
-    """Whether a request is for tables, and how much of each object is in them (`includeObject`)."""
+class TableFormat:
+    """Formats responses as tables if the request asks for them, honouring `includeObject`."""
 
     def __init__(self, request: Request) -> None:
         first = request.headers.get("accept", "").partition(",")[0]
         parameters = dict(part.strip().lower().partition("=")[::2] for part in first.split(";")[1:])
-        self.wanted = _ASKED.items() <= parameters.items()
+        self.wanted = _TABLE_ACCEPT.items() <= parameters.items()
         self._include = request.query_params.get("includeObject", "Metadata")
 
-    def reply(self, cluster: Cluster, resource: Resource, shown: dict[str, Any], view: View) -> Response:
-        """The answer that is an object in `view`."""
-        return json_reply(self.of_each(cluster, resource, [shown], view)[0] if self.wanted else shown)
+    def object_reply(
+        self, cluster: Cluster, resource: Resource, shown: dict[str, Any], view: View
+    ) -> Response:
+        """Respond with one object of `view`, as a table if the client wants one."""
+        return json_reply(self.one_row_tables(cluster, resource, [shown], view)[0] if self.wanted else shown)
 
     def list_reply(
         self, cluster: Cluster, resource: Resource, listed: dict[str, Any], view: View
     ) -> Response:
-        """The answer that is a list of objects in `view`."""
+        """Respond with a list of objects of `view`, as a table if the client wants one."""
         if not self.wanted:
             return json_reply(listed)
         return json_reply(
-            self._table(cluster, resource, listed["items"], view) | {"metadata": listed["metadata"]}
+            self._build_table(cluster, resource, listed["items"], view) | {"metadata": listed["metadata"]}
         )
 
-    def of_each(
+    def one_row_tables(
         self, cluster: Cluster, resource: Resource, objects: Sequence[Shown], view: View
     ) -> list[dict[str, Any]]:
         """For each object a table with one row, which has the version of the object."""
-        table = self._table(cluster, resource, objects, view)
+        table = self._build_table(cluster, resource, objects, view)
         versions = [shown["metadata"].get("resourceVersion", "") for shown in objects]
         return [
             table | {"metadata": {"resourceVersion": version}, "rows": [row]}
             for version, row in zip(versions, table["rows"], strict=True)
         ]
 
-    def _table(
+    def _build_table(
         self, cluster: Cluster, resource: Resource, objects: Sequence[Shown], view: View
     ) -> dict[str, Any]:
-        facts = _facts(cluster, resource.kind, objects, view)
+        facts = _table_facts(cluster, resource.kind, objects, view)
         table = table_of(resource.kind.name, objects, facts)
         return {
             "kind": "Table",
             "apiVersion": _META,
             "metadata": {},
-            "columnDefinitions": list(map(_definition, table.headers)),
+            "columnDefinitions": list(map(_column_definition, table.headers)),
             "rows": [
-                {"cells": cells, **self._beside(shown)}
+                {"cells": cells, **self._included_object(shown)}
                 for shown, cells in zip(objects, table.rows, strict=True)
             ],
         }
 
-    def _beside(self, shown: Shown) -> dict[str, Any]:
+    def _included_object(self, shown: Shown) -> dict[str, Any]:
         match self._include:
             case "None":
                 return {}
@@ -83,7 +85,7 @@ class Tables:
                 return {"object": {"kind": kind, "apiVersion": _META, "metadata": shown["metadata"]}}
 
 
-def _facts(cluster: Cluster, kind: Kind, objects: Sequence[Shown], view: View) -> Facts:
+def _table_facts(cluster: Cluster, kind: Kind, objects: Sequence[Shown], view: View) -> Facts:
     now = cluster.clock.now() if view.now is None else view.now
     if not has_facts(kind):
         return Facts(now)
@@ -94,7 +96,7 @@ def _facts(cluster: Cluster, kind: Kind, objects: Sequence[Shown], view: View) -
         return facts_in(cluster.state, kind, keys, now)
 
 
-def _definition(header: Header) -> Mapping[str, Any]:
+def _column_definition(header: Header) -> Mapping[str, Any]:
     return {
         "name": header.name,
         "type": "string",

@@ -1,4 +1,4 @@
-"""Unknown fields: `fieldValidation` of a request says whether they are ignored, warned of or refused.
+"""Ignores, warns of or refuses unknown fields, according to a request's `fieldValidation`.
 
 Source: k8s.io/apiserver, endpoints/handlers, create and patch.
 """
@@ -21,8 +21,8 @@ MODES = ("Ignore", "Strict", "Warn")
 
 
 @dataclass(frozen=True)
-class UnknownFields:
-    """What happens to unknown fields in one request; `patch` is the text of its patch, if it is one."""
+class FieldValidation:
+    """The handling of unknown fields in one request; `patch` is the text of its patch, if it is one."""
 
     resource: Resource
     mode: str
@@ -40,16 +40,16 @@ class UnknownFields:
         made = decode(rules.model, kind, self.resource.version, manifest)
         new = sorted(set(unknown_fields(made)).difference(there))
         if new:
-            raise self._refusal(new)
+            raise self._strict_decoding_error(new)
 
-    def settle(self, outcome: RequestOutcome) -> RequestOutcome:
-        """`outcome`, without warnings of unknown fields unless the mode is `Warn`."""
+    def filter_warnings(self, outcome: RequestOutcome) -> RequestOutcome:
+        """Return `outcome`, without the warnings of unknown fields if the mode is `Ignore`."""
         if self.mode != "Ignore":
             return outcome
         wanted = tuple(text for text in outcome.warnings if not text.startswith(UNKNOWN_FIELD))
         return replace(outcome, warnings=wanted)
 
-    def _refusal(self, unknown: Iterable[str]) -> Refused:
+    def _strict_decoding_error(self, unknown: Iterable[str]) -> Refused:
         listed = ", ".join(f'{UNKNOWN_FIELD}"{path}"' for path in unknown)
         message = f"strict decoding error: {listed}"
         if self.patch is None:
@@ -60,7 +60,7 @@ class UnknownFields:
         return Invalid(f' "" is invalid: {fault}', causes=[fault])
 
 
-def mode_of(text: str | None) -> str:
+def parse_field_validation(text: str | None) -> str:
     """The mode that `fieldValidation` selects. Raises BadRequest for an unknown one."""
     if not text:
         return "Warn"

@@ -1,6 +1,6 @@
 """Watches: the changes of a list, sent as the log grows.
 
-One reader reads the log for all clients of a cluster and keeps the newest changes. Each client gets those
+One reader reads the log for all clients of a cluster and buffers the newest changes. Each client gets those
 that it selects, as fast as it reads. A client that begins at an older position, or is too slow, reads the log
 by itself until it has caught up. Source: k8s.io/apiserver, storage/cacher; KEP-3157.
 """
@@ -14,9 +14,9 @@ from typing import Any, Final, TypeAlias
 import msgspec
 from starlette.concurrency import run_in_threadpool
 
-from ganger.api.kubernetes.listing import Selection, is_selected
+from ganger.api.kubernetes.listing import Selection, matches_selection
 from ganger.api.kubernetes.resource import Resource
-from ganger.api.log_stream import PASSING, RETRY_S, Tail
+from ganger.api.log_stream import RETRY_S, TRANSIENT_ERRORS, Tail
 from ganger.domain.errors import Expired, GangerError
 from ganger.history.changes import Changes, ObjectVersions
 from ganger.store.errors import StoreWentBack
@@ -26,10 +26,10 @@ from ganger.worker.error_status import status_body
 PAGE: Final = 500
 """Events that are read in one query."""
 
-KEPT: Final = 2_000
-"""Changes that are kept for slower clients."""
+BUFFERED_CHANGES: Final = 2_000
+"""Changes that are buffered for slower clients."""
 
-MOST_BEHIND: Final = 8
+MAX_LAGGING_CLIENTS: Final = 8
 """Most clients that may read the log by themselves, since each needs its own State. Others get 410 and must
 list again."""
 
@@ -54,9 +54,11 @@ class Broadcast:
         self._reading: asyncio.Future[None] | None = None
         self._kept: list[ObjectVersions] = []
         self._begins = self._ends = 0
-        """The positions between which all changes are kept."""
+        """The positions between which all changes are buffered."""
 
-    async def follow(self, position: int, every_s: float, until: float) -> AsyncGenerator["Progress"]:
+    async def follow_changes(
+        self, position: int, every_s: float, until: float
+    ) -> AsyncGenerator["ChangeBatch"]:
         """The changes after `position`, until the time `until` of the event loop or the end of the server.
 
         Without changes there is an empty Progress every `every_s` seconds. Raises Expired if changes are
@@ -64,31 +66,33 @@ class Broadcast:
         """
         while not self._tail.closed:
             try:
-                async with aclosing(self._follow(position, every_s, until)) as progresses:
+                async with aclosing(self._follow_until_error(position, every_s, until)) as progresses:
                     async for progress in progresses:
                         self._seen.raise_if_lost()
                         position = progress.position
                         yield progress
                 break
-            except PASSING:
+            except TRANSIENT_ERRORS:
                 await asyncio.sleep(RETRY_S)
             except StoreWentBack as error:
                 raise Expired(str(error)) from error
         if self._seen.loss is not None:  # the client must list again: its position may exist once more
             raise Expired(self._seen.loss)
 
-    async def _follow(self, position: int, every_s: float, until: float) -> AsyncGenerator["Progress"]:
+    async def _follow_until_error(
+        self, position: int, every_s: float, until: float
+    ) -> AsyncGenerator["ChangeBatch"]:
         self._watching += 1
         try:
             while not self._tail.closed:
                 if self._changes is None:
-                    await self._read(position)
+                    await self._await_shared_read(position)
                 if position < self._begins:
                     async for progress in self._catch_up(position):
                         position = progress.position
                         yield progress
                 elif position < self._ends:
-                    progress = self._after(position)
+                    progress = self._buffered_changes_after(position)
                     position = progress.position
                     yield progress
                 else:
@@ -96,9 +100,9 @@ class Broadcast:
                     if left <= 0:
                         return
                     if await self._tail.wait(position, min(every_s, left)):
-                        await self._read(position)
+                        await self._await_shared_read(position)
                     else:
-                        yield Progress((), position)
+                        yield ChangeBatch((), position)
         finally:
             self._watching -= 1
             if not self._watching:
@@ -106,59 +110,59 @@ class Broadcast:
                 self._kept = []
                 self._begins = self._ends
 
-    def _after(self, position: int) -> "Progress":
+    def _buffered_changes_after(self, position: int) -> "ChangeBatch":
         first = bisect_right(self._kept, position, key=lambda change: change.position)
-        return Progress(tuple(self._kept[first:]), self._ends)
+        return ChangeBatch(tuple(self._kept[first:]), self._ends)
 
-    async def _read(self, position: int) -> None:
+    async def _await_shared_read(self, position: int) -> None:
         """Read new events, once for all clients that wait; the first read begins at `position`."""
         if self._reading is None or self._reading.done():
-            self._reading = asyncio.ensure_future(self._read_on(position))
+            self._reading = asyncio.ensure_future(self._read_next_page(position))
         await asyncio.shield(self._reading)
 
-    async def _read_on(self, position: int) -> None:
+    async def _read_next_page(self, position: int) -> None:
         changes = self._changes
         if changes is None:
-            changes = await run_in_threadpool(self._begin, position)
+            changes = await run_in_threadpool(self._open_reader, position)
             self._changes, self._kept = changes, []
             self._begins = self._ends = changes.position
         try:
             new = await run_in_threadpool(changes.read, PAGE)
         except GangerError:
-            self._changes = None  # it may be ahead of the changes that are kept
+            self._changes = None  # it may be ahead of the buffered changes
             raise
         self._kept += new
         self._ends = changes.position
-        if len(self._kept) > 2 * KEPT:
-            self._begins = self._kept[-KEPT - 1].position
+        if len(self._kept) > 2 * BUFFERED_CHANGES:
+            self._begins = self._kept[-BUFFERED_CHANGES - 1].position
             first = bisect_right(self._kept, self._begins, key=lambda change: change.position)
             del self._kept[:first]
 
-    def _begin(self, position: int) -> Changes:
+    def _open_reader(self, position: int) -> Changes:
         """A reader at `position`, but not far from the head: no client should wait for one far behind."""
         return Changes(self._cluster, max(position, self._cluster.log.head().position - PAGE))
 
-    async def _catch_up(self, position: int) -> AsyncGenerator["Progress"]:
-        if self._behind >= MOST_BEHIND:
-            raise too_old(position, self._begins)
+    async def _catch_up(self, position: int) -> AsyncGenerator["ChangeBatch"]:
+        if self._behind >= MAX_LAGGING_CLIENTS:
+            raise version_too_old_error(position, self._begins)
         self._behind += 1
         try:
             changes = await run_in_threadpool(Changes, self._cluster, position)
             while changes.position < self._begins and not self._tail.closed:
                 new = await run_in_threadpool(changes.read, min(PAGE, self._begins - changes.position))
-                yield Progress(tuple(new), changes.position)
+                yield ChangeBatch(tuple(new), changes.position)
         finally:
             self._behind -= 1
 
 
-class Progress(msgspec.Struct, frozen=True):
+class ChangeBatch(msgspec.Struct, frozen=True):
     """Changes, and the position up to which they are complete."""
 
     changes: tuple[ObjectVersions, ...]
     position: int
 
 
-def too_old(position: int, oldest: int) -> Expired:
+def version_too_old_error(position: int, oldest: int) -> Expired:
     """The refusal of a `position` that is too old, with Kubernetes' text."""
     return Expired(f"too old resource version: {position} ({oldest})")
 
@@ -183,62 +187,64 @@ class Watch(msgspec.Struct, frozen=True, kw_only=True):
     form: Form | None = None
 
 
-async def watch(broadcast: Broadcast, wanted: Watch, position: int) -> AsyncGenerator[bytes]:
+async def watch_event_lines(broadcast: Broadcast, wanted: Watch, position: int) -> AsyncGenerator[bytes]:
     """A line for each change after `position`, until the time is up. An error is the last line."""
     now = asyncio.get_running_loop().time
     until, due = now() + wanted.timeout_s, now() + BOOKMARK_S
     try:
-        async with aclosing(broadcast.follow(position, BOOKMARK_S, until)) as progresses:
+        async with aclosing(broadcast.follow_changes(position, BOOKMARK_S, until)) as progresses:
             async for progress in progresses:
-                changes = list(_selected(progress.changes, wanted.selection))
+                changes = list(_selected_changes(progress.changes, wanted.selection))
                 if changes and wanted.form is not None:
-                    yield await run_in_threadpool(object_lines, changes, wanted)
+                    yield await run_in_threadpool(encode_watch_events, changes, wanted)
                 elif changes:
-                    yield object_lines(changes, wanted)
+                    yield encode_watch_events(changes, wanted)
                 if wanted.bookmarks and now() >= due:
                     due = now() + BOOKMARK_S
-                    yield bookmark(wanted.resource, progress.position)
+                    yield encode_bookmark(wanted.resource, progress.position)
     except GangerError as error:
-        yield error_line(error)
+        yield encode_watch_error(error)
 
 
-def _selected(changes: Iterable[ObjectVersions], selection: Selection) -> Iterator[ObjectChange]:
+def _selected_changes(changes: Iterable[ObjectVersions], selection: Selection) -> Iterator[ObjectChange]:
     for change in changes:
         if change.kind != selection.kind.name:
             continue
         before, after = change.before, change.after
-        was = before is not None and is_selected(selection, before)
-        if after is not None and is_selected(selection, after):
+        was = before is not None and matches_selection(selection, before)
+        if after is not None and matches_selection(selection, after):
             yield "MODIFIED" if was else "ADDED", after
         elif before is not None and was:
-            yield "DELETED", _as_of(before, change.position)
+            yield "DELETED", _with_resource_version(before, change.position)
 
 
-def object_lines(changes: Sequence[ObjectChange], wanted: Watch) -> bytes:
-    """A line for each change."""
-    objects: Sequence[Mapping[str, Any]] = [wanted.resource.shown(manifest) for _, manifest in changes]
+def encode_watch_events(changes: Sequence[ObjectChange], wanted: Watch) -> bytes:
+    """Encode each change as a line of JSON."""
+    objects: Sequence[Mapping[str, Any]] = [
+        wanted.resource.with_type_meta(manifest) for _, manifest in changes
+    ]
     if wanted.form is not None:
         objects = wanted.form(objects)
-    return b"".join(_line(kind, shown) for (kind, _), shown in zip(changes, objects, strict=True))
+    return b"".join(_encode_event(kind, shown) for (kind, _), shown in zip(changes, objects, strict=True))
 
 
-def bookmark(resource: Resource, position: int, annotations: Mapping[str, str] | None = None) -> bytes:
-    """A bookmark: all changes up to `position` were sent."""
+def encode_bookmark(resource: Resource, position: int, annotations: Mapping[str, str] | None = None) -> bytes:
+    """Encode a BOOKMARK line: all changes up to `position` were sent."""
     metadata: dict[str, Any] = {"resourceVersion": str(position), "creationTimestamp": None}
     if annotations:
         metadata["annotations"] = annotations
-    return _line("BOOKMARK", resource.shown({"metadata": metadata}))
+    return _encode_event("BOOKMARK", resource.with_type_meta({"metadata": metadata}))
 
 
-def error_line(error: GangerError) -> bytes:
+def encode_watch_error(error: GangerError) -> bytes:
     """The last line of a watch that ends with `error`."""
-    return _line("ERROR", status_body(error))
+    return _encode_event("ERROR", status_body(error))
 
 
-def _line(kind: str, shown: Mapping[str, Any]) -> bytes:
+def _encode_event(kind: str, shown: Mapping[str, Any]) -> bytes:
     return _encode({"type": kind, "object": shown}) + b"\n"
 
 
-def _as_of(manifest: Mapping[str, Any], position: int) -> dict[str, Any]:
+def _with_resource_version(manifest: Mapping[str, Any], position: int) -> dict[str, Any]:
     """A deleted object as it last was, with the position of the deletion as its version."""
     return {**manifest, "metadata": {**manifest["metadata"], "resourceVersion": str(position)}}

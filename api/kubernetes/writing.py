@@ -8,16 +8,16 @@ from typing import Any
 import msgspec
 from fastapi.responses import Response
 
-from ganger.api.bodies import check_type
-from ganger.api.clusters import Served
-from ganger.api.errors import bad_value
+from ganger.api.bodies import ensure_type_meta
+from ganger.api.clusters import ServedCluster
+from ganger.api.errors import bad_value_error
 from ganger.api.kubernetes.listing import ListPage
 from ganger.api.kubernetes.patches import Change
-from ganger.api.kubernetes.reading import body_of
+from ganger.api.kubernetes.reading import page_to_list_body
 from ganger.api.kubernetes.resource import Resource
-from ganger.api.kubernetes.unknown_fields import UnknownFields
-from ganger.api.queries import MOST_INT64
+from ganger.api.kubernetes.unknown_fields import FieldValidation
 from ganger.api.replies import json_reply
+from ganger.api.url_parameters import MAX_INT64
 from ganger.domain.admission.configuration.write import CONFIGURATION
 from ganger.domain.errors import BadRequest, NotFound
 from ganger.domain.kube.kinds import POD, Kind, conflict, not_found
@@ -43,17 +43,17 @@ class DeleteOptions(msgspec.Struct, frozen=True, rename="camel"):
     dry_run: list[str] = []
 
 
-def read_options(body: Mapping[str, Any] | None, *, grace: int | None) -> DeleteOptions:
+def parse_delete_options(body: Mapping[str, Any] | None, *, grace: int | None) -> DeleteOptions:
     """The options in the body; `grace`, from the query, replaces its grace period. Raises BadRequest."""
-    options = _from_body(body or {})
+    options = _options_from_body(body or {})
     if grace is None:
         return options
     return msgspec.structs.replace(options, grace_period_seconds=grace)
 
 
-def _from_body(body: Mapping[str, Any]) -> DeleteOptions:
+def _options_from_body(body: Mapping[str, Any]) -> DeleteOptions:
     if body.get("kind", "DeleteOptions") != "DeleteOptions":
-        raise bad_value("kind", body["kind"], "must be DeleteOptions")
+        raise bad_value_error("kind", body["kind"], "must be DeleteOptions")
     try:
         return msgspec.convert(
             {key: value for key, value in body.items() if value is not None}, DeleteOptions
@@ -76,14 +76,16 @@ class DeleteRequest:
         before = batch.get(self._kind.name, self._key)
         if before is not None:
             self.before = before
-            self._check(before["metadata"]["uid"], batch.resource_version(self._kind.name, self._key))
+            self._check_preconditions(
+                before["metadata"]["uid"], batch.resource_version(self._kind.name, self._key)
+            )
         return batch.delete(self._kind, self._key, grace=self._grace)
 
     @property
     def _name(self) -> str:
         return self._key.rpartition("/")[2]
 
-    def _check(self, uid: str, version: str | None) -> None:
+    def _check_preconditions(self, uid: str, version: str | None) -> None:
         wanted = self._preconditions
         if wanted.uid is not None and wanted.uid != uid:
             why = f"Precondition failed: UID in precondition: {wanted.uid}, UID in object meta: {uid}"
@@ -96,11 +98,11 @@ class DeleteRequest:
             raise conflict(self._kind, self._name, why)
 
 
-def gone(resource: Resource, before: Mapping[str, Any]) -> dict[str, Any]:
+def deleted_object_body(resource: Resource, before: Mapping[str, Any]) -> dict[str, Any]:
     """The answer if the object is gone at once: a Pod as it was, else a Status."""
     kind = resource.kind
     if kind is POD:
-        return resource.shown(before)
+        return resource.with_type_meta(before)
     metadata = before["metadata"]
     details = {"name": metadata["name"], "group": kind.group, "kind": kind.plural, "uid": metadata["uid"]}
     return {
@@ -113,23 +115,28 @@ def gone(resource: Resource, before: Mapping[str, Any]) -> dict[str, Any]:
 
 
 async def create(
-    served: Served, unknown: UnknownFields, namespace: str | None, manifest: dict[str, Any], *, dry_run: bool
+    served: ServedCluster,
+    unknown: FieldValidation,
+    namespace: str | None,
+    manifest: dict[str, Any],
+    *,
+    dry_run: bool,
 ) -> Response:
     """Create an object; the answer is 201 with the object. Raises a Refused."""
     resource = unknown.resource
     unknown.check(manifest)
-    answer = await _ask(
+    answer = await _submit_request(
         served,
-        lambda batch: unknown.settle(batch.create(manifest, namespace=namespace)),
-        about=_about(resource, namespace, name_of(manifest)),
+        lambda batch: unknown.filter_warnings(batch.create(manifest, namespace=namespace)),
+        about=_subject_of(resource, namespace, manifest_name(manifest)),
         dry_run=dry_run,
     )
-    return _shown(resource, answer, code=201)
+    return _object_response(resource, answer, code=201)
 
 
 async def replace(
-    served: Served,
-    unknown: UnknownFields,
+    served: ServedCluster,
+    unknown: FieldValidation,
     namespace: str | None,
     name: str,
     change: Change,
@@ -139,17 +146,19 @@ async def replace(
 ) -> Response:
     """Replace an object, or with `status` only its status; the answer is the new object. Raises a Refused."""
     resource = unknown.resource
-    replacing = Replacing(namespace, name, change, unknown, status=status)
-    answer = await _ask(served, replacing, about=_about(resource, namespace, name), dry_run=dry_run)
+    replacing = ReplaceRequest(namespace, name, change, unknown, status=status)
+    answer = await _submit_request(
+        served, replacing, about=_subject_of(resource, namespace, name), dry_run=dry_run
+    )
     if answer.shown is None:  # it was deleted with its last finalizer
-        return json_reply(resource.shown(replacing.manifest), warnings=answer.outcome.warnings)
+        return json_reply(resource.with_type_meta(replacing.manifest), warnings=answer.outcome.warnings)
     if dry_run:  # `kubectl diff` compares the answer with the object
         answer.shown["metadata"]["resourceVersion"] = replacing.version
-    return _shown(resource, answer)
+    return _object_response(resource, answer)
 
 
 async def delete(
-    served: Served,
+    served: ServedCluster,
     resource: Resource,
     namespace: str | None,
     name: str,
@@ -164,20 +173,22 @@ async def delete(
     kind = resource.kind
     grace = options.grace_period_seconds
     if grace is not None and grace < 0:
-        raise bad_value("gracePeriodSeconds", grace, "must be greater than or equal to 0")
-    if grace is not None and grace > MOST_INT64:
-        raise bad_value("gracePeriodSeconds", grace, f"must be less than or equal to {MOST_INT64}")
+        raise bad_value_error("gracePeriodSeconds", grace, "must be greater than or equal to 0")
+    if grace is not None and grace > MAX_INT64:
+        raise bad_value_error("gracePeriodSeconds", grace, f"must be less than or equal to {MAX_INT64}")
     deletion = DeleteRequest(
         kind, kind.key_of(namespace, name), grace=grace, preconditions=options.preconditions
     )
-    answer = await _ask(served, deletion, about=_about(resource, namespace, name), dry_run=dry_run)
+    answer = await _submit_request(
+        served, deletion, about=_subject_of(resource, namespace, name), dry_run=dry_run
+    )
     if answer.shown is None:
-        return json_reply(gone(resource, deletion.before))
-    return _shown(resource, answer)
+        return json_reply(deleted_object_body(resource, deletion.before))
+    return _object_response(resource, answer)
 
 
-async def delete_all(
-    served: Served, resource: Resource, found: ListPage, options: DeleteOptions, *, dry_run: bool
+async def delete_collection(
+    served: ServedCluster, resource: Resource, found: ListPage, options: DeleteOptions, *, dry_run: bool
 ) -> Response:
     """Delete the objects of `found`, one by one; the answer is the list as it was. Raises as `delete`."""
 
@@ -188,12 +199,14 @@ async def delete_all(
             await delete(served, resource, namespace, name, options, dry_run=dry_run)
 
     await asyncio.gather(*map(delete_one, found.items))
-    return json_reply(body_of(found, resource))
+    return json_reply(page_to_list_body(found, resource))
 
 
-async def configure(served: Served, document: dict[str, Any], *, dry_run: bool) -> Response:
+async def replace_configuration(
+    served: ServedCluster, document: dict[str, Any], *, dry_run: bool
+) -> Response:
     """Replace the configuration; the answer is the new one. Raises Invalid."""
-    answer = await _ask(
+    answer = await _submit_request(
         served, lambda batch: batch.configure(document), about=CONFIGURATION.name, dry_run=dry_run
     )
     return json_reply(answer.outcome.object, warnings=answer.outcome.warnings)
@@ -207,31 +220,31 @@ def is_dry_run(values: list[str] | None) -> bool:
     return bool(values)
 
 
-async def _ask(
-    served: Served, admit: Callable[[Batch], RequestOutcome], *, about: str | None, dry_run: bool
+async def _submit_request(
+    served: ServedCluster, admit: Callable[[Batch], RequestOutcome], *, about: str | None, dry_run: bool
 ) -> RequestReply:
     future = served.requests.submit(admit, about=about, dry_run=dry_run, user=served.user)
     # Shielded: the request is completed even if the client does not wait for the answer.
     return await asyncio.shield(asyncio.wrap_future(future))
 
 
-def _shown(resource: Resource, answer: RequestReply, code: int = 200) -> Response:
+def _object_response(resource: Resource, answer: RequestReply, code: int = 200) -> Response:
     assert answer.shown is not None
-    return json_reply(resource.shown(answer.shown), code=code, warnings=answer.outcome.warnings)
+    return json_reply(resource.with_type_meta(answer.shown), code=code, warnings=answer.outcome.warnings)
 
 
-def _about(resource: Resource, namespace: str | None, name: str | None) -> str | None:
+def _subject_of(resource: Resource, namespace: str | None, name: str | None) -> str | None:
     return None if name is None else f"{resource.kind.name}/{resource.kind.key_of(namespace, name)}"
 
 
-class Replacing:
+class ReplaceRequest:
     """A request to replace one object, or with `status` only its status, by what `change` returns for it.
 
     Once it is admitted, `manifest` is the new object, and `version` the resourceVersion of the old one.
     """
 
     def __init__(
-        self, namespace: str | None, name: str, change: Change, unknown: UnknownFields, *, status: bool
+        self, namespace: str | None, name: str, change: Change, unknown: FieldValidation, *, status: bool
     ) -> None:
         self.manifest: Mapping[str, Any] = {}
         self.version: str | None = None
@@ -245,23 +258,23 @@ class Replacing:
     def __call__(self, batch: Batch) -> RequestOutcome:
         kind = self._resource.kind
         key = kind.key_of(self._namespace, self._name)
-        found = batch.read(kind.name, key)
-        if found is None:
+        current = batch.read(kind.name, key)
+        if current is None:
             raise not_found(kind, self._name)
-        changed = self._change(self._resource.shown(found.shown))
+        changed = self._change(self._resource.with_type_meta(current.shown))
         if not isinstance(changed, dict):
             raise BadRequest("error decoding patch: the result is not an object")
-        check_type(changed, kind, self._resource.api_version)
+        ensure_type_meta(changed, kind, self._resource.api_version)
         _check_name(changed, self._name)
-        self._unknown.check(changed, None if self._unknown.patch is None else found.stored)
-        manifest = _with_status_as_stored(changed, found)
+        self._unknown.check(changed, None if self._unknown.patch is None else current.stored)
+        manifest = _with_status_as_stored(changed, current)
         replace = batch.replace_status if self._status else batch.replace
         outcome = replace(manifest, namespace=self._namespace)
-        self.manifest, self.version = manifest, found.shown["metadata"].get("resourceVersion")
-        return self._unknown.settle(outcome)
+        self.manifest, self.version = manifest, current.shown["metadata"].get("resourceVersion")
+        return self._unknown.filter_warnings(outcome)
 
 
-def by_manifest(manifest: dict[str, Any], name: str) -> Change:
+def replacement_change(manifest: dict[str, Any], name: str) -> Change:
     """The change that replaces any object by `manifest`. Raises BadRequest if its name is not `name`."""
     _check_name(manifest, name)
     return lambda _: manifest
@@ -269,7 +282,7 @@ def by_manifest(manifest: dict[str, Any], name: str) -> Change:
 
 def _check_name(manifest: Mapping[str, Any], name: str) -> None:
     """Raise BadRequest if `manifest` has another name than the path."""
-    found = name_of(manifest)
+    found = manifest_name(manifest)
     if not found:
         raise BadRequest(
             f"the name of the object ({name} based on URL) was undeterminable: name must be provided"
@@ -278,33 +291,36 @@ def _check_name(manifest: Mapping[str, Any], name: str) -> None:
         raise BadRequest(f"the name of the object ({found}) does not match the name on the URL ({name})")
 
 
-def name_of(manifest: Mapping[str, Any]) -> str | None:
+def manifest_name(manifest: Mapping[str, Any]) -> str | None:
     """The name; None if there is none or it is not a text, which admission refuses."""
     metadata = manifest.get("metadata")
     name = metadata.get("name") if isinstance(metadata, Mapping) else None
     return name if isinstance(name, str) and name else None
 
 
-def _with_status_as_stored(manifest: Mapping[str, Any], found: ObjectRead) -> dict[str, Any]:
+def _with_status_as_stored(manifest: Mapping[str, Any], current: ObjectRead) -> dict[str, Any]:
     """`manifest`, which a client made from an object that it read, without what ganger adds to the status.
 
     That is computed from the log and must not be stored. Otherwise a request that changes nothing would be a
     change.
     """
-    status, before = manifest.get("status"), found.shown.get("status") or {}
+    status, before = manifest.get("status"), current.shown.get("status") or {}
     if not isinstance(status, Mapping):
         return dict(manifest)
     if status == before:
         without = {name: value for name, value in manifest.items() if name != "status"}
-        return {**without, "status": found.stored["status"]} if "status" in found.stored else without
-    kept = found.stored.get("status") or {}
-    changed = {name: _without_ours(given, before.get(name), kept.get(name)) for name, given in status.items()}
+        return {**without, "status": current.stored["status"]} if "status" in current.stored else without
+    stored = current.stored.get("status") or {}
+    changed = {
+        name: _drop_computed_items(given, before.get(name), stored.get(name))
+        for name, given in status.items()
+    }
     return {**manifest, "status": changed}
 
 
-def _without_ours(given: Any, shown: Any, stored: Any) -> Any:
-    """The value `given` for a field of the status, without the items that are `shown` but not `stored`."""
-    if not isinstance(given, list) or not isinstance(shown, list):
-        return given
+def _drop_computed_items(value: Any, shown: Any, stored: Any) -> Any:
+    """Return `value`, of a field of the status, without the items that are `shown` but not `stored`."""
+    if not isinstance(value, list) or not isinstance(shown, list):
+        return value
     ours = [item for item in shown if item not in (stored or ())]
-    return [item for item in given if item not in ours]
+    return [item for item in value if item not in ours]

@@ -1,1 +1,1 @@
-"""What recorders and servers tell Prometheus and the kubelet. Start with `metrics.py`."""
+"""Metrics for Prometheus and probes for the kubelet, of recorders and servers. Start with `metrics.py`."""

@@ -47,7 +47,7 @@ IsNamed = Callable[[str, str], bool]
 _JobKey = tuple[str, str, str, int]
 
 _BUCKETS_S: Final = (1, 5, 15, 60, 300, 900, 1800, 3600, 10_800, 21_600, 43_200, 86_400, 259_200, 604_800)
-_MOST_EVENTS: Final = 50_000
+_MAX_NEW_EVENTS: Final = 50_000
 """If there are more new events than these, they are skipped, so that the cost of a scrape has a limit."""
 
 _PREFIX: Final = "ganger_unstarted_"
@@ -61,7 +61,7 @@ _BUSY_SHARE: Final = 0.05
 """The other threads count as busy if they have used this share of a core since the last look."""
 
 
-class _Gpus(NamedTuple):
+class _GpuTotals(NamedTuple):
     """`allocated` and `waiting` have the namespaces whose jobs have or want GPUs."""
 
     allocatable: Gpus
@@ -69,8 +69,8 @@ class _Gpus(NamedTuple):
     waiting: Counter[str]
 
 
-class _Waits(NamedTuple):
-    """How many waits are in each bucket and not in the one before it. The last bucket has no limit."""
+class _WaitHistogram(NamedTuple):
+    """The number of waits in each bucket, not cumulative. The last bucket has no limit."""
 
     counts: tuple[int, ...] = (0,) * (len(_BUCKETS_S) + 1)
     sum_us: int = 0
@@ -81,9 +81,9 @@ class GpuUsage:
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
-        self.gpus: _Gpus | None = None
+        self.gpus: _GpuTotals | None = None
         """None until the first update has ended, and after one that failed."""
-        self.waits = _Waits()
+        self.waits = _WaitHistogram()
         self._log, self._position = cluster.log, cluster.position
         self._tracker: JobTracker | None = None
         self._on_nodes: dict[str, Gpus] = {}
@@ -93,23 +93,23 @@ class GpuUsage:
     def update(self) -> None:
         """Follow the log to its end. Raises GangerError, and then the next update tries again."""
         try:
-            self._follow()
+            self._process_new_events()
         except BaseException:
             self._tracker = self.gpus = None  # the tracker may have taken a part of the events
             raise
 
-    def _follow(self) -> None:
+    def _process_new_events(self) -> None:
         from ganger.report.tracker import JobTracker  # slow to import
 
         log = self.cluster.log
         after, head = max(self._position, log.begins_after()), log.head().position
-        if log is not self._log or head - after > _MOST_EVENTS:  # it is another log if the store went back
+        if log is not self._log or head - after > _MAX_NEW_EVENTS:  # it is another log if the store went back
             after = head
         if self._tracker is None or (log, after) != (self._log, self._position):
             self._tracker, self._on_nodes = JobTracker(self.cluster, self.cluster.state_at(after)), {}
             rows, known = self._tracker.open_rows(), set(self._counted.values())
             self._counted = {
-                row.id: _key_of(row) for row in rows if row.started is not None or _key_of(row) in known
+                row.id: _job_key(row) for row in rows if row.started is not None or _job_key(row) in known
             }
         elif after == head:
             return
@@ -117,39 +117,39 @@ class GpuUsage:
             EVENT_READER.decode_event(each.type, each.line) for each in log.read(after, head)
         )
         (closed, steps), rows = self._tracker.take_closed(), self._tracker.open_rows()
-        self._count([*closed, *rows])
+        self._record_waits([*closed, *rows])
         self._counted = {row.id: self._counted[row.id] for row in rows if row.id in self._counted}
         on_nodes = self._on_nodes | {step.node: step.gpus for step in steps}
         self._on_nodes = {node: gpus for node, gpus in on_nodes.items() if gpus}
-        gpus = _Gpus(sum(on_nodes.values()), Counter(), Counter())
+        gpus = _GpuTotals(sum(on_nodes.values()), Counter(), Counter())
         for row in with_claims_divided(rows):
-            allocated, waiting = _gpus_now(row.allocated), _gpus_now(row.waiting)
+            allocated, waiting = _current_gpus(row.allocated), _current_gpus(row.waiting)
             if allocated or waiting:
                 gpus.allocated[row.namespace] += allocated
                 gpus.waiting[row.namespace] += waiting
         self.gpus, self._log, self._position = gpus, log, head
 
-    def _count(self, rows: Iterable[JobRow]) -> None:
+    def _record_waits(self, rows: Iterable[JobRow]) -> None:
         counts, sum_us = list(self.waits.counts), self.waits.sum_us
         for row in rows:
             if row.started is not None and row.id not in self._counted:
-                self._counted[row.id] = _key_of(row)
+                self._counted[row.id] = _job_key(row)
                 counts[bisect_left(_BUCKETS_S, (row.started - row.created) / SECOND)] += 1
                 sum_us += row.started - row.created
-        self.waits = _Waits(tuple(counts), sum_us)
+        self.waits = _WaitHistogram(tuple(counts), sum_us)
 
 
-def _key_of(row: JobRow) -> _JobKey:
-    """What a job is known by in every tracker. Its `id` is valid in one tracker only."""
+def _job_key(row: JobRow) -> _JobKey:
+    """Return a key that is the same in every tracker. A row's `id` is valid in one tracker only."""
     return row.kind, row.namespace, row.name, row.created
 
 
-def _gpus_now(periods: Iterable[Period]) -> Gpus:
+def _current_gpus(periods: Iterable[Period]) -> Gpus:
     return sum(period.gpus for period in periods if period.end is None)
 
 
 class GpuMetrics(Collector):
-    """What `usages` had at their last update. Namespaces that are not named are summed up."""
+    """Collects the figures of `usages` at their last update. Namespaces that are not named are summed up."""
 
     def __init__(self, usages: Sequence[GpuUsage], is_named: IsNamed) -> None:
         self._usages, self._is_named = usages, is_named
@@ -187,7 +187,7 @@ class _FollowedCluster:
 
 
 class JobMetrics:
-    """The metrics of `clusters`, and of those that are watched later. Others keep their States up to date.
+    """The metrics of `clusters`, and of those that are watched later. Other code updates their States.
 
     A scrape waits at most `patience_s` seconds for a check. During a check and after it, its thread rests for
     `pause` times its cpu, so checks get at most a tenth of a core.
@@ -210,28 +210,29 @@ class JobMetrics:
         """The metrics in Prometheus' text format. Namespaces that are not named are summed up."""
         if self._is_idle.is_set() and time.monotonic() >= self._not_before:
             self._is_idle.clear()
-            Thread(target=self._check_all, name="causes", daemon=True).start()  # no exit waits for it
-        return await asyncio.to_thread(self._text, is_named)
+            # No exit waits for it.
+            Thread(target=self._update_all_clusters, name="causes", daemon=True).start()
+        return await asyncio.to_thread(self._wait_and_render, is_named)
 
-    def _text(self, is_named: IsNamed) -> bytes:
+    def _wait_and_render(self, is_named: IsNamed) -> bytes:
         self._is_idle.wait(self.patience_s)
         followed = list(self._followed.values())
-        by_cause = generate_latest(_OfJobs(followed, is_named)) if followed else b""
+        by_cause = generate_latest(_UnstartedJobsCollector(followed, is_named)) if followed else b""
         return generate_latest(GpuMetrics(list(self._usages), is_named)) + by_cause
 
-    def _check_all(self) -> None:
+    def _update_all_clusters(self) -> None:
         began_s, began_cpu_s = time.monotonic(), time.thread_time()
         try:
             for usage in list(self._usages):
-                self._check(usage.cluster)
-                _update(usage)
+                self._update_job_causes(usage.cluster)
+                _update_gpu_usage(usage)
             if self._followed:
                 _collect_garbage()
         finally:
             self._not_before = began_s + (1 + self.pause) * (time.thread_time() - began_cpu_s)
             self._is_idle.set()
 
-    def _check(self, cluster: Cluster) -> None:
+    def _update_job_causes(self, cluster: Cluster) -> None:
         name = cluster.log.stream
         try:
             if name not in self._followed and cluster.is_observed:
@@ -240,13 +241,13 @@ class JobMetrics:
                 self._followed[name] = _FollowedCluster(cluster, JobsByCause(cluster))
             if followed := self._followed.get(name):
                 began = cluster.clock.now()
-                followed.by_cause.current(LowPriority().give_way)
+                followed.by_cause.current(LowPriority().yield_cpu)
                 followed.checked_at = began
         except GangerError as error:
             log.warning("the jobs of cluster %r were not checked: %s", name, error)
 
 
-def _update(usage: GpuUsage) -> None:
+def _update_gpu_usage(usage: GpuUsage) -> None:
     try:
         usage.update()
     except GangerError as error:
@@ -259,7 +260,7 @@ def _collect_garbage() -> None:
     gc.collect(2 if gc.get_count()[2] >= gc.get_threshold()[2] else 1)
 
 
-class _OfJobs(Collector):
+class _UnstartedJobsCollector(Collector):
     def __init__(self, followed: Sequence[_FollowedCluster], is_named: IsNamed) -> None:
         self._followed, self._is_named = followed, is_named
 
@@ -274,17 +275,17 @@ class _OfJobs(Collector):
             checked.add_metric([name], each.checked_at / SECOND)
             found, left_out = each.by_cause.known()
             unchecked.add_metric([name], left_out)
-            for labels, same in sorted(self._by_labels(name, found).items()):
+            for labels, same in sorted(self._group_by_labels(name, found).items()):
                 jobs.add_metric(labels, len(same))
                 gpus.add_metric(labels, as_number(sum(job.gpus for job in same)))
                 wait.add_metric(labels, max(now - min(job.since for job in same), 0) // SECOND)
         yield from (jobs, gpus, wait, checked, unchecked)
 
-    def _by_labels(
-        self, cluster: str, found: "Sequence[JobWithCause]"
+    def _group_by_labels(
+        self, cluster: str, jobs: "Sequence[JobWithCause]"
     ) -> "dict[tuple[str, ...], list[JobWithCause]]":
         by_labels: dict[tuple[str, ...], list[JobWithCause]] = defaultdict(list)
-        for job in found:
+        for job in jobs:
             namespace = job.ref.namespace if self._is_named(cluster, job.ref.namespace) else ""
             stage = job.code.partition(".")[0]
             by_labels[cluster, namespace, stage, job.code, job.outlook.value].append(job)
@@ -299,21 +300,21 @@ def _gauge(name: str, text: str, labels: Sequence[str] = _LABELS) -> GaugeMetric
 
 
 class LowPriority:
-    """For the thread that makes it. While the other threads are busy, it gets a tenth of the time."""
+    """Throttles the thread that creates it to a tenth of the time while the other threads are busy."""
 
     def __init__(self) -> None:
-        self._looked_at, self._others_s = time.monotonic(), _cpu_of_others_s()
+        self._looked_at, self._others_s = time.monotonic(), _other_threads_cpu_s()
         self._slice_ends = self._looked_at + _SLICE_S
 
-    def give_way(self) -> None:
+    def yield_cpu(self) -> None:
         """Call this between small steps of work. It sleeps if other threads have work."""
         if (now := time.monotonic()) < self._slice_ends:
             return
-        others_s = _cpu_of_others_s()
+        others_s = _other_threads_cpu_s()
         if others_s - self._others_s > _BUSY_SHARE * (now - self._looked_at):
             time.sleep(_PAUSE_S)
         self._looked_at, self._others_s, self._slice_ends = now, others_s, time.monotonic() + _SLICE_S
 
 
-def _cpu_of_others_s() -> float:
+def _other_threads_cpu_s() -> float:
     return time.process_time() - time.thread_time()

@@ -36,8 +36,8 @@ RESULTS = {
 }
 """The outcomes of attempts on groups, with their names in kube-scheduler's metrics."""
 
-OF_PODS = RESULTS | {"waitingOnPreemption": "unschedulable"}
-"""The same for single Pods."""
+POD_RESULTS = RESULTS | {"waitingOnPreemption": "unschedulable"}
+"""The outcomes of attempts on single Pods, with their names in kube-scheduler's metrics."""
 
 _BUCKETS = [0.001 * 2**i for i in range(15)]
 _LABELS = ("cluster", "result", "profile")
@@ -62,7 +62,7 @@ class Metrics:
         self._clusters: list[Cluster] = []
         self.jobs = JobMetrics()
         # It is collected first, since the counters count the attempts which it reads from the logs.
-        self.registry.register(_Waiting(self._clusters, refresh=refresh))
+        self.registry.register(_QueueCollector(self._clusters, refresh=refresh))
         self.registry.register(PolicyMetrics(self._clusters))
         self._released = Counter(
             "ganger_released_pods",
@@ -70,7 +70,7 @@ class Metrics:
             ["cluster"],
             registry=self.registry,
         )
-        counter, histogram = _attempts, _durations
+        counter, histogram = _attempts_counter, _duration_histogram
         self._group_attempts = counter("podgroup_schedule_attempts", "pod groups", self.registry)
         self._pod_attempts = counter("schedule_attempts", "single Pods", self.registry)
         self._group_seconds = histogram("podgroup_scheduling_attempt", "pod groups", self.registry)
@@ -80,7 +80,7 @@ class Metrics:
         """The newest metrics in Prometheus' text format. Raises ServiceUnavailable if there are none yet."""
         if asyncio.get_running_loop().time() - self._measured_at >= self.fresh_s:
             if self._measuring is None or self._measuring.done():
-                self._measuring = asyncio.ensure_future(self._measure())
+                self._measuring = asyncio.ensure_future(self._refresh_metrics())
             measured, _ = await asyncio.wait((self._measuring,), timeout=self.patience_s)
             for each in measured:
                 each.result()  # raises the error, if there was one
@@ -88,8 +88,8 @@ class Metrics:
             raise ServiceUnavailable("the metrics are being measured for the first time: try again")
         return self._newest + generate_latest(self.current)
 
-    async def _measure(self) -> None:
-        """Measure them in another thread, since that may have to wait for a busy cluster."""
+    async def _refresh_metrics(self) -> None:
+        """Collect the metrics in another thread, since that may have to wait for a busy cluster."""
         self._newest = await asyncio.to_thread(generate_latest, self.registry)
         self._measured_at = asyncio.get_running_loop().time()
 
@@ -97,35 +97,35 @@ class Metrics:
         """Count the attempts and releases in `cluster` from now on."""
         name = cluster.log.stream
         released = self._released.labels(name)
-        for counter, results in ((self._group_attempts, RESULTS), (self._pod_attempts, OF_PODS)):
+        for counter, results in ((self._group_attempts, RESULTS), (self._pod_attempts, POD_RESULTS)):
             for result in results.values():
-                counter.labels(name, result, _profile(cluster.state))
+                counter.labels(name, result, _profile_label(cluster.state))
 
-        def count(state: State, events: Sequence[Event]) -> None:
+        def count_events(state: State, events: Sequence[Event]) -> None:
             for event in events:
                 if isinstance(event.payload, GroupAttempted):
                     attempt = event.payload
-                    counter = self._pod_attempts if _of_pod(attempt) else self._group_attempts
-                    counter.labels(name, _result(attempt), _profile(state)).inc()
+                    counter = self._pod_attempts if _is_single_pod_attempt(attempt) else self._group_attempts
+                    counter.labels(name, _result_label(attempt), _profile_label(state)).inc()
                 elif isinstance(event.payload, PodEvicted) and event.payload.released:
                     released.inc()
 
-        cluster.listen(count)
+        cluster.listen(count_events)
         self._clusters.append(cluster)
         self.jobs.watch(cluster)
 
-    def timer(self, cluster: Cluster) -> Callable[[GroupAttempted, float], None]:
+    def attempt_timer(self, cluster: Cluster) -> Callable[[GroupAttempted, float], None]:
         """A function that records how many seconds an attempt in `cluster` took."""
         name = cluster.log.stream
 
         def observe(attempt: GroupAttempted, seconds: float) -> None:
-            histogram = self._pod_seconds if _of_pod(attempt) else self._group_seconds
-            histogram.labels(name, _result(attempt), _profile(cluster.state)).observe(seconds)
+            histogram = self._pod_seconds if _is_single_pod_attempt(attempt) else self._group_seconds
+            histogram.labels(name, _result_label(attempt), _profile_label(cluster.state)).observe(seconds)
 
         return observe
 
 
-class _Waiting(Collector):
+class _QueueCollector(Collector):
     """Metrics that are computed from the States of `clusters` at each request."""
 
     def __init__(self, clusters: Sequence[Cluster], *, refresh: bool) -> None:
@@ -153,7 +153,7 @@ class _Waiting(Collector):
                     with suppress(StoreError):  # `/readyz` reports that the store is away
                         cluster.refresh()
                 state = cluster.state
-                waiting = _count(state, cluster.clock.now())
+                waiting = _count_queued(state, cluster.clock.now())
                 cache.add_metric([name, "nodes"], len(state.node_records))
                 cache.add_metric([name, "pods"], len(state.pods))
                 position.add_metric([name], state.position)
@@ -168,7 +168,7 @@ class _Waiting(Collector):
         yield build
 
 
-def _count(state: State, now: int) -> Count[tuple[Lane, str]]:
+def _count_queued(state: State, now: int) -> Count[tuple[Lane, str]]:
     """How many entities of each type wait in each lane, and how many `pods` are in them."""
     found: Count[tuple[Lane, str]] = Count()
     for entity in state.queue.entities.values():
@@ -178,29 +178,29 @@ def _count(state: State, now: int) -> Count[tuple[Lane, str]]:
     return found
 
 
-def _of_pod(attempt: GroupAttempted) -> bool:
+def _is_single_pod_attempt(attempt: GroupAttempted) -> bool:
     return attempt.entity.startswith("Pod/")
 
 
-def _result(attempt: GroupAttempted) -> str:
-    return (OF_PODS if _of_pod(attempt) else RESULTS)[attempt.outcome]
+def _result_label(attempt: GroupAttempted) -> str:
+    return (POD_RESULTS if _is_single_pod_attempt(attempt) else RESULTS)[attempt.outcome]
 
 
-def _profile(state: State) -> str:
+def _profile_label(state: State) -> str:
     return (state.schedules or state.config.scheduler_names)[0]
 
 
-def _attempts(name: str, of: str, registry: CollectorRegistry) -> Counter:
+def _attempts_counter(name: str, of: str, registry: CollectorRegistry) -> Counter:
     return Counter(f"scheduler_{name}", f"Attempts to schedule {of}, by result", _LABELS, registry=registry)
 
 
-def _durations(name: str, of: str, registry: CollectorRegistry) -> Histogram:
+def _duration_histogram(name: str, of: str, registry: CollectorRegistry) -> Histogram:
     text = f"Seconds from the start of an attempt on {of} until it is on disk, by result"
     return Histogram(f"scheduler_{name}_duration_seconds", text, _LABELS, registry=registry, buckets=_BUCKETS)
 
 
 class PolicyMetrics(Collector):
-    """Computed at each request, for those of `clusters` in which ganger decides."""
+    """The policy and its reservations, at each scrape, for those of `clusters` in which ganger decides."""
 
     def __init__(self, clusters: Sequence[Cluster]) -> None:
         self._clusters = clusters

@@ -18,7 +18,7 @@ from starlette.routing import Route
 from ganger.api.errors import ServiceUnavailable
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
-from ganger.api.monitoring.scheduler_metrics import metrics_of
+from ganger.api.monitoring.scheduler_metrics import create_scheduler_metrics
 from ganger.record.progress import Figures, RecorderProgress
 from ganger.schedule.figures import SchedulerFigures
 
@@ -39,7 +39,7 @@ def metrics_app(
     registry = CollectorRegistry()
     registry.register(RecorderMetrics(cluster, progress, steady_s))
     ProcessCollector(registry=registry)
-    of_scheduler = None if scheduler is None else metrics_of(scheduler)
+    of_scheduler = None if scheduler is None else create_scheduler_metrics(scheduler)
 
     async def metrics(_: Request) -> Response:
         text = generate_latest(registry)
@@ -52,10 +52,10 @@ def metrics_app(
             text += await jobs.text(lambda _cluster, _namespace: names_namespaces)
         return Response(text, headers={"Content-Type": CONTENT_TYPE_LATEST})
 
-    def why_not_working(figures: Figures, now_s: float) -> list[str]:
+    def readiness_problems(figures: Figures, now_s: float) -> list[str]:
         obstacle = None if scheduler is None else scheduler.obstacle()
         blocked = [] if obstacle is None else [f"cannot bind ({obstacle.reason}): {obstacle.message}"]
-        return blocked + why_not_ready(figures, now_s)
+        return blocked + recorder_readiness_problems(figures, now_s)
 
     async def probe(check: Callable[[Figures, float], list[str]], code: int, _: Request) -> Response:
         problems = "\n".join(f"[-]{problem}" for problem in check(progress.figures(), steady_s()))
@@ -64,14 +64,14 @@ def metrics_app(
     return Starlette(
         routes=[
             Route("/metrics", metrics),
-            Route("/livez", partial(probe, _why_not_live, 500)),
-            Route("/readyz", partial(probe, why_not_working, 503)),
+            Route("/livez", partial(probe, _liveness_problems, 500)),
+            Route("/readyz", partial(probe, readiness_problems, 503)),
         ]
     )
 
 
 @contextmanager
-def answering(app: Starlette, listener: socket.socket) -> Iterator[None]:
+def serve_in_thread(app: Starlette, listener: socket.socket) -> Iterator[None]:
     """Serve `app` in a thread for as long as the context lasts."""
     config = uvicorn.Config(
         app,
@@ -94,14 +94,14 @@ def answering(app: Starlette, listener: socket.socket) -> Iterator[None]:
 # The probes of a recorder. Each returns its problems, and none if it passes.
 
 
-def _why_not_live(figures: Figures, steady_s: float) -> list[str]:
-    """Fails only if the loop hangs. A restart does not help if the API server or the store is away."""
+def _liveness_problems(figures: Figures, steady_s: float) -> list[str]:
+    """Report only a loop that hangs. A restart does not help if the API server or the store is away."""
     age_s = steady_s - figures.counted_at
     return [f"the recorder has done nothing for {age_s:.0f}s"] if age_s > HANGS_AFTER_S else []
 
 
-def why_not_ready(figures: Figures, steady_s: float) -> list[str]:
-    """Fails while a kind is not watched, or its changes do not reach the log."""
+def recorder_readiness_problems(figures: Figures, steady_s: float) -> list[str]:
+    """Report each kind that is not watched, or whose changes do not reach the log."""
     problems = [] if figures.kinds or figures.stands_by else ["no kind is listed yet"]
     for resource, kind in sorted(figures.kinds.items()):
         behind_s = figures.behind_at(kind, steady_s)

@@ -25,7 +25,7 @@ class RecorderMetrics(Collector):
 
     def collect(self) -> Iterator[Metric]:
         figures = self._progress.figures()
-        yield from self._by_resource(figures)
+        yield from self._per_resource_metrics(figures)
         for name, text, value in (
             ("events", "Events written to the log", figures.events),
             ("read_bytes", "Bytes of the objects that the API server has sent", figures.bytes_read),
@@ -39,7 +39,7 @@ class RecorderMetrics(Collector):
             advice.add_metric([self._cluster, agreement], figures.agreements[agreement])
         yield advice
 
-    def _by_resource(self, figures: Figures) -> Iterator[Metric]:
+    def _per_resource_metrics(self, figures: Figures) -> Iterator[Metric]:
         objects = _gauge("objects", "Objects that are followed", "resource")
         watched = _gauge("watched", "1 if the kind is listed and watched, else 0", "resource")
         behind = _gauge("behind_seconds", "How far the log is behind the cluster", "resource")

@@ -1,4 +1,4 @@
-"""What `ganger schedule` adds to the metrics of a cluster. Source: kube-scheduler 1.37, its metrics."""
+"""The additional metrics of `ganger schedule`. Source: kube-scheduler 1.37, its metrics."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final, get_args
@@ -16,16 +16,16 @@ from ganger.schedule.figures import SchedulerFigures
 _VICTIMS: Final = [2**i for i in range(7)]
 
 
-def metrics_of(figures: SchedulerFigures) -> Metrics:
+def create_scheduler_metrics(figures: SchedulerFigures) -> Metrics:
     """All metrics of a scheduler that has no server. Only its loop reads the store."""
     metrics = Metrics(refresh=False)
     metrics.watch(figures.cluster)
-    add_scheduler(metrics, figures)
+    register_scheduler_metrics(metrics, figures)
     return metrics
 
 
-def add_scheduler(metrics: Metrics, figures: SchedulerFigures) -> None:
-    """Have `metrics`, which watch the cluster already, tell of the scheduler with `figures`, too."""
+def register_scheduler_metrics(metrics: Metrics, figures: SchedulerFigures) -> None:
+    """Add the scheduler's `figures` to `metrics`, which watch the cluster already."""
     cluster, registry, name = figures.cluster, metrics.registry, figures.cluster.log.stream
     preemptions = Counter(
         "scheduler_preemption_attempts", "Attempts that looked for victims", ["cluster"], registry=registry
@@ -45,7 +45,7 @@ def add_scheduler(metrics: Metrics, figures: SchedulerFigures) -> None:
         BindingFailed: bindings.labels(name, "failed"),
     }
 
-    def count(_: State, events: Sequence[Event]) -> None:
+    def count_events(_: State, events: Sequence[Event]) -> None:
         for event in events if figures.leads() else ():
             if isinstance(payload := event.payload, BindingCompleted | BindingFailed):
                 by_type[type(payload)].inc()
@@ -54,12 +54,12 @@ def add_scheduler(metrics: Metrics, figures: SchedulerFigures) -> None:
                 if found.answer == "victims":
                     victims.observe(len(payload.victims))
 
-    cluster.listen(count)
-    figures.timers.append(metrics.timer(cluster))
-    metrics.current.register(_OfTheLoop(figures))
+    cluster.listen(count_events)
+    figures.timers.append(metrics.attempt_timer(cluster))
+    metrics.current.register(_SchedulerLoopCollector(figures))
 
 
-class _OfTheLoop(Collector):
+class _SchedulerLoopCollector(Collector):
     def __init__(self, figures: SchedulerFigures) -> None:
         self._figures = figures
 

@@ -3,18 +3,18 @@
 from collections.abc import Iterable, Sequence
 from typing import Final, Literal, NamedTuple
 
-from ganger.api.pages.time_axis import Tick, ticks
-from ganger.api.pages.words import short_time
+from ganger.api.pages.formatting import format_short_time
+from ganger.api.pages.time_axis import Tick, time_ticks
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import rfc3339
 
-_THINNEST: Final = 0.4
+_MIN_BAR_WIDTH: Final = 0.4
 """The width in percent of a bar that would be too thin to see."""
 
 _VERBS: Final = {"waits": "waited", "runs": "ran"}
 
 
-class Period(NamedTuple):
+class BarPeriod(NamedTuple):
     """A time in which a job waited or ran, in microseconds. `end` is None if it still does."""
 
     kind: Literal["waits", "runs"]
@@ -23,8 +23,8 @@ class Period(NamedTuple):
 
     @property
     def text(self) -> str:
-        """`ran for 3 hours from 14 Jan 06:43`."""
-        begin = short_time(rfc3339(self.begin))
+        """A description such as `ran for 3 hours from 14 Jan 06:43`."""
+        begin = format_short_time(rfc3339(self.begin))
         if self.end is None:
             return f"{self.kind} since {begin}"
         return f"{_VERBS[self.kind]} for {duration(self.end - self.begin)} from {begin}"
@@ -36,14 +36,14 @@ class BarRow(NamedTuple):
     name: str
     link: str
     note: str
-    periods: Sequence[Period]
+    periods: Sequence[BarPeriod]
     own: bool = False
 
 
 class PlacedPeriod(NamedTuple):
     """The place of a period, in percent of the axis."""
 
-    period: Period
+    period: BarPeriod
     left: float
     width: float
 
@@ -58,10 +58,10 @@ class BarChart(NamedTuple):
 
     @property
     def ticks(self) -> Sequence[Tick]:
-        return ticks(self.begin, self.end)
+        return time_ticks(self.begin, self.end)
 
     def percent(self, time: int) -> float:
-        """Where `time` is on the axis; at its ends if it is outside."""
+        """Return the place of `time` on the axis, clamped to 0 to 100."""
         return round(min(max((time - self.begin) / max(self.end - self.begin, 1), 0), 1) * 100, 2)
 
     def bars(self, row: BarRow) -> Iterable[PlacedPeriod]:
@@ -70,5 +70,5 @@ class BarChart(NamedTuple):
             end = self.end if period.end is None else period.end
             no_wait = period.kind == "waits" and period.end == period.begin
             if end >= self.begin and period.begin <= self.end and not no_wait:
-                left = min(self.percent(period.begin), 100 - _THINNEST)
-                yield PlacedPeriod(period, left, round(max(self.percent(end) - left, _THINNEST), 2))
+                left = min(self.percent(period.begin), 100 - _MIN_BAR_WIDTH)
+                yield PlacedPeriod(period, left, round(max(self.percent(end) - left, _MIN_BAR_WIDTH), 2))

@@ -5,13 +5,13 @@ from typing import Annotated, Final
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import RedirectResponse, Response
 
-from ganger.api.access import access_of
-from ganger.api.clusters import AllClusters, Existing
+from ganger.api.access import user_access_of
+from ganger.api.clusters import AllClusters, ExistingCluster
 from ganger.api.concurrency_limits import Slots, slots_of
-from ganger.api.pages.frame import At, PageFrame, PageRoute, exact_time, page_without_moment
+from ganger.api.pages.frame import At, PageFrame, PageRoute, render_stateless_page, resolve_human_time
 from ganger.api.pages.links import ROOT, Links
-from ganger.api.queries import state_in
-from ganger.api.tenants.answers import sight_of
+from ganger.api.tenants.answers import visibility_check
+from ganger.api.url_parameters import state_as_of
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.history.lookup.named_like import similar_objects
@@ -21,8 +21,7 @@ from ganger.history.times.written_times import AGE
 from ganger.store.catalog import stream_names, stream_summaries
 from ganger.worker.cluster import Cluster
 
-RESULTS: Final = 50
-"""Most objects that a search lists."""
+MAX_RESULTS: Final = 50
 
 SearchText = Annotated[str, Query(alias="object", max_length=500)]
 
@@ -30,7 +29,7 @@ SearchText = Annotated[str, Query(alias="object", max_length=500)]
 class _SearchRoute(PageRoute):
     """A search may read the manifests of all Pods."""
 
-    def slots(self, request: Request) -> Slots | None:
+    def required_slots(self, request: Request) -> Slots | None:
         return slots_of(request).lists
 
 
@@ -40,55 +39,59 @@ router = APIRouter(prefix=ROOT, include_in_schema=False, route_class=_SearchRout
 @router.get("/clusters")
 def all_clusters(request: Request, clusters: AllClusters) -> Response:
     """The clusters of the store. None of them is opened."""
-    allowed = [each for each in stream_summaries(clusters.store) if access_of(request).opens(each.name)]
+    allowed = [
+        each
+        for each in stream_summaries(clusters.store)
+        if user_access_of(request).can_access_cluster(each.name)
+    ]
     rows = [(each, rfc3339(each.newest_at_us)) for each in allowed]
-    return page_without_moment(request, "clusters.html", title="Clusters", rows=rows)
+    return render_stateless_page(request, "clusters.html", title="Clusters", rows=rows)
 
 
 @router.get("/find")
-def find(request: Request, served: Existing, text: SearchText = "", at: At = None) -> Response:
+def find(request: Request, served: ExistingCluster, text: SearchText = "", at: At = None) -> Response:
     """Redirect to the object, moment or cluster in the search field, or list what the text may mean."""
     cluster = served.cluster
-    name, moment = _name_and_moment(cluster, text.split())
+    name, moment = _split_name_and_moment(cluster, text.split())
     at = moment or at
     links = Links(request, at)
     if not name:
         return RedirectResponse(links.to())
-    with state_in(cluster, at) as (current, now):
+    with state_as_of(cluster, at) as (current, now):
         state = copy_state(current)  # the scheduler must not wait for a search
-    sees = sight_of(request)
-    results = search(cluster, state, name, limit=RESULTS + 1, sees=sees)
-    allowed = filter(access_of(request).opens, stream_names(cluster.log.store))
+    sees = visibility_check(request)
+    results = search(cluster, state, name, limit=MAX_RESULTS + 1, sees=sees)
+    allowed = filter(user_access_of(request).can_access_cluster, stream_names(cluster.log.store))
     clusters = [each for each in allowed if name in each.lower()]
     if len(results) == 1 and not clusters:
         subject = results[0].subject
         if results[0].presence != "created later":
             return RedirectResponse(links.of(subject))
-        if position := _created_within_a_minute(cluster, subject, now):
+        if position := _position_if_created_soon(cluster, subject, now):
             return RedirectResponse(links.of(subject, at=position))
     if len(clusters) == 1 and not results:
         return RedirectResponse(Links(request, moment).cluster(clusters[0]))
     if name.isdecimal() and not (results or clusters):
         return RedirectResponse(links.to(at=name))
     page = PageFrame(request, served.cluster, at, state, now)
-    page.searched_for(name)
-    return page.html(
+    page.set_search_text(name)
+    return page.render(
         "find.html",
         title="Find",
-        results=results[:RESULTS],
-        more=len(results) > RESULTS,
+        results=results[:MAX_RESULTS],
+        more=len(results) > MAX_RESULTS,
         clusters=clusters,
         similar=[] if results or clusters else similar_objects(state, name.rpartition("/")[2], sees),
     )
 
 
-def _created_within_a_minute(cluster: Cluster, subject: str, now: int) -> int | None:
+def _position_if_created_soon(cluster: Cluster, subject: str, now: int) -> int | None:
     """The position after the creation of `subject`, if that is just after `now`. Pages omit seconds."""
     created = next(cluster.log.history(subject, limit=1)).at
     return cluster.log.position_at(created) if now < created < now + 60 * SECOND else None
 
 
-def _name_and_moment(cluster: Cluster, words: list[str]) -> tuple[str, str | None]:
+def _split_name_and_moment(cluster: Cluster, words: list[str]) -> tuple[str, str | None]:
     """The name, which may be empty, and the moment after or before it. `job llama` is `job/llama`.
 
     A number alone is a part of a name. So is an age without its minus, such as `3d`.
@@ -98,6 +101,6 @@ def _name_and_moment(cluster: Cluster, words: list[str]) -> tuple[str, str | Non
     for name, rest in (([], words), (words[:1], words[1:]), (words[:2], words[2:]), (words[-1:], words[:-1])):
         text = " ".join(rest).removeprefix("at ")
         may_be_name = AGE.fullmatch(text) is not None and not text.startswith("-")
-        if moment := text if is_moment(text) and not may_be_name else exact_time(cluster, text):
+        if moment := text if is_moment(text) and not may_be_name else resolve_human_time(cluster, text):
             return "/".join(name).lower(), moment
     return "/".join(words).lower(), None

@@ -1,6 +1,4 @@
-"""What all pages have in common: the cluster, the moment, the names of objects, the events that an open page
-follows, and errors as pages.
-"""
+"""The parts that all pages share: cluster, moment, object names, followed events, and error pages."""
 
 import re
 from collections.abc import Callable, Coroutine, Iterable, Iterator, Mapping, Sequence
@@ -14,17 +12,17 @@ from markupsafe import Markup
 from pydantic import BeforeValidator
 from starlette.concurrency import run_in_threadpool
 
-from ganger.api.access import access_of
-from ganger.api.cluster_prefix import KEY
-from ganger.api.clusters import existing
+from ganger.api.access import user_access_of
+from ganger.api.cluster_prefix import CLUSTER_KEY
+from ganger.api.clusters import get_existing_cluster
 from ganger.api.concurrency_limits import PastRoute, Slots, slots_of
-from ganger.api.errors import bad_parameter, bad_value, ganger_error
-from ganger.api.pages.kept_answers import KeptAnswers
+from ganger.api.errors import bad_parameter_error, bad_value_error, handle_ganger_error
+from ganger.api.pages.formatting import mark_up_times, shorten_gpu_amounts
 from ganger.api.pages.links import ROOT, Links
-from ganger.api.pages.lists import LISTED
-from ganger.api.pages.templating import PageInParts, html, part
-from ganger.api.pages.words import with_gpus, with_times
-from ganger.api.tenants.answers import page_values
+from ganger.api.pages.lists import LISTED_KINDS
+from ganger.api.pages.page_cache import PageCache
+from ganger.api.pages.templating import PageInParts, html_response, render_template
+from ganger.api.tenants.answers import filter_page_values
 from ganger.domain.errors import GangerError
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, WORKLOAD, Kind
@@ -46,7 +44,7 @@ from ganger.worker.error_status import status_code
 At = Annotated[str | None, BeforeValidator(lambda text: text or None), Query(description=f"as of {FORMS}")]
 """An empty form field means now."""
 
-_OF_VIEW = ("since", "until", "from", "to", "resource", "namespace", "cause", "sort", "check")
+_VIEW_PARAMETERS = ("since", "until", "from", "to", "resource", "namespace", "cause", "sort", "check")
 """The parameters of the chart and of the list of jobs, which stay when the moment changes."""
 
 _WITH_PAGES: Final = {*SCHEDULED_KINDS, WORKLOAD.name, *(each.declared.kind.name for each in READERS)}
@@ -60,44 +58,50 @@ class PageRoute(PastRoute):
     """A route whose errors are pages, too. Those with explanations need a slot, since these may take
     long."""
 
-    def slots(self, request: Request) -> Slots | None:
+    def required_slots(self, request: Request) -> Slots | None:
         explains = "name" in request.path_params
-        return slots_of(request).questions if explains else super().slots(request)
+        return slots_of(request).questions if explains else super().required_slots(request)
 
     def get_route_handler(self) -> Callable[[Request], Coroutine[Any, Any, Response]]:
         answer = super().get_route_handler()
 
-        async def page(request: Request) -> Response:
+        async def handle_page_request(request: Request) -> Response:
             try:
-                return await _to_exact_time(request) or _as_preferred(request, await answer(request))
+                return await _redirect_to_exact_time(request) or _apply_prefer_header(
+                    request, await answer(request)
+                )
             except RequestValidationError as wrong:
-                return await _error_page(request, bad_parameter(wrong))
+                return await _error_page(request, bad_parameter_error(wrong))
             except GangerError as error:
                 return await _error_page(request, error)
 
-        return page
+        return handle_page_request
 
 
-async def _to_exact_time(request: Request) -> Response | None:
+async def _redirect_to_exact_time(request: Request) -> Response | None:
     """A redirect if `at` is a time such as `yesterday 14:30`, so that the address means the same tomorrow."""
     at = request.query_params.get("at")
     if not at or is_moment(at):
         return None
-    exact = await run_in_threadpool(exact_time, (await existing(request)).cluster, at)
+    exact = await run_in_threadpool(resolve_human_time, (await get_existing_cluster(request)).cluster, at)
     if exact is None:
-        raise bad_value("at", at, f"must be a time (yesterday 14:30, 14 Jan 06:43, 2 hours ago), {FORMS}")
-    return RedirectResponse(f"{_here(request)}?{request.url.include_query_params(at=exact).query}")
+        raise bad_value_error(
+            "at", at, f"must be a time (yesterday 14:30, 14 Jan 06:43, 2 hours ago), {FORMS}"
+        )
+    return RedirectResponse(
+        f"{_current_page_url(request)}?{request.url.include_query_params(at=exact).query}"
+    )
 
 
-def exact_time(cluster: Cluster, text: str) -> str | None:
-    """As `written_in_utc`. Raises BadRequest for a day or time that does not exist."""
+def resolve_human_time(cluster: Cluster, text: str) -> str | None:
+    """Convert `text` with `written_in_utc`. Raises BadRequest for a day or time that does not exist."""
     try:
         return written_in_utc(cluster, text)
     except ValueError as error:
-        raise bad_value("at", text, str(error)) from error
+        raise bad_value_error("at", text, str(error)) from error
 
 
-def _as_preferred(request: Request, page: Response) -> Response:
+def _apply_prefer_header(request: Request, page: Response) -> Response:
     """`page`, without its slow parts if the client asks for that. Source: RFC 7240."""
     if isinstance(page, PageInParts) and request.headers.get("prefer") == "return=minimal":
         page.minimal.headers.add_vary_header("Prefer")
@@ -116,25 +120,29 @@ class PageFrame:
     def __init__(self, request: Request, cluster: Cluster, at: str | None, state: State, now: int) -> None:
         self._request = request
         self._record = None if state.observed is None else cluster.log
-        self.sees_all = access_of(request).sees_all
+        self.sees_all = user_access_of(request).sees_all
         self.position = state.position
         self.moment = Moment(state.position, now)
         self.now = Links(request, None)
-        self.chosen = _given(request, "at", "level", *_OF_VIEW)
-        self._values = _frame(request, at) | {"position": state.position, "time": rfc3339(now)}
+        self.chosen = _nonempty_parameters(request, "at", "level", *_VIEW_PARAMETERS)
+        self._values = _base_template_values(request, at) | {"position": state.position, "time": rfc3339(now)}
         self.has_queues = has_queues(state)
         queues = state.read_objects.get(CLUSTER_QUEUE.name, {})
         self.names = Names(
             GroupTitles(cluster), Links(request, at), frozenset(queues if self.sees_all else ())
         )
-        self._values |= {"changed": self.changed, "has_queues": self.has_queues, "names": self.names}
+        self._values |= {
+            "changed": self.link_with_parameters,
+            "has_queues": self.has_queues,
+            "names": self.names,
+        }
         self.has_workloads = self._values["has_workloads"] = bool(queues)
         if state.observed is not None and self.sees_all:  # they can quote files and kubectl
             self._values["unread"] = summed_up(state.observed.lacks)
         is_over = at is None and state.position > 0 and now - state.at > DAY
         self._values["ended"] = rfc3339(state.at) if is_over else None
 
-    def follow(self, subjects: Sequence[str]) -> None:
+    def follow_events(self, subjects: Sequence[str]) -> None:
         """Let the open page follow the events about `subjects`, unless it shows the past or a file.
 
         In a record it follows all events, since that of a gap names no object.
@@ -143,73 +151,78 @@ class PageFrame:
             followed = subjects if self._record is None else WHOLE_CLUSTER
             self._values["stream"] = self.now.events(followed, after=self.position)
 
-    def searched_for(self, name: str) -> None:
-        """Keep `name` in the search field and in the page's own address."""
+    def set_search_text(self, name: str) -> None:
+        """Show `name` in the search field and in the page's own address."""
         self._values |= {"searched": name, "here": self.now.to("/find", object=name)}
 
-    def repeat(self, **parameters: str) -> None:
+    def echo_parameters(self, **parameters: str) -> None:
         """Give `parameters` of the request to the templates. To hide a name there would confirm a guess."""
         self._values |= parameters
 
-    def keep(self, *names: str) -> None:
-        """These parameters of the request stay in the page's own links, and when the moment changes."""
-        self.chosen |= _given(self._request, *names)
-        self._values["of_view"] = _given(self._request, *_OF_VIEW, *names)
+    def preserve_parameters(self, *names: str) -> None:
+        """Carry these request parameters into the page's own links, also when the moment changes."""
+        self.chosen |= _nonempty_parameters(self._request, *names)
+        self._values["of_view"] = _nonempty_parameters(self._request, *_VIEW_PARAMETERS, *names)
 
-    def begin_lists(self, offsets: Mapping[str, int]) -> None:
+    def set_list_offsets(self, offsets: Mapping[str, int]) -> None:
         """For a page with several lists: by its parameter, how many items of each are left out."""
         self._values["offsets"] = offsets
 
-    def within_s(self, kept: KeptAnswers) -> float | None:
+    def time_budget_s(self, kept: PageCache) -> float | None:
         """The seconds that a slow part may take. With `check=all`, the user waits for all of it."""
         return None if self.chosen.get("check") == "all" else kept.patience_s
 
-    def changed(self, query: Mapping[str, object]) -> str:
+    def link_with_parameters(self, query: Mapping[str, object]) -> str:
         """The link to this page with other parameters. The rest of those in `chosen` stay."""
         return self.now.to(self._request.url.path.removeprefix(ROOT), **{**self.chosen, **query})
 
-    def html(self, template: str, **values: object) -> Response:
-        """The whole page."""
+    def render(self, template: str, **values: object) -> Response:
+        """Render the whole page."""
         gaps = () if self._record is None else not_watched_at(self._record, self.moment.now)
-        return html(template, self._values | page_values(self._request, {**values, "gaps": gaps}))
+        return html_response(
+            template, self._values | filter_page_values(self._request, {**values, "gaps": gaps})
+        )
 
-    async def later_part(self, template: str, find: Callable[[], Mapping[str, object]]) -> str:
+    async def render_slow_part(self, template: str, find: Callable[[], Mapping[str, object]]) -> str:
         """A part of the page with the values that `find` returns, which may take long.
 
         The status of the page is sent by then. So if `find` fails, the template has only its `error`.
         """
 
-        def whole() -> str:
-            return part(template, self._values | page_values(self._request, {"error": "", **find()}))
+        def render_part() -> str:
+            return render_template(
+                template, self._values | filter_page_values(self._request, {"error": "", **find()})
+            )
 
         try:
-            async with slots_of(self._request).questions.taken(self._request):
-                return await run_in_threadpool(whole)
+            async with slots_of(self._request).questions.acquire(self._request):
+                return await run_in_threadpool(render_part)
         except GangerError as error:
-            await ganger_error(self._request, error)  # logs errors of the server
-            return part(template, self._values | await _error_values(self._request, error))
+            await handle_ganger_error(self._request, error)  # logs errors of the server
+            return render_template(template, self._values | await _error_values(self._request, error))
 
 
-def page_without_moment(request: Request, template: str, **values: object) -> Response:
-    """A page which shows no State."""
-    return html(template, _frame(request, None) | page_values(request, values))
+def render_stateless_page(request: Request, template: str, **values: object) -> Response:
+    """Render a page that shows no State."""
+    return html_response(template, _base_template_values(request, None) | filter_page_values(request, values))
 
 
-def _here(request: Request) -> str:
+def _current_page_url(request: Request) -> str:
     return Links(request, None).to(request.url.path.removeprefix(ROOT))
 
 
-def _frame(request: Request, at: str | None) -> dict[str, object]:
+def _base_template_values(request: Request, at: str | None) -> dict[str, object]:
     return {
-        "cluster": request.app.state.title or request.scope.get(KEY, request.app.state.clusters.default),
+        "cluster": request.app.state.title
+        or request.scope.get(CLUSTER_KEY, request.app.state.clusters.default),
         "links": Links(request, at),
         "now": Links(request, None),
-        "here": _here(request),
-        "user": access_of(request).user,
+        "here": _current_page_url(request),
+        "user": user_access_of(request).user,
         "searched": "",
         "at": at,
-        "of_view": _given(request, *_OF_VIEW),
-        "kinds": LISTED,
+        "of_view": _nonempty_parameters(request, *_VIEW_PARAMETERS),
+        "kinds": LISTED_KINDS,
         "has_queues": False,
         "has_workloads": False,
         "is_saved": request.app.state.clusters.is_saved,
@@ -219,21 +232,23 @@ def _frame(request: Request, at: str | None) -> dict[str, object]:
     }
 
 
-def _given(request: Request, *names: str) -> dict[str, str]:
+def _nonempty_parameters(request: Request, *names: str) -> dict[str, str]:
     return {name: value for name in names if (value := request.query_params.get(name))}
 
 
 async def _error_page(request: Request, error: GangerError) -> Response:
-    reply = await ganger_error(request, error)  # logs errors of the server
-    values = _frame(request, None) | {"title": "Not shown"} | await _error_values(request, error)
-    page = html("error.html", values, code=reply.status_code)
+    reply = await handle_ganger_error(request, error)  # logs errors of the server
+    values = (
+        _base_template_values(request, None) | {"title": "Not shown"} | await _error_values(request, error)
+    )
+    page = html_response("error.html", values, code=reply.status_code)
     page.headers.update({name: value for name, value in reply.headers.items() if name == "retry-after"})
     return page
 
 
 async def _error_values(request: Request, error: GangerError) -> dict[str, object]:
     try:
-        return await run_in_threadpool(page_values, request, {"error": str(error)}, status_code(error))
+        return await run_in_threadpool(filter_page_values, request, {"error": str(error)}, status_code(error))
     except GangerError as outage:  # the filter needs the store and the user's rights
         return {"error": str(outage)}
 
@@ -245,7 +260,7 @@ async def _error_values(request: Request, error: GangerError) -> dict[str, objec
 
 @dataclass
 class Names:
-    """`queues` are the ClusterQueues that get a link. `own` is the subject that the page is about."""
+    """Formats and links object names. `queues`: the ClusterQueues with a link. `own`: the page's subject."""
 
     titles: GroupTitles
     links: Links
@@ -253,21 +268,21 @@ class Names:
     own: str = ""
 
     def title(self, subject: str) -> str:
-        """`Workload ml/job-train-5f2c1`."""
+        """Return a title such as `Workload ml/job-train-5f2c1`."""
         return f"{self.titles.kind_of(subject)} {subject.partition('/')[2]}"
 
     def page_of(self, subject: str) -> str:
-        """A Workload of Kueue is explained on the page of its group."""
+        """Return the link to the page of `subject`; for a Workload of Kueue, to that of its group."""
         ref = Ref.of(subject)
         return self.links.of(f"{POD_GROUP.name}/{ref.key}" if ref.kind == WORKLOAD.name else subject)
 
     def renamed(self, text: str, namespace: str | None = None) -> str:
-        """A bare name in `text` is in `namespace`, or else in that of the page."""
+        """Name groups in `text` by their kinds. A bare name is in `namespace`, or in that of the page."""
         return self.titles.in_text(text, namespace or Ref.of(self.own).namespace)
 
     def sentence(self, text: str, subjects: Iterable[str] = (), namespace: str | None = None) -> Markup:
         """As `linked`, with `8 GPUs` for `8 nvidia.com/gpu`."""
-        return self.linked(with_gpus(text), subjects, namespace)
+        return self.linked(shorten_gpu_amounts(text), subjects, namespace)
 
     def linked(self, text: str, subjects: Iterable[str] = (), namespace: str | None = None) -> Markup:
         """`text` with a link wherever it names one of `subjects` or a queue."""
@@ -283,12 +298,12 @@ class Names:
             if found[1] in self.queues:
                 targets[found[0]] = self.links.to("/quota", queue=found[1])
         if not targets:
-            return with_times(text)
+            return mark_up_times(text)
         names = "|".join(map(re.escape, sorted(targets, key=len, reverse=True)))
         parts = re.split(rf"(?<![\w./-])({names})(?![\w/-]|\.\w)", text)
         link = Markup('<a class="named" href="{}">{}</a>')
         return Markup().join(
-            link.format(targets[each], each) if index % 2 else with_times(each)
+            link.format(targets[each], each) if index % 2 else mark_up_times(each)
             for index, each in enumerate(parts)
         )
 

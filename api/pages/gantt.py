@@ -5,11 +5,11 @@ from heapq import nlargest
 from itertools import accumulate, pairwise
 from typing import Final
 
-from ganger.api.pages.bars import BarChart, BarRow, Period
+from ganger.api.pages.bars import BarChart, BarPeriod, BarRow
+from ganger.api.pages.formatting import amount_with_unit, display_name, format_url_time
 from ganger.api.pages.frame import PageFrame
-from ganger.api.pages.kept_answers import KeptAnswers
 from ganger.api.pages.links import Links
-from ganger.api.pages.words import amount_with_unit, exact_moment, name_of
+from ganger.api.pages.page_cache import PageCache
 from ganger.domain.gpus.cards import as_number
 from ganger.domain.kube.ages import duration_of_seconds
 from ganger.domain.kube.kinds import kind_named
@@ -27,45 +27,45 @@ from ganger.worker.cluster import Cluster
 ROWS: Final = 12
 """Jobs that are drawn at first. The others are folded."""
 
-_BEFORE: Final = 2 * 3_600 * SECOND
+_MAX_LEAD_TIME: Final = 2 * 3_600 * SECOND
 """How much of the time before a short wait is drawn at most."""
 
-_LONGEST: Final = 10
+_LONGEST_WAITS_SHOWN: Final = 10
 
 _DAYS: Final = 30
 """The first page looks at so much of the end of a log."""
 
 
-async def gantt_part(cluster: Cluster, page: PageFrame, answer: Explanation) -> str:
+async def render_gantt_part(cluster: Cluster, page: PageFrame, answer: Explanation) -> str:
     """The wait at the moment of the page, up to its end. If the object does not wait then, its last wait."""
-    return await page.later_part("gantt.html", lambda: _gantt(cluster, page, answer))
+    return await page.render_slow_part("gantt.html", lambda: _gantt_values(cluster, page, answer))
 
 
-def _gantt(cluster: Cluster, page: PageFrame, answer: Explanation) -> Mapping[str, object]:
-    own = answer.object
-    about = kind_named(own.kind), own.subject.partition("/")[2]
+def _gantt_values(cluster: Cluster, page: PageFrame, answer: Explanation) -> Mapping[str, object]:
+    target = answer.object
+    about = kind_named(target.kind), target.subject.partition("/")[2]
     if answer.entity is not None:
         until = next_start(cluster, *about, after=page.position)
     elif answer.before is not None and answer.since is not None:  # it is deleted
         until = Moment(page.position, parse_rfc3339(answer.since))
     else:
         until = page.moment
-    found = timeline(cluster, until=until, points=LEAST_POINTS, about=about)
-    if found.waiting_since is None or not found.held:
+    history = timeline(cluster, until=until, points=LEAST_POINTS, about=about)
+    if history.waiting_since is None or not history.held:
         return {"chart": None}
-    since, last = parse_rfc3339(found.waiting_since), found.attempts[-1] if found.attempts else None
+    since, last = parse_rfc3339(history.waiting_since), history.attempts[-1] if history.attempts else None
     started = parse_rfc3339(last.time) if last and last.outcome == SCHEDULED else None
-    end = parse_rfc3339(found.moments[-1].time) if started is None else started
-    first = min(since, *(parse_rfc3339(each.since) for each in found.held))
-    begin = max(first, since - max((end - since) // 16, _BEFORE))
-    most = sorted(found.held, key=lambda each: -_use(each, since, end))[:ROWS]
-    rows = {each: _row(page, each, own.namespace) for each in found.held}
-    job = own.subject if answer.job is None else answer.job.subject
+    end = parse_rfc3339(history.moments[-1].time) if started is None else started
+    first = min(since, *(parse_rfc3339(each.since) for each in history.held))
+    begin = max(first, since - max((end - since) // 16, _MAX_LEAD_TIME))
+    most = sorted(history.held, key=lambda each: -_resource_time_used(each, since, end))[:ROWS]
+    rows = {each: _usage_bar_row(page, each, target.namespace) for each in history.held}
+    job = target.subject if answer.job is None else answer.job.subject
     own_row = BarRow(
-        name_of(job, own.namespace),
+        display_name(job, target.namespace),
         page.now.of(job),
         "this job",
-        [Period("waits", since, None if until is None else end)],
+        [BarPeriod("waits", since, None if until is None else end)],
         own=True,
     )
     chart = BarChart(
@@ -74,37 +74,37 @@ def _gantt(cluster: Cluster, page: PageFrame, answer: Explanation) -> Mapping[st
     return {
         "chart": chart._replace(rows=[own_row, *(row for each, row in rows.items() if each in most)]),
         "others": chart._replace(rows=[row for each, row in rows.items() if each not in most]),
-        "later": sum(parse_rfc3339(each.created) > since for each in found.held),
-        "left_out": found.more_held,
+        "later": sum(parse_rfc3339(each.created) > since for each in history.held),
+        "left_out": history.more_held,
         "waited": None if started is None else started - since,
         "started": last and last.time,
-        "refusals": [] if answer.entity else [each for each in found.attempts if each.outcome != SCHEDULED],
+        "refusals": [] if answer.entity else [each for each in history.attempts if each.outcome != SCHEDULED],
         "subject": job,
-        "is_job": job != own.subject,
+        "is_job": job != target.subject,
     }
 
 
-def _use(held: NodesHeld, since: int, end: int) -> float:
-    """How much a job had between two times: its amount, multiplied by the time."""
-    until = end if held.until is None else min(parse_rfc3339(held.until), end)
-    return float(parse_quantity(held.amount)) * max(until - max(parse_rfc3339(held.since), since), 1)
+def _resource_time_used(usage: NodesHeld, since: int, end: int) -> float:
+    """Return the amount that a job used, multiplied by its time between `since` and `end`."""
+    until = end if usage.until is None else min(parse_rfc3339(usage.until), end)
+    return float(parse_quantity(usage.amount)) * max(until - max(parse_rfc3339(usage.since), since), 1)
 
 
-def _row(page: PageFrame, held: NodesHeld, namespace: str | None) -> BarRow:
-    started = parse_rfc3339(held.since)
+def _usage_bar_row(page: PageFrame, usage: NodesHeld, namespace: str | None) -> BarRow:
+    started = parse_rfc3339(usage.since)
     return BarRow(
-        name=name_of(held.workload or held.object, namespace),
-        link=page.now.of(page.names.titles.job_of(held.object)),
-        note=amount_with_unit(held.amount, held.resource),
+        name=display_name(usage.workload or usage.object, namespace),
+        link=page.now.of(page.names.titles.job_of(usage.object)),
+        note=amount_with_unit(usage.amount, usage.resource),
         periods=[
-            Period("waits", parse_rfc3339(held.created), started),
-            Period("runs", started, None if held.until is None else parse_rfc3339(held.until)),
+            BarPeriod("waits", parse_rfc3339(usage.created), started),
+            BarPeriod("runs", started, None if usage.until is None else parse_rfc3339(usage.until)),
         ],
     )
 
 
-def waits_of_log(
-    cluster: Cluster, kept: KeptAnswers, page: PageFrame, is_shown: Callable[[str], bool]
+def longest_waits_values(
+    cluster: Cluster, kept: PageCache, page: PageFrame, is_shown: Callable[[str], bool]
 ) -> dict[str, object]:
     """The values of `longest_waits.html`. Only the end of a log that has a past gets any waits."""
     head, begin = cluster.log.head(), until_now(cluster).begin
@@ -112,7 +112,7 @@ def waits_of_log(
         return {"longest": None}
     since = max(begin, head.at - _DAYS * DAY)
     try:
-        projection = kept.projection(since, page.within_s(kept))
+        projection = kept.job_projection(since, page.time_budget_s(kept))
     except Unfinished:
         return {"longest": None, "is_left_out": True}
     jobs = (
@@ -120,23 +120,23 @@ def waits_of_log(
         for job in projection.jobs
         if (job.started or job.ended or since) >= since and is_shown(job.namespace)
     )
-    longest = longest_waits(jobs, TimeWindow(begin, projection.end), page.now)
+    longest = longest_waits_chart(jobs, TimeWindow(begin, projection.end), page.now)
     return {"longest": longest, "days": _DAYS if since > begin else None}
 
 
-def longest_waits(jobs: Iterable[JobRow], logged: TimeWindow, links: Links) -> BarChart | None:
-    """The axis is as long as these waits. None if no job waited."""
+def longest_waits_chart(jobs: Iterable[JobRow], logged: TimeWindow, links: Links) -> BarChart | None:
+    """Chart the longest waits, on an axis as long as these. Return None if no job waited."""
     rows, ends = [], []
-    for job in nlargest(_LONGEST, jobs, key=lambda each: sum(each.life.wait(logged.end))):
+    for job in nlargest(_LONGEST_WAITS_SHOWN, jobs, key=lambda each: sum(each.life.wait(logged.end))):
         if wait := sum(job.life.wait(logged.end)):
-            periods = [Period("waits", job.created, job.ended if job.started is None else job.started)]
+            periods = [BarPeriod("waits", job.created, job.ended if job.started is None else job.started)]
             if job.started is not None:
                 stopped = next((each for each in job.preempted if each > job.started), job.ended)
-                periods.append(Period("runs", job.started, stopped))
+                periods.append(BarPeriod("runs", job.started, stopped))
             gpus = as_number(job.gpus)
             note = f"{gpu_figure(gpus)} {gpu_noun(gpus)}, {duration_of_seconds(wait / SECOND)}"
             rows.append(
-                BarRow(f"{job.namespace}/{job.name}", _while_waiting(job, logged, links), note, periods)
+                BarRow(f"{job.namespace}/{job.name}", _link_to_mid_wait(job, logged, links), note, periods)
             )
             ends.append(job.created + wait)
     if not rows:
@@ -145,7 +145,7 @@ def longest_waits(jobs: Iterable[JobRow], logged: TimeWindow, links: Links) -> B
     return BarChart(rows, begin, min(max(ends) + (max(ends) - begin) // 10, logged.end))
 
 
-def _while_waiting(job: JobRow, logged: TimeWindow, links: Links) -> str:
+def _link_to_mid_wait(job: JobRow, logged: TimeWindow, links: Links) -> str:
     """The link to the middle of the longest part of the wait that the log has; empty if it has none.
 
     The page of that moment gives the main reason. Near an edge it may not: Kubernetes writes whole seconds,
@@ -157,4 +157,4 @@ def _while_waiting(job: JobRow, logged: TimeWindow, links: Links) -> str:
     if not length:  # a saved cluster has one moment
         return links.of(subject) if job.started is None and job.ended is None else ""
     middle = begin + length // 2
-    return links.of(subject, at=exact_moment(middle - middle % SECOND if length > 4 * SECOND else middle))
+    return links.of(subject, at=format_url_time(middle - middle % SECOND if length > 4 * SECOND else middle))

@@ -7,13 +7,13 @@ from typing import Annotated, Final, Literal, NamedTuple
 from fastapi import Request
 from pydantic import BaseModel, Field, StringConstraints
 
-from ganger.api.access import Right, access_of
-from ganger.api.clusters import Served
+from ganger.api.access import Right, user_access_of
+from ganger.api.clusters import ServedCluster
 from ganger.api.pages.frame import At, PageFrame
-from ganger.api.pages.gantt import waits_of_log
+from ganger.api.pages.gantt import longest_waits_values
 from ganger.api.pages.key_figures import KeyFigure
-from ganger.api.pages.paging import page_of, sorted_by
-from ganger.api.routers.why import seen_overview
+from ganger.api.pages.paging import paginate, sort_rows
+from ganger.api.routers.why import visible_unstarted_jobs
 from ganger.domain.describing.contention import started
 from ganger.domain.findings.finding import Outlook, Stage
 from ganger.domain.findings.shown import JobCounts, ShownFinding
@@ -26,13 +26,12 @@ from ganger.why.case.job_gpus import gpus_of_pods
 from ganger.why.checks.started import counts_of
 from ganger.why.waiting.overview_items import UnstartedJob, UnstartedJobs
 
-JOBS: Final = 50
-"""Most jobs on one page."""
+JOBS_PER_PAGE: Final = 50
 
 RUNNING: Final = "running"
 """The value of `cause` for the jobs that have none."""
 
-_KEPT_US: Final = 120 * SECOND
+_CACHE_TTL_US: Final = 120 * SECOND
 """For so long, other pages and orders of the list use the last check."""
 
 
@@ -56,7 +55,7 @@ class _Row(NamedTuple):
     cause: ShownFinding | None = None
     outlook: Outlook | None = None
 
-    def later_by(self, time: int) -> "_Row":
+    def aged_by(self, time: int) -> "_Row":
         return self if self.age is None else self._replace(age=self.age + time)
 
     @property
@@ -86,10 +85,10 @@ ORDERS: Final[Mapping[str, Callable[[_Row], tuple[float | str, ...]]]] = {
 }
 
 
-class _Checked(NamedTuple):
+class _CheckedJobs(NamedTuple):
     """The result of checking all jobs. The ages of the rows are those at the time of `jobs`.
 
-    It holds for each user with the same `rights`.
+    It is valid for each user with the same `rights`.
     """
 
     jobs: UnstartedJobs
@@ -100,19 +99,19 @@ class _Checked(NamedTuple):
 class FirstPage:
     """The parts of the first page that depend on its jobs, in the order in which they are made."""
 
-    def __init__(self, request: Request, served: Served, page: PageFrame, query: JobsQuery) -> None:
+    def __init__(self, request: Request, served: ServedCluster, page: PageFrame, query: JobsQuery) -> None:
         self._request, self._served, self._page, self._query = request, served, page, query
         self._nothing_waits = False
 
-    def job_list(self, in_use: list[KeyFigure]) -> dict[str, object]:
+    def job_list_values(self, in_use: list[KeyFigure]) -> dict[str, object]:
         """The values of `job_list.html`. Its counts are those of the namespace, whichever cause is chosen."""
-        query, (jobs, every, _) = self._query, self._checked()
+        query, (jobs, every, _) = self._query, self._cached_job_check()
         waiting, running = [row for row in every if row.cause], [row for row in every if not row.cause]
         self._nothing_waits = not (waiting or jobs.unchecked)
         chosen = [row for row in waiting if row.cause and query.cause in ("", row.cause.code)]
         parts = (chosen, running if query.cause in ("", RUNNING) else [])
-        rows = [row for part in parts for row in sorted_by(part, ORDERS, query.sort)]
-        shown, pages = page_of(rows, query.after, JOBS)
+        rows = [row for part in parts for row in sort_rows(part, ORDERS, query.sort)]
+        shown, pages = paginate(rows, query.after, JOBS_PER_PAGE)
         return {
             "total": len(waiting),
             "unchecked": jobs.unchecked,
@@ -123,7 +122,7 @@ class FirstPage:
             "lacks": jobs.lacks,
             "guessed": jobs.guessed,
             "is_whole": jobs.is_whole,
-            "figures": [*_figures(waiting, running, is_partial=jobs.unchecked > 0), *in_use],
+            "figures": [*_key_figures(waiting, running, is_partial=jobs.unchecked > 0), *in_use],
             "causes": list(Counter(row.cause.code for row in waiting if row.cause).items()),
             "runs": len(running),
             "namespaces": sorted({row.job.namespace for row in every}),
@@ -132,49 +131,55 @@ class FirstPage:
             "pages": pages,
         }
 
-    def longest_waits(self) -> dict[str, object]:
-        """The values of `longest_waits.html`, which is empty unless `job_list` has found no waiting job."""
+    def longest_waits_values(self) -> dict[str, object]:
+        """The values of `longest_waits.html`, which is empty unless `job_list_values` has found no
+        waiting job.
+        """
         if not self._nothing_waits:
             return {"longest": None}
         only = self._query.namespace  # the route's rule has checked that one
-        is_shown = only.__eq__ if only else access_of(self._request).sees
-        return waits_of_log(self._served.cluster, self._served.pages, self._page, is_shown)
+        is_shown = only.__eq__ if only else user_access_of(self._request).can_see_namespace
+        return longest_waits_values(self._served.cluster, self._served.pages, self._page, is_shown)
 
-    def _checked(self) -> _Checked:
-        """The last check, if the log has not changed since. Causes also change with time, but slowly."""
-        query, page, kept = self._query, self._page, self._served.pages
-        access, within_s = access_of(self._request), page.within_s(kept)
+    def _cached_job_check(self) -> _CheckedJobs:
+        """Reuse the last check if the log has not changed since. Causes change with time, but slowly."""
+        query, page, page_cache = self._query, self._page, self._served.pages
+        access, within_s = user_access_of(self._request), page.time_budget_s(page_cache)
         key = access.user, query.namespace, query.at is None
         is_browsing = bool(self._request.query_params.keys() & {"after", "sort", "cause"})
-        last: _Checked | None = kept.job_lists.get((*key, page.position))
-        if last is not None and all(access.has(right) == has for right, has in last.rights.items()):
+        last: _CheckedJobs | None = page_cache.job_lists.get((*key, page.position))
+        if last is not None and all(access.has_right(right) == has for right, has in last.rights.items()):
             is_enough = within_s is not None or not last.jobs.unchecked
             age = page.moment.now - parse_rfc3339(last.jobs.at.time)
-            if is_enough and (age == 0 or (is_browsing and query.at is None and 0 < age <= _KEPT_US)):
-                return last._replace(rows=[row.later_by(age) for row in last.rows])
-        checked = self._check(within_s)
-        kept.job_lists.put((*key, checked.jobs.at.position), checked)
+            if is_enough and (age == 0 or (is_browsing and query.at is None and 0 < age <= _CACHE_TTL_US)):
+                return last._replace(rows=[row.aged_by(age) for row in last.rows])
+        checked = self._check_all_jobs(within_s)
+        page_cache.job_lists.put((*key, checked.jobs.at.position), checked)
         return checked
 
-    def _check(self, within_s: float | None) -> _Checked:
+    def _check_all_jobs(self, within_s: float | None) -> _CheckedJobs:
         running: list[_Row] = []
 
-        def note(case: Case) -> None:
+        def collect_running_job(case: Case) -> None:
             if case.job.bound:  # it has not ended
-                running.append(_running(case))
+                running.append(_running_job_row(case))
 
         moment, only = self._page.moment if self._query.at else None, self._query.namespace or None
-        jobs = seen_overview(self._request, self._served.cluster, moment, only, note, within_s)
+        jobs = visible_unstarted_jobs(
+            self._request, self._served.cluster, moment, only, collect_running_job, within_s
+        )
         now = parse_rfc3339(jobs.at.time)
-        return _Checked(
+        return _CheckedJobs(
             jobs,
-            [*(_waiting(each, now) for each in jobs.items), *running],
-            access_of(self._request).answers(),
+            [*(_waiting_job_row(each, now) for each in jobs.items), *running],
+            user_access_of(self._request).checked_rights(),
         )
 
 
-def _figures(waiting: Sequence[_Row], running: Sequence[_Row], *, is_partial: bool) -> Iterator[KeyFigure]:
-    """If some jobs were not checked, each number can be larger."""
+def _key_figures(
+    waiting: Sequence[_Row], running: Sequence[_Row], *, is_partial: bool
+) -> Iterator[KeyFigure]:
+    """Yield the key figures. If some jobs were not checked, a `+` shows that each can be larger."""
     more = "+" if is_partial else ""
     if gpus := sum(row.gpus for row in waiting):
         yield KeyFigure(gpu_figure(gpus) + more, f"{gpu_noun(gpus)} requested and waiting")
@@ -183,12 +188,12 @@ def _figures(waiting: Sequence[_Row], running: Sequence[_Row], *, is_partial: bo
     yield KeyFigure(f"{len(running)}{more}", number_of(len(running), "job runs", "jobs run"))
 
 
-def _waiting(job: UnstartedJob, now: int) -> _Row:
+def _waiting_job_row(job: UnstartedJob, now: int) -> _Row:
     age = None if job.waiting_since is None else now - parse_rfc3339(job.waiting_since)
     return _Row(job.job, age, job.cards or 0, job.findings[0], job.outlook or Outlook.UNKNOWN)
 
 
-def _running(case: Case) -> _Row:
+def _running_job_row(case: Case) -> _Row:
     pods = case.job.bound
     gpus = as_number(gpus_of_pods(case, pods))
     return _Row(counts_of(case), case.now - min(map(started, pods)), gpus)

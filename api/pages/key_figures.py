@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
-from ganger.api.pages.words import unit, with_gpus
+from ganger.api.pages.formatting import resource_unit, shorten_gpu_amounts
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
@@ -25,17 +25,19 @@ class KeyFigure(NamedTuple):
     time: str = ""
 
 
-def figures_of_end(phases: Counter[str]) -> Iterator[KeyFigure]:
-    """How its Pods have ended, if all have. `phases` counts them."""
+def ended_pod_figures(phases: Counter[str]) -> Iterator[KeyFigure]:
+    """Yield the number of Pods in each phase, if all have ended."""
     if phases.keys() <= set(TERMINAL_PHASES):
         yield from (
             KeyFigure(so_many(count, "Pod"), phase.lower()) for phase, count in sorted(phases.items())
         )
 
 
-def size_of(progress: JobProgress) -> Sequence[str]:
-    """`128 Pods`, and what they request of the scarcest resource."""
-    asked = [with_gpus(f"{readable(name, amount)} {name}") for name, amount in progress.requests.items()]
+def describe_job_size(progress: JobProgress) -> Sequence[str]:
+    """Return texts such as `128 Pods`, and their request of the scarcest resource."""
+    asked = [
+        shorten_gpu_amounts(f"{readable(name, amount)} {name}") for name, amount in progress.requests.items()
+    ]
     return [so_many(progress.phases.total(), "Pod"), *asked[:1]]
 
 
@@ -45,10 +47,10 @@ def figures_of_wait(answer: Explanation) -> Iterator[KeyFigure]:
         return
     waited = parse_rfc3339(answer.at.time) - parse_rfc3339(answer.waiting_since)
     yield KeyFigure(duration(waited), "waiting, since", answer.waiting_since)
-    yield from _attempts(answer)
+    yield from _attempt_count_figure(answer)
     if answer.holders:
         count = len(answer.holders) + answer.more_holders
-        what = unit(answer.holders[0].resource)
+        what = resource_unit(answer.holders[0].resource)
         yield KeyFigure(so_many(count, "job"), f"{number_of(count, 'uses', 'use')} {what} that it could have")
     if answer.overtaken_by:
         count = len(answer.overtaken_by) + answer.more_overtakers
@@ -61,7 +63,7 @@ def figures_of_run(answer: Explanation, progress: JobProgress, ended: int | None
     if progress.started is None:
         return
     yield KeyFigure(duration(progress.waited), "waited, until", rfc3339(progress.started))
-    yield from _attempts(answer)
+    yield from _attempt_count_figure(answer)
     nodes = so_many(progress.nodes, "node")
     if ended is not None:
         yield KeyFigure(duration(ended - progress.started), f"ran on {nodes}")
@@ -70,17 +72,17 @@ def figures_of_run(answer: Explanation, progress: JobProgress, ended: int | None
 
 
 def figures_of_cluster(state: State) -> list[KeyFigure]:
-    """How much of its scarcest resource is in use, unless the Nodes or some of their Pods are not known."""
+    """Return the use of the scarcest resource; nothing if the Nodes or some of their Pods are unknown."""
     if not state.node_records or lacks_other_namespaces(state, for_certain=True):
         return []
     totals = totals_of(state)
     resource = min(totals.resources, key=scarce_first)
     amounts = totals.resources[resource]
-    every = f"{readable(resource, amounts.allocatable)} {unit(resource)}"
+    every = f"{readable(resource, amounts.allocatable)} {resource_unit(resource)}"
     return [KeyFigure(readable(resource, amounts.in_use), f"of {every} in use in the cluster")]
 
 
-def _attempts(answer: Explanation) -> Iterator[KeyFigure]:
+def _attempt_count_figure(answer: Explanation) -> Iterator[KeyFigure]:
     if answer.attempts:
         yield KeyFigure(
             str(answer.attempts), f"{number_of(answer.attempts, 'attempt', 'attempts')} to schedule it"

@@ -4,17 +4,16 @@ from bisect import bisect_right
 from collections.abc import Callable, Mapping, Sequence
 from typing import NamedTuple
 
-from ganger.api.pages.paging import Pager, page_of
+from ganger.api.pages.paging import Pager, paginate
 from ganger.domain.describing.queue_listing import BINDING
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, Kind
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 
-LISTED = (POD_GROUP, COMPOSITE_POD_GROUP, POD, NODE)
-"""The kinds that have a list."""
+LISTED_KINDS = (POD_GROUP, COMPOSITE_POD_GROUP, POD, NODE)
 
 
-class Row(NamedTuple):
+class ObjectRow(NamedTuple):
     """An object in a list; `state` is one word, `cells` are the other columns."""
 
     subject: str
@@ -27,7 +26,7 @@ class Listing(NamedTuple):
     """A page of a list; `heads` are the headers of the cells."""
 
     heads: tuple[str, ...]
-    rows: tuple[Row, ...]
+    rows: tuple[ObjectRow, ...]
     pages: Pager
 
 
@@ -39,25 +38,25 @@ class MemberNames(NamedTuple):
     pages: Pager
 
 
-def members_of(state: State, kind: Kind, key: str, *, after: int, limit: int) -> MemberNames:
+def member_page(state: State, kind: Kind, key: str, *, after: int, limit: int) -> MemberNames:
     """The Pods of a PodGroup or on a node, or the groups right below a composite; at most `limit`
     subjects."""
     what = "Pod"
     match kind.name:
         case POD_GROUP.name:
             pods = state.members_of(key)
-            found = [f"{POD.name}/{pod}" for pod in (*pods.bound, *pods.pending, *pods.foreign)]
+            subjects = [f"{POD.name}/{pod}" for pod in (*pods.bound, *pods.pending, *pods.foreign)]
         case COMPOSITE_POD_GROUP.name:
-            what, found = "group", [child.subject for child in state.forest.children(key)]
+            what, subjects = "group", [child.subject for child in state.forest.children(key)]
         case NODE.name:
             on_it = (pod for pod in state.pods.values() if pod.node == key and not pod.terminal)
-            found = [f"{POD.name}/{pod.key}" for pod in on_it]
+            subjects = [f"{POD.name}/{pod.key}" for pod in on_it]
         case _:
-            found = []
-    return MemberNames(what, *page_of(found, after, limit))
+            subjects = []
+    return MemberNames(what, *paginate(subjects, after, limit))
 
 
-def listing(
+def build_listing(
     state: State, kind: Kind, now: int, *, after: str, limit: int, sees: Callable[[str], bool]
 ) -> Listing:
     """At most `limit` objects that the user `sees` after the key `after`, with their lanes at `now` (µs).
@@ -66,41 +65,43 @@ def listing(
     """
     heads, keys, row = _LISTS[kind.name]
     found = sorted(key for key in keys(state) if sees(f"{kind.name}/{key}"))
-    shown, pages = page_of(found, bisect_right(found, after), limit)
+    shown, pages = paginate(found, bisect_right(found, after), limit)
     moves = [
         (name, found[count - 1] if isinstance(count, int) and count else "") for name, count in pages.moves
     ]
-    rows = tuple(Row(f"{kind.name}/{key}", key, *row(state, key, now)) for key in shown)
+    rows = tuple(ObjectRow(f"{kind.name}/{key}", key, *row(state, key, now)) for key in shown)
     return Listing(heads, rows, pages._replace(moves=moves))
 
 
 _Cells = tuple[str, tuple[str, ...]]
 
 
-def _pod_group(state: State, key: str, now: int) -> _Cells:
+def _pod_group_cells(state: State, key: str, now: int) -> _Cells:
     group, members = state.groups[key], state.members_of(key)
     started = f"{len(members.bound)} of {members.created_count}"
-    return _lane(state, state.forest.entity_name(key), now, started=bool(members.bound)), (
-        _policy(group, "minCount"),
+    return _queue_state_text(state, state.forest.entity_name(key), now, started=bool(members.bound)), (
+        _policy_text(group, "minCount"),
         started,
         str(group.priority),
         group.parent or "",
     )
 
 
-def _composite(state: State, key: str, now: int) -> _Cells:
+def _composite_cells(state: State, key: str, now: int) -> _Cells:
     group = state.composites[key]
     leaves = [state.members_of(leaf.key) for leaf in state.forest.leaves(key)]
     bound, created = sum(len(each.bound) for each in leaves), sum(each.created_count for each in leaves)
-    return _lane(state, state.forest.entity_name(key, COMPOSITE_POD_GROUP.name), now, started=bool(bound)), (
-        _policy(group, "minGroupCount"),
+    return _queue_state_text(
+        state, state.forest.entity_name(key, COMPOSITE_POD_GROUP.name), now, started=bool(bound)
+    ), (
+        _policy_text(group, "minGroupCount"),
         f"{bound} of {created}",
         str(group.priority),
         group.parent or "",
     )
 
 
-def _pod(state: State, key: str, now: int) -> _Cells:
+def _pod_cells(state: State, key: str, now: int) -> _Cells:
     pod = state.pods[key]
     return _pod_state(state, pod, now), (
         pod.node or "",
@@ -118,7 +119,7 @@ def _pod_state(state: State, pod: Pod, now: int) -> str:
     return pod.phase if lane is None else lane.value
 
 
-def _lane(state: State, entity: str, now: int, *, started: bool) -> str:
+def _queue_state_text(state: State, entity: str, now: int, *, started: bool) -> str:
     """The lane in which `entity` waits. If it does not wait: `started`, or nothing."""
     waiting = state.queue.entities.get(entity)
     if waiting is not None:
@@ -128,7 +129,7 @@ def _lane(state: State, entity: str, now: int, *, started: bool) -> str:
     return "started" if started else ""
 
 
-def _policy(group: Group, counted: str) -> str:
+def _policy_text(group: Group, counted: str) -> str:
     return f"{counted} {group.min_count}" if group.policy == "gang" else group.policy
 
 
@@ -139,12 +140,12 @@ _LISTS: Mapping[
     POD_GROUP.name: (
         ("policy", "Pods on nodes", "priority", "parent"),
         lambda state: state.groups,
-        _pod_group,
+        _pod_group_cells,
     ),
     COMPOSITE_POD_GROUP.name: (
         ("policy", "Pods on nodes", "priority", "parent"),
         lambda state: state.composites,
-        _composite,
+        _composite_cells,
     ),
-    POD.name: (("node", "group", "priority"), lambda state: state.pods, _pod),
+    POD.name: (("node", "group", "priority"), lambda state: state.pods, _pod_cells),
 }

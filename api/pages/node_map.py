@@ -19,17 +19,17 @@ from ganger.why.explaining.topology_domains import kind_of_domain
 from ganger.worker.cluster import Cluster
 
 FEW_NODES: Final = 16
-"""Up to so many nodes are drawn large, with their names and holders."""
+"""Up to so many nodes are drawn large, with their names and the jobs that use them."""
 
 OPEN_RACKS: Final = 8
 OPEN_NODES: Final = 160
 """More racks and nodes are folded."""
 
-MOST_RACKS: Final = 200
-MOST_NODES: Final = 1_000
+MAX_RACKS: Final = 200
+MAX_NODES: Final = 1_000
 """More racks and nodes are only counted."""
 
-_MOST_REASONS: Final = 3
+_MAX_REASONS: Final = 3
 
 
 class DrawnRack(NamedTuple):
@@ -39,43 +39,45 @@ class DrawnRack(NamedTuple):
     nodes: Sequence[MappedNode]
 
 
-class _Planned(NamedTuple):
-    """What a map needs to know of Pods that are yet to be made."""
+class _PlannedPods(NamedTuple):
+    """Stands in for an Explanation in the map of Pods that do not exist yet."""
 
     object: ObjectRef
     at: LogMoment
     cause: None = None
 
 
-async def map_part(
+async def render_map_part(
     cluster: Cluster, page: PageFrame, explanation: Explanation, job: Ref | None = None
 ) -> str:
-    """What the object of `explanation` finds on each node; an empty section if no Pod of it waits or runs.
+    """Render how the object of `explanation` fits each node; empty if no Pod of it waits or runs.
 
-    For a `job` that has not started and lacks Pods, it is what these would find.
+    For a `job` that has not started and lacks Pods, it shows how these would fit.
     """
 
-    def values() -> dict[str, object]:
+    def template_values() -> dict[str, object]:
         state = cluster.state_at(page.position)
         to_come = (
-            None if job is None else _planned_map(Case(cluster, state, page.moment.now, job), explanation)
+            None
+            if job is None
+            else _map_for_missing_pods(Case(cluster, state, page.moment.now, job), explanation)
         )
         found, attempt = to_come or node_map(state, explanation), explanation.attempt
         is_later = (
             found.needed and state.policy is None and attempt is not None and attempt.position < page.position
         )
         return {
-            **map_values(_with_jobs(found, page.names.titles)),
+            **map_template_values(_with_job_names(found, page.names.titles)),
             "attempt": attempt if is_later else None,
             "position": page.position,
             "is_planned": to_come is not None,
         }
 
-    return await page.later_part("map.html", values)
+    return await page.render_slow_part("map.html", template_values)
 
 
-def _planned_map(case: Case, explanation: Explanation) -> NodeMap | None:
-    """None if the job has started or has all its Pods, or if they are not known."""
+def _map_for_missing_pods(case: Case, explanation: Explanation) -> NodeMap | None:
+    """Return None if the job has started or has all its Pods, or if they are not known."""
     if explanation.started:
         return None
     case = case.for_its_scheduler()
@@ -83,61 +85,63 @@ def _planned_map(case: Case, explanation: Explanation) -> NodeMap | None:
         return None
     ref = Ref.of(plan.entity.name)
     about = ObjectRef(kind=ref.kind, namespace=ref.namespace, name=ref.name, uid="")
-    found = node_map(plan.trial.state, _Planned(about, explanation.at))
+    found = node_map(plan.trial.state, _PlannedPods(about, explanation.at))
     return replace(found, object=explanation.object, group=None, pod=None)
 
 
-def _with_jobs(found: NodeMap, titles: GroupTitles) -> NodeMap:
-    """Large cells name their holders. People know a gang of another system by the name of its job."""
-    if sum(len(each.nodes) for each in found.domains) > FEW_NODES:
-        return found
+def _with_job_names(cluster_map: NodeMap, titles: GroupTitles) -> NodeMap:
+    """Name the users of nodes by their jobs in a map with large cells: people know a gang by its job."""
+    if sum(len(each.nodes) for each in cluster_map.domains) > FEW_NODES:
+        return cluster_map
 
-    def named(node: MappedNode) -> MappedNode:
+    def rename_users(node: MappedNode) -> MappedNode:
         return replace(node, holders=tuple(map(titles.job_of, node.holders)))
 
     return replace(
-        found, domains=tuple(replace(each, nodes=tuple(map(named, each.nodes))) for each in found.domains)
+        cluster_map,
+        domains=tuple(
+            replace(each, nodes=tuple(map(rename_users, each.nodes))) for each in cluster_map.domains
+        ),
     )
 
 
-def map_values(found: NodeMap) -> dict[str, object]:
-    """The values for the template."""
+def map_template_values(found: NodeMap) -> dict[str, object]:
     nodes = [node for domain in found.domains for node in domain.nodes]
     counts = Counter(node.finding for node in nodes)
     ruled_out = Counter(node.reason for node in nodes if node.finding is NodeFit.RULED_OUT)
     best = found.domains[:OPEN_RACKS]
-    shown = [DrawnRack(each, each.nodes[: _share(best)]) for each in best]
+    shown = [DrawnRack(each, each.nodes[: _open_nodes_per_domain(best)]) for each in best]
     rest = [DrawnRack(each.domain, each.domain.nodes[len(each.nodes) :]) for each in shown]
-    rest += [DrawnRack(each, each.nodes) for each in found.domains[OPEN_RACKS:MOST_RACKS]]
-    folded = list(_first_nodes(rest, MOST_NODES - _size(shown)))
+    rest += [DrawnRack(each, each.nodes) for each in found.domains[OPEN_RACKS:MAX_RACKS]]
+    folded = list(_truncate_racks(rest, MAX_NODES - _node_count(shown)))
     return {
         "map": found,
         "word": kind_of_domain(found.label or ""),
         "large": len(nodes) <= FEW_NODES,
         "counts": [(finding, counts[finding]) for finding in NodeFit if counts[finding]],
-        "ruled_out": ruled_out.most_common(_MOST_REASONS),
+        "ruled_out": ruled_out.most_common(_MAX_REASONS),
         "held_nodes": Counter(gang for node in nodes for gang in node.held_for or ()).most_common(
-            _MOST_REASONS
+            _MAX_REASONS
         ),
         "shown": shown,
         "folded": folded,
-        "more": len(nodes) - _size(shown),
-        "left_out": len(nodes) - _size(shown) - _size(folded),
+        "more": len(nodes) - _node_count(shown),
+        "left_out": len(nodes) - _node_count(shown) - _node_count(folded),
     }
 
 
-def _share(domains: Sequence[MappedDomain]) -> int:
+def _open_nodes_per_domain(domains: Sequence[MappedDomain]) -> int:
     """The most nodes of each domain that can be open, so that no domain hides another."""
     sizes = [len(each.nodes) for each in domains]
     return next(most for most in range(OPEN_NODES, 0, -1) if sum(min(n, most) for n in sizes) <= OPEN_NODES)
 
 
-def _first_nodes(racks: Sequence[DrawnRack], most: int) -> Iterator[DrawnRack]:
+def _truncate_racks(racks: Sequence[DrawnRack], most: int) -> Iterator[DrawnRack]:
     for rack in racks:
         if nodes := rack.nodes[:most]:
             most -= len(nodes)
             yield DrawnRack(rack.domain, nodes)
 
 
-def _size(racks: Sequence[DrawnRack]) -> int:
+def _node_count(racks: Sequence[DrawnRack]) -> int:
     return sum(len(each.nodes) for each in racks)

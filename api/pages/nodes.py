@@ -10,12 +10,12 @@ from fastapi.exceptions import RequestValidationError
 from fastapi.responses import Response
 from pydantic import BaseModel, Field, ValidationError
 
-from ganger.api.errors import bad_value
+from ganger.api.errors import bad_value_error
 from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame
 from ganger.api.pages.key_figures import KeyFigure
-from ganger.api.pages.paging import page_of, sorted_by
+from ganger.api.pages.paging import paginate, sort_rows
 from ganger.api.pages.quota_bars import BarPart
-from ganger.api.queries import state_apart
+from ganger.api.url_parameters import detached_state
 from ganger.domain.admission.label_selectors import parse_labels, selects
 from ganger.domain.gpus.cards import Gpus, as_number, gpu_amounts
 from ganger.domain.kube.readable_amounts import readable, scarce_first
@@ -27,11 +27,10 @@ from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.tables.node_use import STATES, NodeUse, use_of_nodes
 from ganger.worker.cluster import Cluster
 
-NODES: Final = 100
-"""Most nodes on one page."""
+NODES_PER_PAGE: Final = 100
 
 _ORDERS: Final[Mapping[str, Callable[[NodeUse], Any]]] = {
-    "name": lambda node: _in_counting_order(node.name),
+    "name": lambda node: _natural_sort_key(node.name),
     "state": lambda node: STATES.index(node.state),
     "model": lambda node: node.model,
     "used": lambda node: -node.used,
@@ -63,7 +62,7 @@ class NodesQuery(BaseModel):
 
 
 class _Row(NamedTuple):
-    """`use` says in words what `bar` shows. `others` is what is free of devices that are no GPUs."""
+    """`use` describes what `bar` shows. `others` is what is free of devices that are no GPUs."""
 
     name: str
     state: str
@@ -78,72 +77,74 @@ class _Row(NamedTuple):
 
 
 def nodes_page(request: Request, cluster: Cluster, query: NodesQuery) -> Response:
-    """The counts beside the states and models are those that a click gives. Raises BadRequest."""
+    """Render the page. The counts beside states and models are those after a click. Raises BadRequest."""
     if query.state not in ("", *STATES):
-        raise bad_value("state", query.state, f"must be one of {', '.join(STATES)}")
-    state, now = state_apart(cluster, query.at)
+        raise bad_value_error("state", query.state, f"must be one of {', '.join(STATES)}")
+    state, now = detached_state(cluster, query.at)
     page = PageFrame(request, cluster, query.at, state, now)
-    page.follow(WHOLE_CLUSTER)
-    page.keep("search", "state", "model")
-    is_found = _searching(state, query.search.strip())
+    page.follow_events(WHOLE_CLUSTER)
+    page.preserve_parameters("search", "state", "model")
+    is_found = _node_search_filter(state, query.search.strip())
     every = sorted(use_of_nodes(cluster, state, now), key=_ORDERS["name"])
-    found = [each for each in every if is_found(each.name)]
-    of_model = [each for each in found if query.model in ("", each.model)]
-    in_state = [each for each in found if query.state in ("", each.state)]
+    matching = [each for each in every if is_found(each.name)]
+    of_model = [each for each in matching if query.model in ("", each.model)]
+    in_state = [each for each in matching if query.state in ("", each.state)]
     chosen = [each for each in of_model if query.state in ("", each.state)]
-    shown, pages = page_of(sorted_by(chosen, _ORDERS, query.sort), query.after, NODES)
+    shown, pages = paginate(sort_rows(chosen, _ORDERS, query.sort), query.after, NODES_PER_PAGE)
     largest = max((max(each.gpus + each.failed, each.used) for each in every), default=0)
     states, is_partial = (
         Counter(each.state for each in of_model),
         lacks_other_namespaces(state, for_certain=True),
     )
-    return page.html(
+    return page.render(
         "nodes.html",
         title="Nodes",
         total=len(every),
         has_gpus=largest > 0,
         is_partial=is_partial,
-        figures=list(_figures(chosen, is_partial=is_partial)),
+        figures=list(_key_figures(chosen, is_partial=is_partial)),
         states=[(each, states[each]) for each in STATES if states[each]],
         models=sorted(Counter(each.model for each in in_state if each.model).items()),
-        rows=[_row(state, each, largest) for each in shown],
+        rows=[_node_row(state, each, largest) for each in shown],
         pages=pages,
     )
 
 
-def _in_counting_order(name: str) -> list[int | str]:
+def _natural_sort_key(name: str) -> list[int | str]:
     """`gpu-2` comes before `gpu-10`."""
     return [int(part) if index % 2 else part for index, part in enumerate(re.split(r"([0-9]+)", name))]
 
 
-def _searching(state: State, text: str) -> Callable[[str], bool]:
-    """No name of a node has one of the signs of a selector."""
+def _node_search_filter(state: State, text: str) -> Callable[[str], bool]:
+    """Match `text` as a label selector if it has a sign that no node name has, else as part of a name."""
     if set(text).isdisjoint("=!(/,"):
         return lambda name: text.lower() in name
     try:
         selector = parse_labels(text)
     except ValueError as error:
-        raise bad_value("search", text, str(error)) from error
+        raise bad_value_error("search", text, str(error)) from error
     return lambda name: selects(selector, state.nodes.facts(name).labels)
 
 
-def _figures(nodes: Sequence[NodeUse], *, is_partial: bool) -> Iterator[KeyFigure]:
+def _key_figures(nodes: Sequence[NodeUse], *, is_partial: bool) -> Iterator[KeyFigure]:
     if not any(each.gpus or each.failed for each in nodes):
         return
     least, most = (", at least", ", at most") if is_partial else ("", "")
     gpus, free = sum(each.gpus for each in nodes), sum(each.free for each in nodes)
-    yield KeyFigure(_number(sum(each.used for each in nodes)), f"of {_number(gpus)} GPUs in use{least}")
-    yield KeyFigure(_number(free), f"free{most}")
+    yield KeyFigure(
+        _format_gpus(sum(each.used for each in nodes)), f"of {_format_gpus(gpus)} GPUs in use{least}"
+    )
+    yield KeyFigure(_format_gpus(free), f"free{most}")
     empty = sum(0 < each.free == each.gpus for each in nodes)
     yield KeyFigure(str(empty), f"{number_of(empty, 'node has', 'nodes have')} all GPUs free{most}")
     if closed := sum(each.idle for each in nodes) - free:
-        yield KeyFigure(_number(closed), "idle on nodes that are cordoned or not ready")
+        yield KeyFigure(_format_gpus(closed), "idle on nodes that are cordoned or not ready")
     if failed := sum(each.failed for each in nodes):
-        yield KeyFigure(_number(failed), "failed: in the capacity, but not allocatable")
+        yield KeyFigure(_format_gpus(failed), "failed: in the capacity, but not allocatable")
 
 
-def _row(state: State, node: NodeUse, largest: Gpus) -> _Row:
-    """All bars have one scale, on which the `largest` node is 100 percent."""
+def _node_row(state: State, node: NodeUse, largest: Gpus) -> _Row:
+    """Build a node's row. All bars have one scale, on which the `largest` node is 100 percent."""
     failed = max(min(node.failed, node.gpus + node.failed - node.used), 0)
     amounts = {"used": node.used, "free": node.free, "closed": node.idle - node.free, "failed": failed}
     bar, left = [], 0
@@ -151,7 +152,7 @@ def _row(state: State, node: NodeUse, largest: Gpus) -> _Row:
         if amount:
             bar.append(BarPart(name, round(100 * left / largest, 2), round(100 * amount / largest, 2)))
             left += amount
-    use = f"{_number(node.used)} of {_number(node.gpus)}" if bar else ""
+    use = f"{_format_gpus(node.used)} of {_format_gpus(node.gpus)}" if bar else ""
     of_gpus = dict(gpu_amounts(state.nodes.facts(node.name).allocatable.items(), state.gpu_claims.named))
     others = [name for name in node.left if is_extended_resource(name) and name not in of_gpus]
     return _Row(
@@ -159,8 +160,8 @@ def _row(state: State, node: NodeUse, largest: Gpus) -> _Row:
         state=node.state,
         model=node.model,
         bar=bar,
-        use=f"{use}, {_number(node.failed)} failed" if node.failed else use,
-        free=_number(node.free) if bar else "",
+        use=f"{use}, {_format_gpus(node.failed)} failed" if node.failed else use,
+        free=_format_gpus(node.free) if bar else "",
         pods=node.pods,
         cpu=readable(CPU, node.left.get(CPU, 0)),
         memory=readable(MEMORY, node.left.get(MEMORY, 0)),
@@ -170,5 +171,5 @@ def _row(state: State, node: NodeUse, largest: Gpus) -> _Row:
     )
 
 
-def _number(gpus: Gpus) -> str:
+def _format_gpus(gpus: Gpus) -> str:
     return gpu_figure(as_number(gpus))

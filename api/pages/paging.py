@@ -6,7 +6,7 @@ The parameter `sort` is the name of a column, with `-` before it for the other d
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Any, NamedTuple, TypeVar
 
-from ganger.api.errors import bad_value
+from ganger.api.errors import bad_value_error
 
 T = TypeVar("T")
 
@@ -23,7 +23,7 @@ class Pager(NamedTuple):
     moves: Sequence[tuple[str, int | str]]
 
 
-def page_of(items: Sequence[T], after: int, step: int) -> tuple[Sequence[T], Pager]:
+def paginate(items: Sequence[T], after: int, step: int) -> tuple[Sequence[T], Pager]:
     """`step` items after the first `after`. If the list has become shorter than that, its last page."""
     last = max(len(items) - 1, 0) // step * step
     after = after if after < len(items) else last
@@ -40,13 +40,15 @@ def page_of(items: Sequence[T], after: int, step: int) -> tuple[Sequence[T], Pag
     return shown, Pager(after, after + len(shown), len(items), moves)
 
 
-def check_order(orders: Collection[str], sort: str) -> None:
+def validate_sort(orders: Collection[str], sort: str) -> None:
     """Raise BadRequest unless `sort` names one of `orders`."""
     if sort.removeprefix("-") not in orders:
-        raise bad_value("sort", sort, f"must be one of {', '.join(orders)}, with or without - before it")
+        raise bad_value_error(
+            "sort", sort, f"must be one of {', '.join(orders)}, with or without - before it"
+        )
 
 
-def sorted_by(rows: Iterable[T], orders: Mapping[str, Callable[[T], Any]], sort: str) -> list[T]:
-    """Equal rows keep their order. Raises BadRequest."""
-    check_order(orders, sort)
+def sort_rows(rows: Iterable[T], orders: Mapping[str, Callable[[T], Any]], sort: str) -> list[T]:
+    """Sort by the column `sort`. Equal rows stay in their order. Raises BadRequest."""
+    validate_sort(orders, sort)
     return sorted(rows, key=orders[sort.removeprefix("-")], reverse=sort.startswith("-"))

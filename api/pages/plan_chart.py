@@ -11,8 +11,8 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.api.pages.templating import part
-from ganger.api.pages.time_axis import MOST_TICKS, Tick, percent_of
+from ganger.api.pages.templating import render_template
+from ganger.api.pages.time_axis import MAX_TICKS, Tick, axis_percent
 from ganger.domain.kube.ages import duration_of_seconds
 from ganger.plan.goal import Goal
 from ganger.plan.plan import Plan
@@ -36,7 +36,7 @@ _MARKS: Final = {
 }
 
 
-class Line(NamedTuple):
+class PlanSeries(NamedTuple):
     """The runs under one policy and one set of queues, and the nodes that are `enough` for the goal."""
 
     name: str
@@ -56,7 +56,7 @@ class Point(NamedTuple):
 
 
 class Panel(NamedTuple):
-    """`lines` has the points of each Line. `goal` is its depth, if the panel is about that figure."""
+    """`lines` has the points of each series. `goal` is its depth, if the panel is about that figure."""
 
     title: str
     lines: list[list[Point]]
@@ -64,8 +64,8 @@ class Panel(NamedTuple):
     goal: float | None
 
 
-def plan_chart(plan: Plan, goal: Goal | None) -> str:
-    """`plan` must have a run."""
+def render_plan_chart(plan: Plan, goal: Goal | None) -> str:
+    """Return the chart as SVG. `plan` must have a run."""
     # A run whose nodes came and went is no point on the line of those with a fixed number.
     plan = replace(plan, runs=tuple(run for run in plan.runs if not run.nodes_as_recorded) or plan.runs)
     whole, plan = plan, plan.of_counted_jobs()
@@ -75,20 +75,20 @@ def plan_chart(plan: Plan, goal: Goal | None) -> str:
         n * 10**power
         for power in range(7)
         for n in (1, 2, 5)
-        if (most - fewest) // (n * 10**power) < MOST_TICKS
+        if (most - fewest) // (n * 10**power) < MAX_TICKS
     )
     ticks = [
-        Tick(percent_of(each, left, right), str(each))
+        Tick(axis_percent(each, left, right), str(each))
         for each in range(fewest + -fewest % step, most + 1, step)
     ]
     series: dict[tuple[str, str | None], list[Run]] = {}
     for run in plan.runs:
         series.setdefault((run.policy, run.queues), []).append(run)
     answers = {(each.policy, each.queues): each.nodes for each in plan.enough}
-    verdicts = {(each.policy, each.queues): _verdict(each) for each in plan.enough}
+    verdicts = {(each.policy, each.queues): _verdict_text(each) for each in plan.enough}
     has_queues = any(run.queues for run in plan.runs)
     lines = [
-        Line(
+        PlanSeries(
             f"{policy}, queues: {queues or 'none'}" if has_queues else policy,
             runs,
             answers.get((policy, queues)),
@@ -96,19 +96,19 @@ def plan_chart(plan: Plan, goal: Goal | None) -> str:
         )
         for (policy, queues), runs in series.items()
     ]
-    panels = [_panel(figure, lines, (left, right), goal) for figure in _TITLES]
-    is_partial = not all(map(_is_whole, plan.runs))
+    panels = [_build_panel(figure, lines, (left, right), goal) for figure in _TITLES]
+    is_partial = not all(map(_all_jobs_got_nodes, plan.runs))
     sentences = [doubt.message for each in plan.enough for doubt in each.doubts]
     if any(run.jobs != every.jobs for run, every in zip(plan.runs, whole.runs, strict=True)):
         sentences.append("The waits are those of the jobs that the goal counts, not of all jobs.")
     notes = [line for each in dict.fromkeys(sentences) for line in wrap(each, _NOTE_WIDTH)]
-    return part(
+    return render_template(
         "plan_chart.html",
         {"lines": lines, "notes": notes, "panels": panels, "ticks": ticks, "is_partial": is_partial},
     )
 
 
-def _verdict(answer: Enough) -> str:
+def _verdict_text(answer: Enough) -> str:
     if answer.doubts:
         return answer.sentence
     if answer.nodes is None:
@@ -119,30 +119,36 @@ def _verdict(answer: Enough) -> str:
     return f"◇ {answer.sentence}{fewer}"
 
 
-def _panel(figure: str, lines: Sequence[Line], nodes: tuple[int, int], goal: Goal | None) -> Panel:
-    def wait(run: Run) -> float:
+def _build_panel(
+    figure: str, lines: Sequence[PlanSeries], nodes: tuple[int, int], goal: Goal | None
+) -> Panel:
+    def wait_seconds(run: Run) -> float:
         return max(float(getattr(run.wait_seconds, figure)), run.pod_waits.max if figure == "max" else 0)
 
     limit = goal.seconds if goal is not None and goal.figure == figure else None
-    longest = max(1, limit or 0, *(wait(run) for line in lines for run in line.runs))
+    longest = max(1, limit or 0, *(wait_seconds(run) for line in lines for run in line.runs))
     top = next((mark for mark in _MARKS if mark >= longest), longest)
 
-    def depth(seconds: float) -> float:
+    def y_percent(seconds: float) -> float:
         return round(100 - 100 * log1p(seconds / _LINEAR_S) / log1p(top / _LINEAR_S), 2)
 
-    def point(line: Line, run: Run) -> Point:
-        text = f"{line.name}, {run.nodes} nodes: {duration_of_seconds(wait(run))}"
+    def point(line: PlanSeries, run: Run) -> Point:
+        text = f"{line.name}, {run.nodes} nodes: {duration_of_seconds(wait_seconds(run))}"
         return Point(
-            percent_of(run.nodes, *nodes), depth(wait(run)), text, _is_whole(run), run.nodes == line.enough
+            axis_percent(run.nodes, *nodes),
+            y_percent(wait_seconds(run)),
+            text,
+            _all_jobs_got_nodes(run),
+            run.nodes == line.enough,
         )
 
     return Panel(
         _TITLES[figure],
         [[point(line, run) for run in line.runs] for line in lines],
-        [Tick(depth(mark), label) for mark, label in _MARKS.items() if mark <= top],
-        None if limit is None else depth(limit),
+        [Tick(y_percent(mark), label) for mark, label in _MARKS.items() if mark <= top],
+        None if limit is None else y_percent(limit),
     )
 
 
-def _is_whole(run: Run) -> bool:
+def _all_jobs_got_nodes(run: Run) -> bool:
     return not run.never_started and not run.pod_waits.stranded

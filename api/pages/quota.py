@@ -7,16 +7,16 @@ from fastapi.responses import Response
 from msgspec.structs import replace
 from pydantic import BaseModel, Field
 
-from ganger.api.clusters import Existing
+from ganger.api.clusters import ExistingCluster
 from ganger.api.pages.frame import WHOLE_CLUSTER, At, PageFrame, page_router
-from ganger.api.pages.paging import page_of
-from ganger.api.queries import state_apart
-from ganger.api.tenants.answers import sight_of
+from ganger.api.pages.paging import paginate
+from ganger.api.tenants.answers import visibility_check
+from ganger.api.url_parameters import detached_state
 from ganger.why.quota.listing import FEW_JOBS, QuotaQueue, with_depths
 from ganger.why.quota.tree import part_of, quota_of
 
-QUEUES: Final = 25
-JOBS: Final = 50
+QUEUES_PER_PAGE: Final = 25
+JOBS_PER_PAGE: Final = 50
 """Most queues on one page, and most jobs that use or wait for the quota of the chosen one."""
 
 
@@ -34,32 +34,33 @@ router = page_router()
 
 
 @router.get("/quota")
-def quota(request: Request, served: Existing, query: Annotated[_Query, Query()]) -> Response:
+def quota(request: Request, served: ExistingCluster, query: Annotated[_Query, Query()]) -> Response:
     """The tree of queues, or the part around one `queue` with all its jobs."""
-    state, now = state_apart(served.cluster, query.at)
+    state, now = detached_state(served.cluster, query.at)
     page = PageFrame(request, served.cluster, query.at, state, now)
-    page.follow(WHOLE_CLUSTER)
-    page.keep("queue")
+    page.follow_events(WHOLE_CLUSTER)
+    page.preserve_parameters("queue")
     every = quota_of(served.cluster, state, now)
-    found = part_of(every, sees=None if page.sees_all else sight_of(request), queue=query.queue)
-    queues, pages = page_of(list(with_depths(found.queues)), query.after, QUEUES)
-    return page.html(
+    found = part_of(every, sees=None if page.sees_all else visibility_check(request), queue=query.queue)
+    queues, pages = paginate(list(with_depths(found.queues)), query.after, QUEUES_PER_PAGE)
+    return page.render(
         "quota.html",
         title="Quota",
         notes=found.notes,
         queues=[
-            (depth, replace(queue, holders=(), waiters=()), *_jobs(queue, query)) for depth, queue in queues
+            (depth, replace(queue, holders=(), waiters=()), *_queue_job_pages(queue, query))
+            for depth, queue in queues
         ],
         pages=pages,
     )
 
 
-def _jobs(queue: QuotaQueue, query: _Query) -> tuple[bool, list[object]]:
-    """Whether it is the chosen queue; and a page of its holders and of its waiters, or else the first few."""
+def _queue_job_pages(queue: QuotaQueue, query: _Query) -> tuple[bool, list[object]]:
+    """Return whether it is the chosen queue, and a page (else the first few) of its users and waiters."""
     is_chosen = queue.name == query.queue
     parts = ("holders", queue.holders, query.holders), ("waiters", queue.waiters, query.waiters)
     return is_chosen, [
-        (name, *(page_of(jobs, after, JOBS) if is_chosen else page_of(jobs, 0, FEW_JOBS)))
+        (name, *(paginate(jobs, after, JOBS_PER_PAGE) if is_chosen else paginate(jobs, 0, FEW_JOBS)))
         for name, jobs, after in parts
         if jobs
     ]

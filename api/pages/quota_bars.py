@@ -15,7 +15,7 @@ class BarPart(NamedTuple):
     width: float
 
 
-def bar_of(figures: QuotaFigures) -> list[BarPart]:
+def quota_bar_parts(figures: QuotaFigures) -> list[BarPart]:
     """The parts that are not empty. The whole is the quota, or more if the queue borrows.
 
     Without a known quota and use, there are none.

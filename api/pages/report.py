@@ -1,4 +1,4 @@
-"""The page "Report": what `ganger report` tells, as a chart and a table."""
+"""The page "Report": the figures of `ganger report`, as a chart and a table."""
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import cache, partial
@@ -10,20 +10,20 @@ from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 from pydantic import BaseModel, Field
 
-from ganger.api.access import access_of
-from ganger.api.clusters import Existing
+from ganger.api.access import user_access_of
+from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import Slots, slots_of
-from ganger.api.errors import bad_value
+from ganger.api.errors import bad_value_error
+from ganger.api.pages.formatting import format_short_time, format_url_time
 from ganger.api.pages.frame import At, PageFrame, PageRoute
-from ganger.api.pages.gantt import longest_waits
-from ganger.api.pages.kept_answers import timer
+from ganger.api.pages.gantt import longest_waits_chart
 from ganger.api.pages.key_figures import KeyFigure
 from ganger.api.pages.links import ROOT
-from ganger.api.pages.paging import page_of
-from ganger.api.pages.time_axis import Tick, percent_of, ticks
-from ganger.api.pages.words import exact_moment, short_time
-from ganger.api.queries import state_in, time
-from ganger.api.routers.report import ONLY_SEEN
+from ganger.api.pages.page_cache import make_timeout_check
+from ganger.api.pages.paging import paginate
+from ganger.api.pages.time_axis import Tick, axis_percent, time_ticks
+from ganger.api.routers.report import PARTIAL_REPORT_NOTE
+from ganger.api.url_parameters import parse_time, state_as_of
 from ganger.domain.kube.ages import duration, duration_of_seconds
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
 from ganger.history.timeline import TimeWindow, round_step, until_now
@@ -39,15 +39,14 @@ from ganger.worker.cluster import Cluster
 _PRESETS: Final = {"hour": 1, "24 hours": 24, "7 days": 7 * 24, "30 days": 30 * 24}
 
 _CHART_COLUMNS: Final = 200
-_NAMED: Final = 6
+_NAMED_NAMESPACES: Final = 6
 """So many namespaces have a colour of their own in `report.css`."""
 
-GROUPS: Final = 20
-"""Most rows on one page."""
+ROWS_PER_PAGE: Final = 20
 
-_PARTS: Final = ("queue", "scheduling", "startup")
+_WAIT_PARTS: Final = ("queue", "scheduling", "startup")
 
-_OF_SEVERAL: Final = ("jobs", "median", "p95", "max")
+_AGGREGATE_COLUMNS: Final = ("jobs", "median", "p95", "max")
 
 
 class _Query(BaseModel):
@@ -64,7 +63,7 @@ class _Query(BaseModel):
 
 
 class _SlowPage(PageRoute):
-    def slots(self, request: Request) -> Slots:
+    def required_slots(self, request: Request) -> Slots:
         return slots_of(request).questions
 
 
@@ -72,66 +71,76 @@ router = APIRouter(prefix=ROOT, include_in_schema=False, route_class=_SlowPage)
 
 
 @router.get("/report")
-def report(request: Request, served: Existing, query: Annotated[_Query, Query()]) -> Response:
+def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Query()]) -> Response:
     """The page does not follow the cluster, since each answer adds up all jobs of the window."""
-    cluster, access = served.cluster, access_of(request)
-    with state_in(cluster, query.at) as (state, now):
+    cluster, access = served.cluster, user_access_of(request)
+    with state_as_of(cluster, query.at) as (state, now):
         page = PageFrame(request, cluster, query.at, state, now)
-    since, until = _edge(cluster, "since", query.since), _edge(cluster, "until", query.until)
+    since, until = (
+        _parse_time_field(cluster, "since", query.since),
+        _parse_time_field(cluster, "until", query.until),
+    )
     if until is None and query.at and (since is None or since < now):
         until = now
     given = {name: value for name in ("since", "until", "by") if (value := request.query_params.get(name))}
     by = BY_LABEL + query.label.strip() if query.label else query.by
     check_grouping(by)
     page.chosen |= given | ({"by": by} if query.label else {})
-    page.repeat(since=query.since or "", until=query.until or "", by=by)
+    page.echo_parameters(since=query.since or "", until=query.until or "", by=by)
 
-    sees = cache(query.namespace.__eq__ if query.namespace else access.sees)  # the route's rule checks it
+    # The route's rule checks it.
+    sees = cache(query.namespace.__eq__ if query.namespace else access.can_see_namespace)
     try:
-        projection = projection_of(cluster, since, until, timer(page.within_s(served.pages)))
+        projection = projection_of(
+            cluster, since, until, make_timeout_check(page.time_budget_s(served.pages))
+        )
     except Unfinished:
-        return page.html("unfinished.html", title="Report")
+        return page.render("unfinished.html", title="Report")
     found = report_of(projection, since=since, until=until, by=by, is_shown=sees)
     window = range(EARLIEST if since is None else since, LATEST if until is None else until)
     begin, end = max(window.start, projection.begin), min(window.stop, projection.end)
     jobs = [each for each in projection.jobs if each.created in window and sees(each.namespace)]
     asked = {
-        "since": None if since is None else exact_moment(since),
-        "until": None if until is None else exact_moment(until),
+        "since": None if since is None else format_url_time(since),
+        "until": None if until is None else format_url_time(until),
         "namespace": query.namespace,
     }
-    return page.html(
+    return page.render(
         "report.html",
         title="Report",
-        presets=list(_presets(projection.begin, min(now, projection.end), None if query.at else now)),
+        presets=list(
+            _time_range_presets(projection.begin, min(now, projection.end), None if query.at else now)
+        ),
         summary=summary_of(found) if begin < end or found.groups else ["There is nothing to report."],
-        notes=[*found.notes, *([] if access.sees_all or query.namespace else [ONLY_SEEN])],
-        figures=list(_figures(found)),
+        notes=[*found.notes, *([] if access.sees_all or query.namespace else [PARTIAL_REPORT_NOTE])],
+        figures=list(_key_figures(found)),
         chart=gpu_chart(projection, begin, end, sees) if begin < end else None,
-        longest=longest_waits(jobs, TimeWindow(until_now(cluster).begin, projection.end), page.now),
+        longest=longest_waits_chart(jobs, TimeWindow(until_now(cluster).begin, projection.end), page.now),
         as_json=[
             (f"by {each}", page.now.api("/report", **asked, by=each))
             for each in dict.fromkeys((*GROUPINGS, by))
         ],
         label=label_in(by) or "",
-        **table_of(found, by, query.sort, query.after, page),
+        **report_table_values(found, by, query.sort, query.after, page),
     )
 
 
-def _edge(cluster: Cluster, field: str, text: str | None) -> int | None:
-    """The time in a field of the form, which can also be written as people do."""
+def _parse_time_field(cluster: Cluster, field: str, text: str | None) -> int | None:
+    """Parse the time in a field of the form, which can also be a text such as `yesterday 14:30`."""
     if text is None or is_moment(text):
-        return time(cluster, field, text)
+        return parse_time(cluster, field, text)
     try:
         exact = written_in_utc(cluster, text)
     except ValueError as error:
-        raise bad_value(field, text, str(error)) from error
+        raise bad_value_error(field, text, str(error)) from error
     if exact is None:
-        raise bad_value(field, text, f"must be a time (yesterday 14:30, 14 Jan 06:43, 2 hours ago), {FORMS}")
-    return time(cluster, field, exact)
+        raise bad_value_error(
+            field, text, f"must be a time (yesterday 14:30, 14 Jan 06:43, 2 hours ago), {FORMS}"
+        )
+    return parse_time(cluster, field, exact)
 
 
-def _presets(begin: int, end: int, now: int | None) -> Iterator[tuple[str, str]]:
+def _time_range_presets(begin: int, end: int, now: int | None) -> Iterator[tuple[str, str]]:
     """Names and values of `since`, for the last hours and days of a source. An age stays right tomorrow."""
     yield "all", ""
     for name, hours in _PRESETS.items():
@@ -139,13 +148,13 @@ def _presets(begin: int, end: int, now: int | None) -> Iterator[tuple[str, str]]
             yield f"last {name}", f"-{hours}h" if end == now else rfc3339(end - span)
 
 
-def _figures(found: Report) -> Iterator[KeyFigure]:
-    hours, waits = found.gpu_hours, found.total.wait_seconds
-    if hours.allocatable and found.knows_free_gpus:
+def _key_figures(totals: Report) -> Iterator[KeyFigure]:
+    hours, waits = totals.gpu_hours, totals.total.wait_seconds
+    if hours.allocatable and totals.knows_free_gpus:
         yield KeyFigure(percent(hours.allocated, hours.allocatable), "of the GPU-hours allocated")
         yield KeyFigure(percent(hours.idle_while_jobs_waited, hours.allocatable), "idle while jobs waited")
-    if found.total.jobs:
-        yield KeyFigure(f"{found.total.jobs:,}", "job created" if found.total.jobs == 1 else "jobs created")
+    if totals.total.jobs:
+        yield KeyFigure(f"{totals.total.jobs:,}", "job created" if totals.total.jobs == 1 else "jobs created")
         yield KeyFigure(duration_of_seconds(waits.median), "is the median wait")
         yield KeyFigure(duration_of_seconds(waits.p95), "is the p95 wait")
 
@@ -179,67 +188,73 @@ class GpuChart(NamedTuple):
 
 
 def gpu_chart(projection: Projection, since: int, until: int, sees: Callable[[str], bool]) -> GpuChart | None:
-    """None if no node had GPUs and no job asked for any. `since` must be before `until`."""
+    """Return None if no node had GPUs and no job asked for any. `since` must be before `until`."""
     step = round_step(since, until, _CHART_COLUMNS)
     edges = [since, *range(since - since % step + step, until, step), until]
-    places = [percent_of(each, since, until) for each in edges]
+    places = [axis_percent(each, since, until) for each in edges]
     series = series_of(projection, edges, sees)
     if not (series.allocated or any(series.waiting) or any(series.allocatable)):
         return None
     parts = list(series.allocated.items())
-    if others := [means for _, means in parts[_NAMED:]]:
+    if others := [means for _, means in parts[_NAMED_NAMESPACES:]]:
         name = f"{len(others)} others" if len(others) > 1 else parts[-1][0]
-        parts[_NAMED:] = [(name, list(map(sum, zip(*others, strict=True))))]
+        parts[_NAMED_NAMESPACES:] = [(name, list(map(sum, zip(*others, strict=True))))]
     stacked = [list(accumulate(means[column] for _, means in parts)) for column in range(len(edges) - 1)]
     in_use = [max(each, default=0) for each in stacked]
-    top, scale = _scale(max(*in_use, *series.allocatable), lines=5)
-    most, waiting_scale = _scale(max(series.waiting), lines=3)
+    top, scale = _y_axis_scale(max(*in_use, *series.allocatable), lines=5)
+    most, waiting_scale = _y_axis_scale(max(series.waiting), lines=3)
 
-    def text(column: int) -> str:
-        time = short_time(rfc3339(edges[column]), seconds=step < 60 * SECOND)
-        used, had, wanted = (_number(each[column]) for each in (in_use, series.allocatable, series.waiting))
-        names = "".join(f"\n{name}: {_number(means[column])}" for name, means in parts if means[column])
+    def column_tooltip(column: int) -> str:
+        time = format_short_time(rfc3339(edges[column]), seconds=step < 60 * SECOND)
+        used, had, wanted = (
+            _format_number(each[column]) for each in (in_use, series.allocatable, series.waiting)
+        )
+        names = "".join(
+            f"\n{name}: {_format_number(means[column])}" for name, means in parts if means[column]
+        )
         of_all = f" of {had}" if any(series.allocatable) else ""  # the Nodes may not have been read
         return f"{time}: {used}{of_all} GPUs allocated, {wanted} waiting{names}"
 
     return GpuChart(
         layers=[
-            Layer(name, f"layer-{index}", _path(places, [each[index] for each in stacked], top))
+            Layer(name, f"layer-{index}", _svg_step_path(places, [each[index] for each in stacked], top))
             for index, (name, _) in enumerate(parts)
         ],
-        allocatable=_path(places, series.allocatable, top),
-        most_allocatable=_number(max(series.allocatable)) if any(series.allocatable) else "",
+        allocatable=_svg_step_path(places, series.allocatable, top),
+        most_allocatable=_format_number(max(series.allocatable)) if any(series.allocatable) else "",
         scale=scale,
-        waiting=_path(places, series.waiting, most),
+        waiting=_svg_step_path(places, series.waiting, most),
         waiting_scale=waiting_scale,
-        columns=[(x, round(end - x, 2), text(column)) for column, (x, end) in enumerate(pairwise(places))],
-        ticks=ticks(since, until),
+        columns=[
+            (x, round(end - x, 2), column_tooltip(column)) for column, (x, end) in enumerate(pairwise(places))
+        ],
+        ticks=time_ticks(since, until),
         step=duration(step),
     )
 
 
-def _number(value: float) -> str:
-    """`12,340`, `7.3`, `0.04`. Only nothing is `0`."""
+def _format_number(value: float) -> str:
+    """Format as `12,340`, `7.3` or `0.04`. Only zero is `0`."""
     if 0 < value < 0.005:
         return "<0.01"
     return f"{value:,.0f}" if value >= 100 else f"{round(value, 1 if value >= 1 else 2):g}"
 
 
-def _scale(most: float, *, lines: int) -> tuple[float, list[Tick]]:
+def _y_axis_scale(most: float, *, lines: int) -> tuple[float, list[Tick]]:
     """The amount at the top of a panel, a little above `most`, and at most so many round amounts above 0."""
     top = max(most, 1) * 1.08
     step = next(n * 10**power for power in count() for n in (1, 2, 5) if top // (n * 10**power) <= lines)
-    return top, [Tick(_depth(each, top), f"{each:,}") for each in range(0, int(top) + 1, step)]
+    return top, [Tick(_y_percent(each, top), f"{each:,}") for each in range(0, int(top) + 1, step)]
 
 
-def _path(places: Sequence[float], amounts: Sequence[float], top: float) -> str:
+def _svg_step_path(places: Sequence[float], amounts: Sequence[float], top: float) -> str:
     """A line from left to right, with a step where the amount changes."""
-    runs = groupby(zip(amounts, places[1:], strict=True), lambda each: _depth(each[0], top))
+    runs = groupby(zip(amounts, places[1:], strict=True), lambda each: _y_percent(each[0], top))
     steps = "".join(f"V{depth:g}H{list(run)[-1][1]:g}" for depth, run in runs)
-    return f"M0 {_depth(amounts[0], top):g}{steps}"
+    return f"M0 {_y_percent(amounts[0], top):g}{steps}"
 
 
-def _depth(amount: float, top: float) -> float:
+def _y_percent(amount: float, top: float) -> float:
     return round(100 - 100 * amount / top, 1)
 
 
@@ -249,8 +264,8 @@ class _Column(NamedTuple):
     text: Callable[[float], str] = "{:,}".format
 
 
-def _mean_of(part: str, group: ReportGroup) -> float:
-    """In seconds. The three parts add up to the mean wait."""
+def _mean_wait_part_s(part: str, group: ReportGroup) -> float:
+    """Return the mean of one part of the wait. The three parts add up to the mean wait."""
     return 3_600 * float(getattr(group.wait_hours, part)) / max(group.jobs, 1)
 
 
@@ -264,9 +279,12 @@ _COLUMNS: Final[Mapping[str, _Column]] = {
         each: _Column(f"{each} wait", attrgetter(f"wait_seconds.{each}"), duration_of_seconds)
         for each in ("median", "p95", "max", "mean")
     },
-    **{each: _Column(f"in {each}", partial(_mean_of, each), duration_of_seconds) for each in _PARTS},
+    **{
+        each: _Column(f"in {each}", partial(_mean_wait_part_s, each), duration_of_seconds)
+        for each in _WAIT_PARTS
+    },
 }
-"""By their value of `sort`."""
+"""The table's columns, by their value of `sort`."""
 
 
 class _Row(NamedTuple):
@@ -279,61 +297,65 @@ class _Row(NamedTuple):
     parts: Sequence[tuple[str, str, float, float]] = ()
 
 
-def table_of(report: Report, by: GroupBy, sort: str, after: int, page: PageFrame) -> dict[str, object]:
+def report_table_values(
+    report: Report, by: GroupBy, sort: str, after: int, page: PageFrame
+) -> dict[str, object]:
     """The values for `report.html`. Raises BadRequest."""
     groups: Sequence[ReportGroup] = report.groups
-    left_out = () if by == "model" else ("allocatable", *(_OF_SEVERAL if by == "job" else ()))
+    left_out = () if by == "model" else ("allocatable", *(_AGGREGATE_COLUMNS if by == "job" else ()))
     columns = {name: each for name, each in _COLUMNS.items() if name not in left_out}
     sort = sort or ("name" if by == "size" else "gpuHours")
     column, is_reversed = sort.removeprefix("-"), sort.startswith("-")
     if column in _COLUMNS:
         groups = sorted(groups, key=_COLUMNS[column].value, reverse=not is_reversed)
     elif column == "name":
-        groups = groups if by == "size" else sorted(groups, key=_name)
+        groups = groups if by == "size" else sorted(groups, key=_group_name)
         groups = groups[::-1] if is_reversed else groups
     else:
-        raise bad_value(
+        raise bad_value_error(
             "sort", sort, f"must be one of name, {', '.join(_COLUMNS)}, with or without - before it"
         )
-    shown, pages = page_of(groups, after, GROUPS)
+    shown, pages = paginate(groups, after, ROWS_PER_PAGE)
     return {
         "groupings": GROUPINGS,
         "heads": [(each.head, name) for name, each in columns.items()],
         "sort": sort,
-        "rows": list(_rows(shown, by, columns, page)),
-        "total": _Row("total", "", _cells(report.total, columns)),
+        "rows": list(_table_rows(shown, by, columns, page)),
+        "total": _Row("total", "", _format_cells(report.total, columns)),
         "pages": pages,
     }
 
 
-def _rows(
+def _table_rows(
     groups: Sequence[ReportGroup], by: GroupBy, columns: Mapping[str, _Column], page: PageFrame
 ) -> Iterator[_Row]:
     longest = max((each.wait_seconds.mean for each in groups), default=0)
     for group in groups:
         parts, left = [], 0.0
-        for part in _PARTS:
-            if longest and (mean := _mean_of(part, group)):
+        for part in _WAIT_PARTS:
+            if longest and (mean := _mean_wait_part_s(part, group)):
                 parts.append(
                     (part, f"{part}: {duration_of_seconds(mean)}", left, round(100 * mean / longest, 2))
                 )
                 left = round(left + parts[-1][-1], 2)
-        name, link = _name(group), ""
+        name, link = _group_name(group), ""
         if by == "job":
             link = page.now.of(f"{group.kind}/{name}")
         elif by == "namespace":
-            link = page.changed({"namespace": name, "by": "job"})
+            link = page.link_with_parameters({"namespace": name, "by": "job"})
         elif by == "size":
             name += " GPU" if name == "1" else " GPUs"
-        yield _Row(name, link, _cells(group, columns), duration_of_seconds(group.wait_seconds.mean), parts)
+        yield _Row(
+            name, link, _format_cells(group, columns), duration_of_seconds(group.wait_seconds.mean), parts
+        )
 
 
-def _name(group: ReportGroup) -> str:
+def _group_name(group: ReportGroup) -> str:
     return f"{group.namespace}/{group.name}" if group.namespace else group.name
 
 
-def _cells(group: ReportGroup, columns: Mapping[str, _Column]) -> list[str]:
-    """A group of older jobs has GPU-hours, but no waits."""
+def _format_cells(group: ReportGroup, columns: Mapping[str, _Column]) -> list[str]:
+    """Format a row. A group of older jobs has GPU-hours, but no waits."""
     return [
         each.text(each.value(group)) if group.jobs or each.text is not duration_of_seconds else "-"
         for each in columns.values()

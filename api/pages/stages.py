@@ -25,12 +25,12 @@ class StageInRow(NamedTuple):
     is_headline: bool = False
 
 
-def tone_of(status: Effect | None) -> Tone:
+def css_tone_of(status: Effect | None) -> Tone:
     return _TONES.get(status, "held")
 
 
-def stages_of(answer: Explanation) -> list[StageInRow]:
-    """All stages in order, each with its gravest finding; none if there is nothing to tell."""
+def build_stage_row(answer: Explanation) -> list[StageInRow]:
+    """Return all stages in order, each with its gravest finding; none if no finding is shown."""
     findings = findings_to_tell(answer)
     if not findings:
         return []
@@ -39,7 +39,7 @@ def stages_of(answer: Explanation) -> list[StageInRow]:
     for stage in Stage:
         is_headline, status = stage is findings[0].stage, gravest.get(stage)
         if status is not None:
-            row.append(StageInRow(stage, _STATES[status], tone_of(status), is_headline))
+            row.append(StageInRow(stage, _STATES[status], css_tone_of(status), is_headline))
         elif is_reached:
             row.append(StageInRow(stage, _STATES[Effect.CLEARED], "good"))
         else:

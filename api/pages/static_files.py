@@ -17,7 +17,7 @@ router = APIRouter(prefix=ROOT, include_in_schema=False)
 def style(request: Request) -> Response:
     """All style sheets as one, in the order of their names."""
     sheets = (path.read_bytes() for path in sorted(STATIC.glob("*.css")))
-    return _unless_cached(request, b"\n".join(sheets), "text/css")
+    return _etag_response(request, b"\n".join(sheets), "text/css")
 
 
 @router.get("/scripts/{file}")
@@ -25,16 +25,16 @@ def script(request: Request, file: str) -> Response:
     """One JavaScript module. It can import another as `./other.js`."""
     if file not in SCRIPTS:
         raise NotFound(f"there is no script {file}")
-    return _unless_cached(request, (STATIC / file).read_bytes(), "text/javascript")
+    return _etag_response(request, (STATIC / file).read_bytes(), "text/javascript")
 
 
 @router.get("/icon.svg")
 def icon(request: Request) -> Response:
     """The icon of the pages in tabs and bookmarks."""
-    return _unless_cached(request, (STATIC / "icon.svg").read_bytes(), "image/svg+xml")
+    return _etag_response(request, (STATIC / "icon.svg").read_bytes(), "image/svg+xml")
 
 
-def _unless_cached(request: Request, body: bytes, media_type: str) -> Response:
+def _etag_response(request: Request, body: bytes, media_type: str) -> Response:
     """`body`, or 304 if the browser has it. Browsers ask each time, so an upgrade leaves no old file."""
     tag = f'"{sha256(body).hexdigest()}"'
     headers = {"ETag": tag, "Cache-Control": "no-cache", "X-Content-Type-Options": "nosniff"}

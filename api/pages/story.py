@@ -1,38 +1,38 @@
-"""The part of a page that tells the story of a job or a gang, and lists the jobs that were in its way."""
+"""The part of a page that shows the story of a job or a gang, and lists the jobs that were in its way."""
 
 from typing import Final
 
 from fastapi import Request
 
 from ganger.api.pages.frame import PageFrame
-from ganger.api.pages.paging import page_of
-from ganger.api.tenants.answers import sight_of
+from ganger.api.pages.paging import paginate
+from ganger.api.tenants.answers import visibility_check
 from ganger.domain.findings.phrase import Ref
 from ganger.why.story.excerpt import Edge, Excerpt
 from ganger.why.story.rivals import Rivals
 from ganger.why.story.story import story_of
 from ganger.worker.cluster import Cluster
 
-ITEMS: Final = 100
-RIVALS: Final = 20
+ITEMS_PER_PAGE: Final = 100
+RIVALS_PER_PAGE: Final = 20
 """Most items of a story, and most jobs in the way, on one page."""
 
 
-async def story_part(
+async def render_story_part(
     request: Request, cluster: Cluster, page: PageFrame, job: Ref, after: int, after_rivals: int
 ) -> str:
     """The items after the position `after`, up to the page's moment. It skips `after_rivals` jobs."""
 
-    def values() -> dict[str, object]:
+    def template_values() -> dict[str, object]:
         page.chosen |= {"story": str(after)} if after else {}
         last = cluster.log.get(page.position) if "at" in page.chosen else None
         excerpt = Excerpt(cluster, job, until=None if last is None else Edge(last.at, last.position))
-        rivals, sees = Rivals(), sight_of(request)
-        story = story_of(excerpt, after=after, limit=ITEMS, sees=sees, on_rivals=rivals.add)
+        rivals, sees = Rivals(), visibility_check(request)
+        story = story_of(excerpt, after=after, limit=ITEMS_PER_PAGE, sees=sees, on_rivals=rivals.add)
         earlier, overtakers = rivals.distinct()
         every = [*((each, False) for each in earlier), *((each, True) for each in overtakers)]
         seen = [(each, came_later) for each, came_later in every if sees(each)]
-        shown, pages = page_of(seen, after_rivals, RIVALS)
+        shown, pages = paginate(seen, after_rivals, RIVALS_PER_PAGE)
         texts = " ".join(item.text for item in story.items)
         return {
             "story": story,
@@ -44,4 +44,4 @@ async def story_part(
             "is_cut_off": rivals.is_cut_off,
         }
 
-    return await page.later_part("story.html", values)
+    return await page.render_slow_part("story.html", template_values)

@@ -10,10 +10,10 @@ from jinja2 import Environment, PackageLoader, StrictUndefined, pass_context
 from jinja2.runtime import Context
 from markupsafe import Markup
 
-from ganger.api.pages import words
-from ganger.api.pages.paging import page_of
-from ganger.api.pages.quota_bars import bar_of
-from ganger.api.pages.stages import stages_of, tone_of
+from ganger.api.pages import formatting
+from ganger.api.pages.paging import paginate
+from ganger.api.pages.quota_bars import quota_bar_parts
+from ganger.api.pages.stages import build_stage_row, css_tone_of
 from ganger.domain.kube.ages import duration
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import HIDDEN
@@ -39,21 +39,21 @@ _HEADERS = {
 _WORD = re.compile(r"^[^A-Z]+|[A-Z]+[^A-Z]*")
 
 
-def _amount(quantity: str, resource: str) -> str:
+def _format_amount(quantity: str, resource: str) -> str:
     return readable_quantity(resource, quantity)
 
 
 @pass_context
-def _title(context: Context, subject: str) -> str:
+def _subject_title(context: Context, subject: str) -> str:
     return str(context["names"].title(subject))
 
 
-def _what_happened(entry: Entry) -> str:
+def _event_summary_text(entry: Entry) -> str:
     return f"{entry.type} in another namespace" if entry.summary == HIDDEN else entry.summary
 
 
-def _breakable(name: str) -> Markup:
-    """A name such as `NodeResourcesFit`, which a line may break before each of its words."""
+def _insert_word_breaks(name: str) -> Markup:
+    """Let a name such as `NodeResourcesFit` wrap before each of its words."""
     return Markup("<wbr>").join(_WORD.findall(name))
 
 
@@ -68,43 +68,41 @@ _environment.globals |= {"scripts": SCRIPTS, "detail_lines": detail_lines}
 _environment.filters |= {
     "headline": answer.headline_of,
     "caveat": answer.caveat_of,
-    "tone": tone_of,
+    "tone": css_tone_of,
     "other_findings": answer.other_findings,
     "no_help": answer.why_no_help,
     "pod_counts": answer.pod_counts,
     "quotes": answer.quotes_of,
     "warnings_beside": answer.warnings_beside,
     "result": answer.result_of,
-    "stages": stages_of,
-    "subject": _title,
-    "page": page_of,
-    "time": words.time_element,
+    "stages": build_stage_row,
+    "subject": _subject_title,
+    "page": paginate,
+    "time": formatting.html_time_element,
     "duration": duration,
-    "name": words.name_of,
-    "unit": words.unit,
-    "with_gpus": words.with_gpus,
-    "with_unit": words.amount_with_unit,
-    "amount": _amount,
-    "quota_bar": bar_of,
-    "breakable": _breakable,
+    "name": formatting.display_name,
+    "unit": formatting.resource_unit,
+    "with_gpus": formatting.shorten_gpu_amounts,
+    "with_unit": formatting.amount_with_unit,
+    "amount": _format_amount,
+    "quota_bar": quota_bar_parts,
+    "breakable": _insert_word_breaks,
     "tried_when": tried_when,
     "waiting": waiting_line,
-    "what_happened": _what_happened,
-    "whole_times": words.with_times,
+    "what_happened": _event_summary_text,
+    "whole_times": formatting.mark_up_times,
 }
 
 
-LATER: Final = Markup("<!-- later -->")
+LATER_MARKER: Final = Markup("<!-- later -->")
 """Where the parts of a page belong that are sent later."""
 
 
-def html(template: str, values: Mapping[str, Any], *, code: int = 200) -> Response:
-    """The page from `template` with `values`."""
-    return HTMLResponse(part(template, values), status_code=code, headers=_HEADERS)
+def html_response(template: str, values: Mapping[str, Any], *, code: int = 200) -> Response:
+    return HTMLResponse(render_template(template, values), status_code=code, headers=_HEADERS)
 
 
-def part(template: str, values: Mapping[str, Any]) -> str:
-    """A part of a page, from `template` with `values`."""
+def render_template(template: str, values: Mapping[str, Any]) -> str:
     return visible(_environment.get_template(template).render(values))
 
 
@@ -116,17 +114,17 @@ class PageInParts(StreamingResponse):
         self.minimal = minimal
 
 
-def with_later_parts(page: Response, *later: Callable[[], Awaitable[str]]) -> Response:
-    """`page`, which is sent at once up to LATER. Each `later` part follows when it is there, then the rest.
+def stream_page_parts(page: Response, *later: Callable[[], Awaitable[str]]) -> Response:
+    """Send `page` up to `LATER_MARKER` at once, then each `later` part when it is ready, then the rest.
 
     Browsers show what they have so far, also without scripts.
     """
-    before, marker, after = bytes(page.body).partition(LATER.encode())
+    before, marker, after = bytes(page.body).partition(LATER_MARKER.encode())
 
-    async def parts() -> AsyncIterator[bytes]:
+    async def generate_chunks() -> AsyncIterator[bytes]:
         yield before + marker  # live.js waits for the marker
         for each in later:
             yield (await each()).encode()
         yield after
 
-    return PageInParts(page, parts())
+    return PageInParts(page, generate_chunks())

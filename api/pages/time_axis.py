@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from ganger.domain.kube.times import SECOND
 
-MOST_TICKS: Final = 7
+MAX_TICKS: Final = 7
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _DAY: Final = 86_400 * SECOND
@@ -26,42 +26,42 @@ class Tick(NamedTuple):
     label: str
 
 
-def ticks(begin_us: int, end_us: int) -> list[Tick]:
-    """The round times from `begin_us` to `end_us`, at most MOST_TICKS. Among hours, midnight is its date."""
-    times, label = next(each for each in _round_times(begin_us, end_us) if len(each[0]) <= MOST_TICKS)
-    return [Tick(percent_of(time, begin_us, end_us), _label(time, label)) for time in times]
+def time_ticks(begin_us: int, end_us: int) -> list[Tick]:
+    """Return at most `MAX_TICKS` round times in the range. Among hours, midnight is labelled by date."""
+    times, label = next(each for each in _tick_candidates(begin_us, end_us) if len(each[0]) <= MAX_TICKS)
+    return [Tick(axis_percent(time, begin_us, end_us), _format_tick_label(time, label)) for time in times]
 
 
-def percent_of(time_us: int, begin_us: int, end_us: int) -> float:
-    """Where a time is on an axis: 0 at its begin, 100 at its end."""
+def axis_percent(time_us: int, begin_us: int, end_us: int) -> float:
+    """Return the place of a time on an axis: 0 at its begin, 100 at its end."""
     return round(100 * (time_us - begin_us) / max(end_us - begin_us, 1), 2)
 
 
-def _round_times(begin: int, end: int) -> Iterator[tuple[Sequence[int], str]]:
+def _tick_candidates(begin: int, end: int) -> Iterator[tuple[Sequence[int], str]]:
     """Round times and the format of their labels, for ever longer distances."""
     for unit, factors, label in _STEPS:
         for factor in factors:
-            yield _multiples(unit * factor, begin, end), label
-    before, last = (12 * each.year + each.month - 1 for each in (_date(begin - 1), _date(end)))
+            yield _multiples_in_range(unit * factor, begin, end), label
+    before, last = (12 * each.year + each.month - 1 for each in (_to_datetime(begin - 1), _to_datetime(end)))
     years = (12 * factor * 10**power for power in count() for factor in (1, 2, 5))
     for step in chain((1, 2, 3, 6), years):
-        yield [_start_of(month) for month in _multiples(step, before + 1, last)], "{0:%b %Y}"
+        yield [_month_start_us(month) for month in _multiples_in_range(step, before + 1, last)], "{0:%b %Y}"
 
 
-def _multiples(step: int, least: int, most: int) -> range:
+def _multiples_in_range(step: int, least: int, most: int) -> range:
     return range(least + -least % step, most + 1, step)
 
 
-def _start_of(month: int) -> int:
+def _month_start_us(month: int) -> int:
     """The time when a month begins. Months are counted from the year 0."""
     return (datetime(month // 12, month % 12 + 1, 1, tzinfo=UTC) - _EPOCH).days * _DAY
 
 
-def _date(time: int) -> datetime:
+def _to_datetime(time: int) -> datetime:
     return _EPOCH + timedelta(microseconds=time)
 
 
-def _label(time: int, label: str) -> str:
-    date = _date(time)
+def _format_tick_label(time: int, label: str) -> str:
+    date = _to_datetime(time)
     text = label.format(date)
     return f"{date.day} {date:%b}" if text == "00:00" else text

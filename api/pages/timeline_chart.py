@@ -8,11 +8,11 @@ from typing import Final, NamedTuple
 
 from fastapi import Request
 
-from ganger.api.access import access_of
-from ganger.api.clusters import Served
+from ganger.api.access import user_access_of
+from ganger.api.clusters import ServedCluster
+from ganger.api.pages.formatting import CARDS, JOBS, format_short_time, resource_unit
 from ganger.api.pages.frame import PageFrame
-from ganger.api.pages.time_axis import Tick, ticks
-from ganger.api.pages.words import CARDS, JOBS, short_time, unit
+from ganger.api.pages.time_axis import Tick, time_ticks
 from ganger.domain.kube.readable_amounts import readable, scarce_first
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
@@ -33,7 +33,7 @@ _COLUMNS: Final = 160
 _SHORT_STEPS: Final = tuple(factor * 10**power for power in range(6) for factor in (1, 2, 5))
 """Widths of a column below a second, in microseconds. A log from a few commands is that short."""
 
-_NOTHING: Final = ResourceInTime(allocatable=0, in_use=0, waiting=0)
+_NO_AMOUNTS: Final = ResourceInTime(allocatable=0, in_use=0, waiting=0)
 
 
 class Column(NamedTuple):
@@ -72,7 +72,7 @@ class Chart(NamedTuple):
     shown: int | None = None
 
 
-def column_starts(window: TimeWindow) -> range:
+def column_start_times(window: TimeWindow) -> range:
     """Round times at equal distances, just enough to enclose `window`."""
     short = (step for step in _SHORT_STEPS if window.length < step * _COLUMNS)
     step = next(short, None) or round_step(*window, _COLUMNS)
@@ -81,19 +81,19 @@ def column_starts(window: TimeWindow) -> range:
 
 def _resources_in(moments: Iterable[TimelineMoment]) -> list[str]:
     """The resources that nodes have or Pods request at one of `moments`, GPUs first."""
-    names = {name for each in moments for name, amount in each.resources.items() if amount != _NOTHING}
+    names = {name for each in moments for name, amount in each.resources.items() if amount != _NO_AMOUNTS}
     return sorted(names, key=scarce_first)
 
 
-def _levels_of(moments: Iterable[TimelineMoment], resource: str) -> list[Level]:
+def _resource_levels(moments: Iterable[TimelineMoment], resource: str) -> list[Level]:
     """The amounts of one resource, or of CARDS."""
     amounts = (
-        (each.gpus if resource == CARDS else each.resources.get(resource)) or _NOTHING for each in moments
+        (each.gpus if resource == CARDS else each.resources.get(resource)) or _NO_AMOUNTS for each in moments
     )
     return [Level(each.allocatable, each.in_use, each.waiting) for each in amounts]
 
 
-def chart_of(starts: range, times: Sequence[int], levels: Sequence[Level], resource: str) -> Chart:
+def build_chart(starts: range, times: Sequence[int], levels: Sequence[Level], resource: str) -> Chart:
     """The chart with one of `levels`, taken at one of `times`, for each of `starts`."""
     requested = [each.in_use + each.waiting for each in levels]
     most = max(each.allocatable for each in levels)
@@ -103,39 +103,42 @@ def chart_of(starts: range, times: Sequence[int], levels: Sequence[Level], resou
         resource=resource,
         starts=starts,
         columns=[
-            Column(time, f"{short_time(rfc3339(time), seconds=seconds)}: {_in_words(level, resource)}")
+            Column(
+                time,
+                f"{format_short_time(rfc3339(time), seconds=seconds)}: {_describe_level(level, resource)}",
+            )
             for time, level in zip(times, levels, strict=True)
         ],
-        in_use=_path([each.in_use for each in levels], most, top),
-        admitted=_path([each.in_use + each.waiting - each.queued for each in levels], most, top),
-        requested=_path(requested, most, top),
-        allocatable=_path([each.allocatable for each in levels], most, top),
-        scale=list(_scale(resource, most, top)),
-        ticks=ticks(starts.start, starts.stop),
+        in_use=_svg_step_path([each.in_use for each in levels], most, top),
+        admitted=_svg_step_path([each.in_use + each.waiting - each.queued for each in levels], most, top),
+        requested=_svg_step_path(requested, most, top),
+        allocatable=_svg_step_path([each.allocatable for each in levels], most, top),
+        scale=list(_y_axis_ticks(resource, most, top)),
+        ticks=time_ticks(starts.start, starts.stop),
     )
 
 
-def marks_of(chart: Chart, attempts: Iterable[AttemptInTime]) -> Iterator[AttemptMark]:
+def attempt_marks(chart: Chart, attempts: Iterable[AttemptInTime]) -> Iterator[AttemptMark]:
     """A mark for each column with attempts."""
     inside = (each for each in attempts if chart.starts.start <= parse_rfc3339(each.time) < chart.starts.stop)
     for column, group in groupby(inside, lambda each: _column_at(chart.columns, parse_rfc3339(each.time))):
         tried = list(group)
         last = tried[-1]
-        when = short_time(last.time, seconds=True)
+        when = format_short_time(last.time, seconds=True)
         text = f"{so_many(len(tried), 'attempt')}, the last on {when}: {last.outcome}"
         yield AttemptMark(column, last.position, last.outcome, text)
 
 
-def _readable(resource: str, amount: float) -> str:
+def _format_amount(resource: str, amount: float) -> str:
     return gpu_figure(amount) if resource in (CARDS, JOBS) else readable(resource, int(amount))
 
 
-def _in_words(level: Level, resource: str) -> str:
-    has, used, waiting, queued = (_readable(resource, each) for each in level)
+def _describe_level(level: Level, resource: str) -> str:
+    has, used, waiting, queued = (_format_amount(resource, each) for each in level)
     in_queue = f" ({queued} not yet admitted)" if level.queued else ""
     if resource == JOBS:
         return f"{so_many(int(level.in_use), 'job')} started, {waiting} waiting{in_queue}"
-    return f"{used} of {has} {unit(resource)} in use, {waiting} waiting{in_queue}"
+    return f"{used} of {has} {resource_unit(resource)} in use, {waiting} waiting{in_queue}"
 
 
 def shown_column(chart: Chart, shown: Moment, last_position: int) -> int | None:
@@ -155,14 +158,14 @@ def _column_at(columns: Sequence[Column], time: int) -> int:
     return bisect_right(columns, time, key=lambda each: each.time) - 1
 
 
-def _path(amounts: Sequence[float], allocatable: float, top: float) -> str:
+def _svg_step_path(amounts: Sequence[float], allocatable: float, top: float) -> str:
     """A line from left to right, with a step where the amount changes."""
-    depths = [_depth(each, allocatable, top) for each in amounts]
+    depths = [_y_coordinate(each, allocatable, top) for each in amounts]
     return f"M0 {depths[0]:g}" + "".join(f"V{depth:g}h{len(list(run))}" for depth, run in groupby(depths))
 
 
-def _depth(amount: float, allocatable: float, top: float) -> float:
-    """How far below the top of the chart an amount is.
+def _y_coordinate(amount: float, allocatable: float, top: float) -> float:
+    """Return how far below the top of the chart an amount is drawn.
 
     A long queue would leave no height for what is in use. So what nodes have gets at least the lower half,
     and the upper half then has a scale of its own.
@@ -176,13 +179,15 @@ def _depth(amount: float, allocatable: float, top: float) -> float:
     return round(HEIGHT - HEIGHT * share, 1)
 
 
-def _scale(resource: str, allocatable: float, top: float) -> Iterator[Tick]:
-    """What nodes have, and the top of the chart if there is room for both labels."""
-    depth = _depth(allocatable, allocatable, top)
+def _y_axis_ticks(resource: str, allocatable: float, top: float) -> Iterator[Tick]:
+    """Yield a tick for the allocatable amount, and one for the top if both labels fit."""
+    depth = _y_coordinate(allocatable, allocatable, top)
     if top and depth >= HEIGHT / 5:
-        yield Tick(0, _readable(resource, top) + (" (smaller scale)" if 0 < 2 * allocatable < top else ""))
+        yield Tick(
+            0, _format_amount(resource, top) + (" (smaller scale)" if 0 < 2 * allocatable < top else "")
+        )
     if allocatable:
-        yield Tick(depth, f"{_readable(resource, allocatable)} {unit(resource)}")
+        yield Tick(depth, f"{_format_amount(resource, allocatable)} {resource_unit(resource)}")
 
 
 # What the chart of a cluster over time shows: a resource, GPU cards, or the number of jobs.
@@ -200,8 +205,8 @@ class ChartView(NamedTuple):
     note: str = ""
     is_unfinished: bool = False
 
-    def for_template(self) -> dict[str, object]:
-        keys = list(self._keys())
+    def template_values(self) -> dict[str, object]:
+        keys = list(self._legend_entries())
         return {
             "resources": self.resources,
             "keys": keys,
@@ -209,7 +214,7 @@ class ChartView(NamedTuple):
             "is_unfinished": self.is_unfinished,
         }
 
-    def _keys(self) -> Iterator[tuple[str, str]]:
+    def _legend_entries(self) -> Iterator[tuple[str, str]]:
         """The style and the meaning of each colour."""
         yield "key runs", "started" if self.resource == JOBS else "in use"
         if self.resource == JOBS or any(each.queued for each in self.levels):
@@ -223,39 +228,43 @@ class ChartView(NamedTuple):
             yield "allocatable", "allocatable"
 
 
-def view_of(
-    request: Request, served: Served, page: PageFrame, times: Sequence[int], moments: Sequence[TimelineMoment]
+def choose_chart_view(
+    request: Request,
+    served: ServedCluster,
+    page: PageFrame,
+    times: Sequence[int],
+    moments: Sequence[TimelineMoment],
 ) -> ChartView:
     """The view that the user chose, or else the first. `moments` are the totals at `times`."""
     resources, chosen = _resources_in(moments), page.chosen.get("resource")
     if page.has_queues:
         try:
-            projection = served.pages.projection(times[0], page.within_s(served.pages))
+            projection = served.pages.job_projection(times[0], page.time_budget_s(served.pages))
         except Unfinished:
             chosen = None if chosen in (CARDS, JOBS) else chosen
-            return _of_totals(moments, resources, chosen)._replace(is_unfinished=True)
-        view = view_of_backlog(request, page, projection, times)
+            return _view_from_totals(moments, resources, chosen)._replace(is_unfinished=True)
+        view = backlog_chart_view(request, page, projection, times)
         every = [*view.resources, *resources]
         if chosen in (None, *view.resources):
             return view._replace(resources=every)
         note = "This counts the requests of Pods. A job that waits in a queue mostly has none."
-        return _of_totals(moments, every, chosen)._replace(note=note)
+        return _view_from_totals(moments, every, chosen)._replace(note=note)
     if not page.sees_all:
-        return _of_totals(moments, resources, chosen)
+        return _view_from_totals(moments, resources, chosen)
     counted = moments_with_gpus(served.cluster, moments, is_asked=chosen == CARDS)
     if counted is None:  # it takes long, so the cards come last
-        return _of_totals(moments, [*resources, CARDS] if resources else [], chosen)
+        return _view_from_totals(moments, [*resources, CARDS] if resources else [], chosen)
     if chosen == CARDS or any(each.has_other_gpus for each in counted.moments):
-        view = _of_totals(counted.moments, [CARDS, *resources], chosen)
+        view = _view_from_totals(counted.moments, [CARDS, *resources], chosen)
         return view._replace(note=counted.guessed if view.resource == CARDS else "")
-    return _of_totals(moments, resources, chosen)
+    return _view_from_totals(moments, resources, chosen)
 
 
-def view_of_backlog(
+def backlog_chart_view(
     request: Request, page: PageFrame, projection: Projection, times: Sequence[int]
 ) -> ChartView:
-    """The cards if there are any, unless the user chose the jobs. Only jobs that the user sees wait in it."""
-    is_shown = cache(access_of(request).sees)
+    """Show GPU cards if there are any, unless the user chose jobs. Only visible jobs count as waiting."""
+    is_shown = cache(user_access_of(request).can_see_namespace)
     cards = cards_at(projection, times, is_shown)
     resources = [CARDS, JOBS] if any(map(any, cards)) else [JOBS]
     if CARDS not in resources or page.chosen.get("resource") == JOBS:
@@ -268,8 +277,10 @@ def view_of_backlog(
     )
 
 
-def _of_totals(moments: Sequence[TimelineMoment], resources: Sequence[str], chosen: str | None) -> ChartView:
+def _view_from_totals(
+    moments: Sequence[TimelineMoment], resources: Sequence[str], chosen: str | None
+) -> ChartView:
     resource = chosen or next(iter(resources), CPU)
     if resource not in (*resources, CPU):
         resource = ""  # any word of the user: to hide a name in it would confirm a guess
-    return ChartView(resources, resource, _levels_of(moments, resource))
+    return ChartView(resources, resource, _resource_levels(moments, resource))

@@ -1,4 +1,4 @@
-"""The part of a page that says what would help, and the page on which such a change is tried."""
+"""The part of a page that lists remedies, and the page on which such a change is tried."""
 
 from collections.abc import Collection, Iterator, Sequence
 from functools import partial
@@ -9,16 +9,16 @@ from typing import Final, NamedTuple
 from fastapi import Request
 from fastapi.responses import Response
 
-from ganger.api.clusters import Existing, Served
-from ganger.api.concurrency_limits import has_left
-from ganger.api.pages.bars import BarChart, BarRow, Period
+from ganger.api.clusters import ExistingCluster, ServedCluster
+from ganger.api.concurrency_limits import has_disconnected
+from ganger.api.pages.bars import BarChart, BarPeriod, BarRow
 from ganger.api.pages.frame import At, PageFrame, page_router
-from ganger.api.pages.links import Links, path_of
-from ganger.api.pages.templating import LATER, with_later_parts
-from ganger.api.pages.time_axis import percent_of, ticks
-from ganger.api.queries import state_in
-from ganger.api.subjects import kind_in_path
-from ganger.api.tenants.answers import sight_of
+from ganger.api.pages.links import Links, object_path
+from ganger.api.pages.templating import LATER_MARKER, stream_page_parts
+from ganger.api.pages.time_axis import axis_percent, time_ticks
+from ganger.api.subjects import parse_path_kind
+from ganger.api.tenants.answers import visibility_check
+from ganger.api.url_parameters import state_as_of
 from ganger.domain.describing.figures import title
 from ganger.domain.findings.finding import WAIT_FOR_JOBS
 from ganger.domain.kube.ages import duration
@@ -36,28 +36,30 @@ from ganger.why.question import why
 
 router = page_router()
 
-MOST_SHOWN: Final = 10
-"""Of the jobs that gain, of those that lose, and of the manifests."""
+MAX_SHOWN: Final = 10
+"""The limit for each list: jobs that gain, jobs that lose, and manifests."""
 
-_NOTHING: Final = ResourceInTime(allocatable=0, in_use=0, waiting=0)
+_NO_AMOUNTS: Final = ResourceInTime(allocatable=0, in_use=0, waiting=0)
 
 
-async def help_part(
-    request: Request, served: Served, page: PageFrame, question: HelpQuestion, shown: Explanation
+async def render_remedies_part(
+    request: Request, served: ServedCluster, page: PageFrame, question: HelpQuestion, shown: Explanation
 ) -> str:
     """Return the part with what would help an object, whose page has `shown` an answer without a search."""
 
-    def find() -> dict[str, object]:
-        sees = sight_of(request)
-        found = served.help.why(question, partial(has_left, request), sees=sees)
+    def search_remedies() -> dict[str, object]:
+        sees = visibility_check(request)
+        found = served.help.why(question, partial(has_disconnected, request), sees=sees)
         linked = [name for name, each in changes_to_try(found, sees).items() if each.kind != WAIT_FOR_JOBS]
-        path = f"{path_of(question.kind, question.key)}/whatif"
-        return {**help_values(found.explanation, shown, linked), "path": path}
+        path = f"{object_path(question.kind, question.key)}/whatif"
+        return {**remedies_template_values(found.explanation, shown, linked), "path": path}
 
-    return await page.later_part("help.html", find)
+    return await page.render_slow_part("help.html", search_remedies)
 
 
-def help_values(answer: Explanation, shown: Explanation, linked: Collection[str] = ()) -> dict[str, object]:
+def remedies_template_values(
+    answer: Explanation, shown: Explanation, linked: Collection[str] = ()
+) -> dict[str, object]:
     """Return the values of `help.html`. Each remedy has its name if that is `linked` to a comparison.
 
     The search can find another outlook than the count that is `shown`. Then its headline replaces that one.
@@ -75,30 +77,38 @@ def help_values(answer: Explanation, shown: Explanation, linked: Collection[str]
 
 @router.get("/namespaces/{namespace}/{kind}/{name}/whatif")
 def what_if(
-    request: Request, served: Existing, namespace: str, kind: str, name: str, change: str, at: At = None
+    request: Request,
+    served: ExistingCluster,
+    namespace: str,
+    kind: str,
+    name: str,
+    change: str,
+    at: At = None,
 ) -> Response:
     """The cluster without and with a `change` that would help an object."""
-    found = kind_in_path(kind, namespaced=True)
+    found = parse_path_kind(kind, namespaced=True)
     key = found.key_of(namespace, name)
-    with state_in(served.cluster, at) as (state, now):
+    with state_as_of(served.cluster, at) as (state, now):
         page = PageFrame(request, served.cluster, at, state, now)
-    page.repeat(change=change)
+    page.echo_parameters(change=change)
     question = HelpQuestion(found, key, None if at is None else page.moment)
-    told = why(served.cluster, found, key, position=None if at is None else page.position, level=0)
+    explanation = why(served.cluster, found, key, position=None if at is None else page.position, level=0)
 
-    def find() -> dict[str, object]:
-        tried = served.trials.tried(question, change, partial(has_left, request), sight_of(request))
+    def comparison_values() -> dict[str, object]:
+        tried = served.trials.tried(
+            question, change, partial(has_disconnected, request), visibility_check(request)
+        )
         view = TrialView(tried, Links(request, at))
         return {"tried": tried, "view": view, "is_observed": served.cluster.is_observed}
 
-    answer = page.html(
+    answer = page.render(
         "whatif.html",
-        title=f"What if: {told.object.title}",
+        title=f"What if: {explanation.object.title}",
         about=f"{found.name}/{key}",
-        here=page.now.to(f"{path_of(found, key)}/whatif", change=change),
-        later=LATER,
+        here=page.now.to(f"{object_path(found, key)}/whatif", change=change),
+        later=LATER_MARKER,
     )
-    return with_later_parts(answer, partial(page.later_part, "comparison.html", find))
+    return stream_page_parts(answer, partial(page.render_slow_part, "comparison.html", comparison_values))
 
 
 class TwoCurves(NamedTuple):
@@ -112,7 +122,7 @@ class TwoCurves(NamedTuple):
 
 
 class TrialView:
-    """What `comparison.html` shows of `tried`."""
+    """Formats the result `tried` for `comparison.html`."""
 
     def __init__(self, tried: TriedHelp, links: Links) -> None:
         self._tried = tried
@@ -122,25 +132,32 @@ class TrialView:
         self._end = until
         if tried.complete or not self._length:
             self._end += self._length // 30 or 60 * SECOND  # so that the last State has a width
-        self.ticks = ticks(self._begin, self._end)
+        self.ticks = time_ticks(self._begin, self._end)
 
     @property
     def result(self) -> str:
-        """`train starts at once instead of after 9.8 days.`"""
-        name, start, without = _name(self._tried.object), self._tried.start_with, self._tried.start_without
+        """A sentence such as `train starts at once instead of after 9.8 days.`"""
+        name, start, without = (
+            _short_name(self._tried.object),
+            self._tried.start_with,
+            self._tried.start_without,
+        )
         never = "does not start"
         if not self._tried.complete:
             never += f" within {duration(self._length)}"
         if self._tried.change.kind == WAIT_FOR_JOBS:
-            return f"Waiting changes nothing: {name} {never if start is None else f'starts {_when(start)}'}."
+            return (
+                f"Waiting changes nothing: "
+                f"{name} {never if start is None else f'starts {_start_delay_text(start)}'}."
+            )
         if start is None:
             return f"{name} {never} in this simulation, even with the change."
         part = f", with {start.pods} of {start.pods + start.pending_pods} Pods" if start.pending_pods else ""
         if without is None:
-            return f"{name} starts {_when(start)}{part}. Without the change it {never}."
-        if _when(start) == _when(without):
-            return f"{name} starts {_when(start)}{part}. It also starts then without the change."
-        return f"{name} starts {_when(start)} instead of {_when(without)}{part}."
+            return f"{name} starts {_start_delay_text(start)}{part}. Without the change it {never}."
+        if _start_delay_text(start) == _start_delay_text(without):
+            return f"{name} starts {_start_delay_text(start)}{part}. It also starts then without the change."
+        return f"{name} starts {_start_delay_text(start)} instead of {_start_delay_text(without)}{part}."
 
     @property
     def deleted(self) -> str:
@@ -150,53 +167,53 @@ class TrialView:
     @property
     def manifests(self) -> list[str]:
         """The first documents of the change, in YAML."""
-        documents = filter(None, (self._tried.configuration, *self._tried.apply[:MOST_SHOWN]))
+        documents = filter(None, (self._tried.configuration, *self._tried.apply[:MAX_SHOWN]))
         return [dump(each, "yaml") for each in documents]
 
     def curves(self) -> Iterator[TwoCurves]:
         """How much of the resource is in use, and how much pending Pods request."""
         resource, moments = self._tried.resource, self._tried.moments
-        without = [each.without.get(resource, _NOTHING) for each in moments]
-        changed = [each.changed.get(resource, _NOTHING) for each in moments]
+        without = [each.without.get(resource, _NO_AMOUNTS) for each in moments]
+        changed = [each.changed.get(resource, _NO_AMOUNTS) for each in moments]
         for label, kind, amount in (
             ("in use", "runs", attrgetter("in_use")),
             ("waited for", "waits", attrgetter("waiting")),
         ):
             most = max(max(amount(each), each.allocatable) for each in (*without, *changed))
-            paths = (self._steps(list(map(amount, course)), most) for course in (without, changed))
+            paths = (self._svg_step_path(list(map(amount, course)), most) for course in (without, changed))
             yield TwoCurves(label, kind, readable(resource, most), *paths)
 
     def bars(self, jobs: Sequence[AffectedJob]) -> BarChart:
         """Two rows for each of the first `jobs`: without the change, then with it."""
         rows = []
-        for job in jobs[:MOST_SHOWN]:
+        for job in jobs[:MAX_SHOWN]:
             first = next(iter(job.without.periods), None)
             comes_later = first is not None and first.begin != self._tried.fork.time
             link = self._links.of(job.job, at=None) if comes_later else self._links.of(job.job)
-            rows.append(BarRow(_name(job.job), link, "without", _periods(job.without)))
-            rows.append(BarRow(_effect(job), "", "with", _periods(job.changed)))
+            rows.append(BarRow(_short_name(job.job), link, "without", _bar_periods(job.without)))
+            rows.append(BarRow(_describe_effect(job), "", "with", _bar_periods(job.changed)))
         return BarChart(rows, self._begin, self._end)
 
-    def _steps(self, amounts: Sequence[int], most: int) -> str:
+    def _svg_step_path(self, amounts: Sequence[int], most: int) -> str:
         heights = [round(100 - 100 * amount / max(most, 1), 1) for amount in amounts]
         steps = (
-            f"H{percent_of(parse_rfc3339(moment.time), self._begin, self._end)}V{height}"
+            f"H{axis_percent(parse_rfc3339(moment.time), self._begin, self._end)}V{height}"
             for moment, (before, height) in zip(self._tried.moments[1:], pairwise(heights), strict=True)
             if height != before
         )
         return f"M0 {heights[0]}{''.join(steps)}H100"
 
 
-def _name(subject: str) -> str:
+def _short_name(subject: str) -> str:
     return subject.rpartition("/")[2]
 
 
-def _when(start: StartInFork) -> str:
+def _start_delay_text(start: StartInFork) -> str:
     return "at once" if start.after_us < SECOND else f"after {duration(start.after_us)}"
 
 
-def _effect(job: AffectedJob) -> str:
-    """By how much a job gains or loses."""
+def _describe_effect(job: AffectedJob) -> str:
+    """Describe by how much a job gains or loses."""
     pods, longer, left_waiting = job.loss
     if job.deleted_pods:
         return f"{so_many(job.deleted_pods, 'Pod')} deleted"
@@ -210,8 +227,10 @@ def _effect(job: AffectedJob) -> str:
     return "waits about as long"
 
 
-def _periods(course: JobCourse) -> list[Period]:
+def _bar_periods(course: JobCourse) -> list[BarPeriod]:
     return [
-        Period(each.state, parse_rfc3339(each.begin), None if each.end is None else parse_rfc3339(each.end))
+        BarPeriod(
+            each.state, parse_rfc3339(each.begin), None if each.end is None else parse_rfc3339(each.end)
+        )
         for each in course.periods
     ]

@@ -9,14 +9,14 @@ from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
 from ganger.advising.logged_advice import ADVISED, newest_decisions
-from ganger.api.clusters import Existing
+from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import ScanRoute
-from ganger.api.errors import bad_value
-from ganger.api.queries import After, Limit, Position, check_reached
-from ganger.api.replies import bytes_reply, item, items_body
-from ganger.api.schemas import AttemptPage, AttemptRecord, answers
-from ganger.api.subjects import subject_of
-from ganger.api.tenants.answers import sight_of
+from ganger.api.errors import bad_value_error
+from ganger.api.replies import bytes_reply, encode_log_item, encode_log_page
+from ganger.api.schemas import AttemptPage, AttemptRecord, route_responses
+from ganger.api.subjects import parse_subject
+from ganger.api.tenants.answers import visibility_check
+from ganger.api.url_parameters import After, Limit, Position, check_not_future
 from ganger.domain.describing.event_summaries import OUTCOMES
 from ganger.domain.errors import NotFound
 from ganger.domain.log.envelope import decode_line
@@ -52,11 +52,11 @@ Outcome = Annotated[str | None, Query(description=f"only attempts with this outc
 @router.get(
     "/attempts",
     summary="Attempts, newest first",
-    responses=answers(AttemptPage, 400, 404, 410, 429),
+    responses=route_responses(AttemptPage, 400, 404, 410, 429),
 )
 def attempts(
     request: Request,
-    served: Existing,
+    served: ExistingCluster,
     entity: Entity = None,
     outcome: Outcome = None,
     after: After = 0,
@@ -65,23 +65,23 @@ def attempts(
 ) -> Response:
     """Each with its findings. `/attempts/{position}` also has the decision. A recorded cluster has advice."""
     if outcome is not None and outcome not in _OUTCOMES:
-        raise bad_value("outcome", outcome, f"must be one of {', '.join(_OUTCOMES)}")
-    check_reached(served.cluster, after, "after")
+        raise bad_value_error("outcome", outcome, f"must be one of {', '.join(_OUTCOMES)}")
+    check_not_future(served.cluster, after, "after")
     served.cluster.refresh_if_empty()
     until = None if before is None else before - 1
-    subject = None if entity is None else subject_of(request, entity)
-    found = _attempts(served.cluster, subject, outcome, after, until, sight_of(request))
+    subject = None if entity is None else parse_subject(request, entity)
+    found = _matching_attempts(served.cluster, subject, outcome, after, until, visibility_check(request))
     page = list(islice(found, limit))
     more = len(page) == limit and next(found, None) is not None
-    return bytes_reply(items_body(page, next=page[-1].position if more else None))
+    return bytes_reply(encode_log_page(page, next=page[-1].position if more else None))
 
 
 @router.get(
     "/attempts/{position}",
     summary="One attempt",
-    responses=answers(AttemptRecord, 400, 404),
+    responses=route_responses(AttemptRecord, 400, 404),
 )
-def attempt(served: Existing, position: Position) -> Response:
+def attempt(served: ExistingCluster, position: Position) -> Response:
     """The attempt at a position with its decision, and the earlier attempt whose findings it repeats."""
     log = served.cluster.log
     event = log.get(position)
@@ -90,14 +90,14 @@ def attempt(served: Existing, position: Position) -> Response:
     same_as = _decode(event.line).payload.same_as
     findings = None if same_as is None else log.get(same_as)
     body = b'{"attempt":%b,"decided":[%b],"findings":%b}' % (
-        item(event),
-        b",".join(map(item, _rest_of_batch(log, position) if event.type == ATTEMPT else ())),
-        b"null" if findings is None else item(findings),
+        encode_log_item(event),
+        b",".join(map(encode_log_item, _rest_of_batch(log, position) if event.type == ATTEMPT else ())),
+        b"null" if findings is None else encode_log_item(findings),
     )
     return bytes_reply(body)
 
 
-def _attempts(
+def _matching_attempts(
     cluster: Cluster,
     subject: str | None,
     outcome: str | None,

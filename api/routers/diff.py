@@ -5,11 +5,11 @@ from typing import Annotated
 from fastapi import APIRouter, Query
 from fastapi.responses import Response
 
-from ganger.api.clusters import Existing
+from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import SlotRoute
-from ganger.api.queries import From, To, edge, under_either_name
 from ganger.api.replies import json_reply
-from ganger.api.schemas import answers
+from ganger.api.schemas import route_responses
+from ganger.api.url_parameters import From, To, parse_bound, resolve_alias
 from ganger.domain.describing.difference import StateDifference
 from ganger.domain.errors import BadRequest
 from ganger.history.diff import compare
@@ -24,14 +24,14 @@ Until = Annotated[str | None, Query(description=f"{FORMS}; now if left out")]
 @router.get(
     "/diff",
     summary="Differences between two points in time",
-    responses=answers(StateDifference, 400, 404, 410, 429),
+    responses=route_responses(StateDifference, 400, 404, 410, 429),
 )
 def diff(
-    served: Existing, since: Since = None, until: Until = None, from_: From = None, to: To = None
+    served: ExistingCluster, since: Since = None, until: Until = None, from_: From = None, to: To = None
 ) -> Response:
     """Objects that were created, changed or deleted, and changes of the queue."""
     cluster = served.cluster
-    first = edge(cluster, *under_either_name("since", since, "from", from_))
+    first = parse_bound(cluster, *resolve_alias("since", since, "from", from_))
     if first is None:
         raise BadRequest("since: Required value (its other name is from)")
-    return json_reply(compare(cluster, first, edge(cluster, *under_either_name("until", until, "to", to))))
+    return json_reply(compare(cluster, first, parse_bound(cluster, *resolve_alias("until", until, "to", to))))

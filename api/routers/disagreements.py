@@ -5,11 +5,11 @@ from typing import Annotated
 from fastapi import APIRouter, Query
 from fastapi.responses import Response
 
-from ganger.api.clusters import Existing
+from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import ScanRoute
-from ganger.api.queries import edge
 from ganger.api.replies import json_reply
-from ganger.api.schemas import answers
+from ganger.api.schemas import route_responses
+from ganger.api.url_parameters import parse_bound
 from ganger.history.times.moments import FORMS
 from ganger.why.disagreements.listing import DisagreementList, disagreements
 
@@ -21,15 +21,15 @@ Bound = Annotated[str | None, Query(description=FORMS)]
 @router.get(
     "/disagreements",
     summary="Disagreements with the cluster's scheduler, newest first",
-    responses=answers(DisagreementList, 400, 404, 410, 429),
+    responses=route_responses(DisagreementList, 400, 404, 410, 429),
 )
 def list_disagreements(
-    served: Existing,
+    served: ExistingCluster,
     since: Bound = None,
     until: Bound = None,
     limit: Annotated[int, Query(ge=1, le=100, description="at most so many")] = 20,
 ) -> Response:
     """Each with the smallest manifests that show it. For clusters that another scheduler runs."""
     cluster = served.cluster
-    first, last = edge(cluster, "since", since, may_precede=True), edge(cluster, "until", until)
+    first, last = parse_bound(cluster, "since", since, may_precede=True), parse_bound(cluster, "until", until)
     return json_reply(disagreements(cluster, since=first, until=last, limit=limit))

@@ -6,18 +6,18 @@ from typing import Annotated, Any
 from fastapi import APIRouter, Header
 from fastapi.responses import Response
 
-from ganger.api.errors import NotAcceptable, no_such_route
+from ganger.api.errors import NotAcceptable, unknown_route_error
 from ganger.api.kubernetes import openapi
 from ganger.api.kubernetes.resource import Resource, all_resources
 from ganger.api.replies import JSON, json_reply
 from ganger.domain.log.scheduler_version import VERSION
 
-KUBERNETES = ("1", "37")
+KUBERNETES_VERSION = ("1", "37")
 """The version of Kubernetes whose API this server has."""
 
 _STATUS_VERBS = ("get", "patch", "update")
 
-_ABOUT_THE_BUILD = ("buildDate", "compiler", "gitCommit", "gitTreeState", "goVersion", "platform")
+_BUILD_FIELDS = ("buildDate", "compiler", "gitCommit", "gitTreeState", "goVersion", "platform")
 """Fields that clients expect in `/version`; they are empty here."""
 
 router = APIRouter(tags=["discovery"])
@@ -26,9 +26,9 @@ router = APIRouter(tags=["discovery"])
 @router.get("/version", summary="The version of the API")
 async def version() -> Response:
     """The version of Kubernetes whose API this server has; `gitVersion` also has that of ganger."""
-    major, minor = KUBERNETES
+    major, minor = KUBERNETES_VERSION
     shown = {"major": major, "minor": minor, "gitVersion": f"v{major}.{minor}.0+ganger-{VERSION}"}
-    return json_reply(dict.fromkeys(_ABOUT_THE_BUILD, "") | shown)
+    return json_reply(dict.fromkeys(_BUILD_FIELDS, "") | shown)
 
 
 @router.get("/api", summary="Versions of the core API")
@@ -40,30 +40,30 @@ async def core_versions() -> Response:
 @router.get("/apis", summary="API groups")
 async def groups() -> Response:
     """Every group with its versions, the preferred one first."""
-    return json_reply({"kind": "APIGroupList", "apiVersion": "v1", "groups": _groups()})
+    return json_reply({"kind": "APIGroupList", "apiVersion": "v1", "groups": _api_groups()})
 
 
 @router.get("/apis/{group}", summary="One API group")
 async def group(group: str) -> Response:
     """A group with its versions."""
-    for found in _groups():
+    for found in _api_groups():
         if found["name"] == group:
             return json_reply({"kind": "APIGroup", "apiVersion": "v1"} | found)
-    raise no_such_route()
+    raise unknown_route_error()
 
 
 @router.get("/api/v1", summary="Resources of the core API")
 async def core_resources() -> Response:
     """Each resource with its verbs."""
-    return json_reply(_resource_list("v1"))
+    return json_reply(_api_resource_list("v1"))
 
 
 @router.get("/apis/{group}/{version}", summary="Resources of a group in a version")
 async def group_resources(group: str, version: str) -> Response:
     """Each resource with its verbs."""
-    found = _resource_list(f"{group}/{version}")
+    found = _api_resource_list(f"{group}/{version}")
     if not found["resources"]:
-        raise no_such_route()
+        raise unknown_route_error()
     return json_reply(found)
 
 
@@ -72,59 +72,59 @@ async def openapi_2(accept: Annotated[str, Header()] = "*/*") -> Response:
     """One document for all API groups, only as JSON."""
     if not any(each in accept for each in ("*/*", "application/*", JSON)):
         raise NotAcceptable(f"only the following media types are accepted: {JSON}")
-    return json_reply(openapi.version_2())
+    return json_reply(openapi.v2_document())
 
 
 @router.get("/openapi/v3", summary="Paths of the OpenAPI documents")
 async def openapi_index() -> Response:
     """One document for each API group and version."""
-    return json_reply(openapi.index())
+    return json_reply(openapi.v3_index())
 
 
 @router.get("/openapi/v3/api/{version}", summary="OpenAPI of the core API")
 async def core_openapi(version: str) -> Response:
     """Only what Kubernetes' clients need; `/openapi.json` has all routes."""
-    return _openapi(f"api/{version}")
+    return _openapi_response(f"api/{version}")
 
 
 @router.get("/openapi/v3/apis/{group}/{version}", summary="OpenAPI of a group in a version")
 async def group_openapi(group: str, version: str) -> Response:
     """The same for the other groups."""
-    return _openapi(f"apis/{group}/{version}")
+    return _openapi_response(f"apis/{group}/{version}")
 
 
-def _openapi(path: str) -> Response:
-    found = openapi.document(path)
+def _openapi_response(path: str) -> Response:
+    found = openapi.v3_document(path)
     if found is None:
-        raise no_such_route()
+        raise unknown_route_error()
     return json_reply(found)
 
 
-def _groups() -> list[dict[str, Any]]:
+def _api_groups() -> list[dict[str, Any]]:
     versions: dict[str, list[str]] = {}
     for resource in all_resources():
         if resource.kind.group and resource.version not in versions.setdefault(resource.kind.group, []):
             versions[resource.kind.group].append(resource.version)
-    return [_group(name, _newest_first(found)) for name, found in versions.items()]
+    return [_api_group(name, _most_stable_first(found)) for name, found in versions.items()]
 
 
-def _newest_first(versions: Iterable[str]) -> list[str]:
-    """Stable before beta before alpha, as in Kubernetes."""
+def _most_stable_first(versions: Iterable[str]) -> list[str]:
+    """Sort as Kubernetes does: stable, beta, alpha."""
     stability = ("v1", "v1beta1", "v1alpha3")
     return sorted(versions, key=stability.index)
 
 
-def _group(name: str, versions: list[str]) -> dict[str, Any]:
+def _api_group(name: str, versions: list[str]) -> dict[str, Any]:
     served = [{"groupVersion": f"{name}/{version}", "version": version} for version in versions]
     return {"name": name, "versions": served, "preferredVersion": served[0]}
 
 
-def _resource_list(api_version: str) -> dict[str, Any]:
+def _api_resource_list(api_version: str) -> dict[str, Any]:
     found = [
         shown
         for resource in all_resources()
         if resource.api_version == api_version
-        for shown in _shown(resource)
+        for shown in _api_resource_entries(resource)
     ]
     return {
         "kind": "APIResourceList",
@@ -134,7 +134,7 @@ def _resource_list(api_version: str) -> dict[str, Any]:
     }
 
 
-def _shown(resource: Resource) -> list[dict[str, Any]]:
+def _api_resource_entries(resource: Resource) -> list[dict[str, Any]]:
     kind = resource.kind
     common = {"singularName": kind.singular, "namespaced": kind.namespaced, "kind": kind.name}
     shown: list[dict[str, Any]] = [

@@ -6,7 +6,7 @@ from fastapi import APIRouter, Request
 from fastapi.responses import PlainTextResponse, Response
 from prometheus_client import CONTENT_TYPE_LATEST
 
-from ganger.api.access import access_of, policy_of
+from ganger.api.access import access_policy_of, user_access_of
 from ganger.api.clusters import AllClusters, Clusters
 from ganger.api.errors import log
 from ganger.worker.pool import describe_worker
@@ -18,7 +18,7 @@ router = APIRouter(tags=["health"])
 @router.get("/livez", summary="Liveness", response_class=PlainTextResponse)
 async def livez(request: Request, clusters: AllClusters) -> Response:
     """`ok`, or 500 and the workers that have ended because their log is damaged."""
-    return _reply(request, _ended(clusters), 500)
+    return _probe_response(request, _ended_worker_errors(clusters), 500)
 
 
 @router.head("/readyz", include_in_schema=False)
@@ -27,7 +27,7 @@ async def livez(request: Request, clusters: AllClusters) -> Response:
 @router.get("/healthz", summary="The same", response_class=PlainTextResponse)
 async def readyz(request: Request, clusters: AllClusters) -> Response:
     """`ok`, or 503 and the errors: of the store, and of workers that have ended or pause."""
-    failed = _ended(clusters)
+    failed = _ended_worker_errors(clusters)
     if clusters.workers is not None:
         paused = clusters.workers.paused.copy()
         failed += [f"[-]{describe_worker(name)} pauses: {error}" for name, error in paused.items()]
@@ -35,26 +35,28 @@ async def readyz(request: Request, clusters: AllClusters) -> Response:
         failed.append(f"[-]the store cannot be used: {clusters.health.failure}")
     if clusters.store.change_feed.failure is not None:
         failed.append(f"[-]what other processes append is not noticed: {clusters.store.change_feed.failure}")
-    return _reply(request, failed, 503)
+    return _probe_response(request, failed, 503)
 
 
 @router.get("/metrics", summary="Metrics for Prometheus", response_class=PlainTextResponse)
 async def metrics(request: Request, clusters: AllClusters) -> Response:
     """Attempts, pending Pods, GPUs and waits. For real clusters also the jobs that have not started."""
-    access = access_of(request)
+    access = user_access_of(request)
     text = await clusters.metrics.text()
-    text += await clusters.metrics.jobs.text(lambda name, place: access.opens(name) and access.sees(place))
+    text += await clusters.metrics.jobs.text(
+        lambda name, place: access.can_access_cluster(name) and access.can_see_namespace(place)
+    )
     return Response(text, headers={"Content-Type": CONTENT_TYPE_LATEST})
 
 
-def _ended(clusters: Clusters) -> list[str]:
+def _ended_worker_errors(clusters: Clusters) -> list[str]:
     ended = {} if clusters.workers is None else clusters.workers.ended.copy()
     return [f"[-]{describe_worker(name)} has ended: {error}" for name, error in ended.items()]
 
 
-def _reply(request: Request, failed: Sequence[str], code: int) -> Response:
+def _probe_response(request: Request, failed: Sequence[str], code: int) -> Response:
     """The answer to a probe. A probe has no token, so a server that asks for tokens only logs the errors."""
-    if failed and policy_of(request).authority is not None:
+    if failed and access_policy_of(request).authority is not None:
         log.warning("%s: %s", request.scope["path"], "; ".join(failed))
         return PlainTextResponse("[-]failed: see the server's log", status_code=code)
     if failed:

@@ -9,13 +9,20 @@ from fastapi import APIRouter, Header, Query, Request
 from fastapi.responses import Response
 from pydantic import BaseModel, Field
 
-from ganger.api.clusters import Existing
+from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import SlotRoute, Slots, slots_of
-from ganger.api.queries import TYPES, check_event_types, check_reached, state_in, time, under_either_name
-from ganger.api.replies import bytes_reply, items_body, json_reply
-from ganger.api.schemas import answers
-from ganger.api.subjects import kind_in_path
-from ganger.api.tenants.answers import sight_of
+from ganger.api.replies import bytes_reply, encode_log_page, json_reply
+from ganger.api.schemas import route_responses
+from ganger.api.subjects import parse_path_kind
+from ganger.api.tenants.answers import visibility_check
+from ganger.api.url_parameters import (
+    TYPES_HELP,
+    check_event_types,
+    check_not_future,
+    parse_time,
+    resolve_alias,
+    state_as_of,
+)
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import known_kind
 from ganger.history.log_pages import LogPage
@@ -31,7 +38,7 @@ from ganger.worker.cluster import Cluster
 class StoryRoute(SlotRoute):
     """A route that is slow only for a story, which needs past States."""
 
-    def slots(self, request: Request) -> Slots | None:
+    def required_slots(self, request: Request) -> Slots | None:
         return slots_of(request).questions if "view" in request.query_params else None
 
 
@@ -47,7 +54,7 @@ class HistoryQuery(BaseModel):
     since: str | None = Field(None, description=f"from this time on: {FORMS}")
     until: str | None = Field(None, description=f"up to and including this time: {FORMS}")
     at: str | None = Field(None, description="the same as `until`")
-    type: list[str] = Field([], description=TYPES)
+    type: list[str] = Field([], description=TYPES_HELP)
     uid: str | None = Field(None, description="if the name was used again, only the object with this uid")
     order: Literal["oldest", "newest"] = Field("oldest", description="which come first")
     view: Literal["story"] | None = Field(
@@ -56,14 +63,14 @@ class HistoryQuery(BaseModel):
 
 
 History = Annotated[HistoryQuery, Query()]
-Known = Annotated[
+IfNoneMatch = Annotated[
     str | None,
     Header(alias="if-none-match", description="an ETag; if nothing has changed, the answer is 304"),
 ]
 
 _HISTORY: dict[str, Any] = {
     "summary": "History of an object",
-    "responses": answers(LogPage | StoryPage, 400, 404, 410, 429)
+    "responses": route_responses(LogPage | StoryPage, 400, 404, 410, 429)
     | {304: {"description": "Not changed since the ETag of the client"}},
 }
 
@@ -71,43 +78,43 @@ _HISTORY: dict[str, Any] = {
 @router.get("/namespaces/{namespace}/{kind}/{name}/history", **_HISTORY)
 def history(
     request: Request,
-    served: Existing,
+    served: ExistingCluster,
     namespace: str,
     kind: str,
     name: str,
     query: History,
-    known: Known = None,
+    known: IfNoneMatch = None,
 ) -> Response:
     """All events and attempts of an object, or of a whole job. Deleted objects keep their history."""
     if known_kind(kind) is None:
-        ref = _job(served.cluster, kind, namespace, name)
+        ref = _find_job(served.cluster, kind, namespace, name)
     else:
-        ref = Ref(kind_in_path(kind, namespaced=True).name, namespace, name)
-    return _history(request, served.cluster, ref, query, known)
+        ref = Ref(parse_path_kind(kind, namespaced=True).name, namespace, name)
+    return _history_response(request, served.cluster, ref, query, known)
 
 
 @router.get("/{kind}/{name}/history", **_HISTORY)
 def history_cluster_wide(
-    request: Request, served: Existing, kind: str, name: str, query: History, known: Known = None
+    request: Request, served: ExistingCluster, kind: str, name: str, query: History, known: IfNoneMatch = None
 ) -> Response:
     """The same for nodes and other kinds that are in no namespace."""
-    return _history(
-        request, served.cluster, Ref(kind_in_path(kind, namespaced=False).name, "", name), query, known
+    return _history_response(
+        request, served.cluster, Ref(parse_path_kind(kind, namespaced=False).name, "", name), query, known
     )
 
 
-def _job(cluster: Cluster, kind: str, namespace: str, name: str) -> Ref:
-    """Raises NotFound."""
+def _find_job(cluster: Cluster, kind: str, namespace: str, name: str) -> Ref:
+    """Return the job of that kind and name, also if only its Pods are left. Raises NotFound."""
     cluster.refresh_if_empty()
-    with state_in(cluster, None) as (state, _):
+    with state_as_of(cluster, None) as (state, _):
         found = JobFinder(cluster, state, namespace, only=True).here(kind, name)
     return found if isinstance(found, Ref) else job_behind(cluster, Ref.of(found[0].subject), kind, name)
 
 
-def _history(
-    request: Request, cluster: Cluster, ref: Ref, query: HistoryQuery, known: str | None
+def _history_response(
+    request: Request, cluster: Cluster, ref: Ref, query: HistoryQuery, if_none_match: str | None
 ) -> Response:
-    excerpt = _excerpt(cluster, ref, query)
+    excerpt = _select_excerpt(cluster, ref, query)
     if query.view == "story":
         from ganger.why.story.story import story_of  # it loads all that explains a refusal
 
@@ -118,29 +125,29 @@ def _history(
             limit=query.limit,
             types=query.type,
             newest_first=query.order == "newest",
-            sees=sight_of(request.scope),
+            sees=visibility_check(request.scope),
         )
         return json_reply(story)
-    events = _events(excerpt, query)
+    events = _page_events(excerpt, query)
     page, more = events[: query.limit], len(events) > query.limit
-    tag = _tag(page, more=more)
-    if _is_known(known, tag):
+    tag = _page_etag(page, more=more)
+    if _etag_matches(if_none_match, tag):
         return Response(status_code=304, headers={"ETag": tag})
-    reply = bytes_reply(items_body(page, next=page[-1].position if more else None))
+    reply = bytes_reply(encode_log_page(page, next=page[-1].position if more else None))
     reply.headers["ETag"] = tag
     return reply
 
 
-def _excerpt(cluster: Cluster, ref: Ref, query: HistoryQuery) -> Excerpt:
+def _select_excerpt(cluster: Cluster, ref: Ref, query: HistoryQuery) -> Excerpt:
     """Raises BadRequest, Expired for the future, and NotFound if the log never had the object."""
-    check_reached(cluster, query.after, "after")
+    check_not_future(cluster, query.after, "after")
     check_event_types(query.type)
-    field, end = under_either_name("until", query.until, "at", query.at)
-    since = Edge.of(query.since, time(cluster, "since", query.since))
-    return Excerpt(cluster, ref, since, Edge.of(end, time(cluster, field, end)), query.uid).existing()
+    field, end = resolve_alias("until", query.until, "at", query.at)
+    since = Edge.of(query.since, parse_time(cluster, "since", query.since))
+    return Excerpt(cluster, ref, since, Edge.of(end, parse_time(cluster, field, end)), query.uid).existing()
 
 
-def _events(excerpt: Excerpt, query: HistoryQuery) -> list[StoredEvent]:
+def _page_events(excerpt: Excerpt, query: HistoryQuery) -> list[StoredEvent]:
     """The events of a page, and the first one of the next page."""
     count, is_newest = query.limit + 1, query.order == "newest"
     needed = None if is_newest or query.type else count
@@ -149,12 +156,12 @@ def _events(excerpt: Excerpt, query: HistoryQuery) -> list[StoredEvent]:
     return list(reversed(deque(asked, count)) if is_newest else islice(asked, count))
 
 
-def _is_known(known: str | None, tag: str) -> bool:
+def _etag_matches(if_none_match: str | None, tag: str) -> bool:
     """Whether `tag` is in If-None-Match (RFC 9110 §13.1.2)."""
-    return known is not None and (known.strip() == "*" or tag in known)
+    return if_none_match is not None and (if_none_match.strip() == "*" or tag in if_none_match)
 
 
-def _tag(page: Sequence[StoredEvent], *, more: bool) -> str:
+def _page_etag(page: Sequence[StoredEvent], *, more: bool) -> str:
     """An ETag: where the page begins, and the hash of its newest event, which covers all earlier ones."""
     if not page:
         return '"0"'

@@ -7,24 +7,31 @@ from typing import Annotated, Any
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
-from ganger.api.clusters import Existing, Served
+from ganger.api.clusters import ExistingCluster, ServedCluster
 from ganger.api.concurrency_limits import ScanRoute
 from ganger.api.errors import MethodNotAllowed
 from ganger.api.kubernetes.listing import (
-    Continue,
+    ContinueToken,
     FieldSelector,
     ListPage,
-    decode_continue,
-    only_value,
-    parse_fields,
-    parse_labels,
-    selects_fields,
+    decode_continue_token,
+    matches_field_selector,
+    parse_field_selector,
+    parse_label_selector,
+    required_field_value,
 )
-from ganger.api.kubernetes.reading import GetQuery, ListQuery, View, body_of, check_list, selected_moment
+from ganger.api.kubernetes.reading import (
+    GetQuery,
+    ListQuery,
+    View,
+    page_to_list_body,
+    requested_moment,
+    validate_list_options,
+)
 from ganger.api.kubernetes.resource import CORE_EVENTS, GROUP_EVENTS, Resource
-from ganger.api.kubernetes.tables import Tables
-from ganger.api.queries import check_reached
-from ganger.api.schemas import Object, ObjectList, answers
+from ganger.api.kubernetes.tables import TableFormat
+from ganger.api.schemas import Object, ObjectList, route_responses
+from ganger.api.url_parameters import check_not_future
 from ganger.domain.admission.label_selectors import selects
 from ganger.domain.describing.kube_events import KubeEvent
 from ganger.domain.kube.kinds import not_found
@@ -32,65 +39,69 @@ from ganger.history.kube_events import as_core, as_events_k8s_io, events_about, 
 from ganger.history.times.moments import Moment
 from ganger.worker.cluster import Cluster
 
-_ANSWERS = (400, 404, 405, 410, 422, 429)
+_ERROR_CODES = (400, 404, 405, 410, 422, 429)
 
 Get = Annotated[GetQuery, Query()]
 List = Annotated[ListQuery, Query()]
 
 
 @cache
-def routers() -> list[APIRouter]:
+def event_routers() -> list[APIRouter]:
     """The routes of Events in each of their APIs."""
-    return [_router(CORE_EVENTS), _router(GROUP_EVENTS)]
+    return [_build_router(CORE_EVENTS), _build_router(GROUP_EVENTS)]
 
 
-def _router(resource: Resource) -> APIRouter:
+def _build_router(resource: Resource) -> APIRouter:
     router = APIRouter(tags=[resource.api_version], route_class=ScanRoute)
 
-    def listed(request: Request, served: Served, namespace: str | None, query: ListQuery) -> Response:
-        _check_events_list(query)
-        then = moment_of(served.cluster, query)
+    def list_response(
+        request: Request, served: ServedCluster, namespace: str | None, query: ListQuery
+    ) -> Response:
+        _validate_list_query(query)
+        then = query_moment(served.cluster, query)
         found = _list_events(served.cluster, resource, namespace, query, then)
-        return Tables(request).list_reply(served.cluster, resource, found, View(now=then.now))
+        return TableFormat(request).list_reply(served.cluster, resource, found, View(now=then.now))
 
-    @router.get(resource.collection, summary="List events", responses=answers(ObjectList, *_ANSWERS))
-    def list_them(request: Request, served: Existing, namespace: str, query: List) -> Response:
-        return listed(request, served, namespace, query)
+    @router.get(
+        resource.collection, summary="List events", responses=route_responses(ObjectList, *_ERROR_CODES)
+    )
+    def list_them(request: Request, served: ExistingCluster, namespace: str, query: List) -> Response:
+        return list_response(request, served, namespace, query)
 
     @router.get(
         resource.everywhere,
         summary="List events of all namespaces",
-        responses=answers(ObjectList, *_ANSWERS),
+        responses=route_responses(ObjectList, *_ERROR_CODES),
     )
-    def list_all(request: Request, served: Existing, query: List) -> Response:
-        return listed(request, served, None, query)
+    def list_all(request: Request, served: ExistingCluster, query: List) -> Response:
+        return list_response(request, served, None, query)
 
-    @router.get(resource.item, summary="Read an Event", responses=answers(Object, *_ANSWERS))
-    def read(request: Request, served: Existing, namespace: str, name: str, query: Get) -> Response:
-        then = moment_of(served.cluster, query)
+    @router.get(resource.item, summary="Read an Event", responses=route_responses(Object, *_ERROR_CODES))
+    def read(request: Request, served: ExistingCluster, namespace: str, name: str, query: Get) -> Response:
+        then = query_moment(served.cluster, query)
         found = _get_event(served.cluster, resource, namespace, name, then)
-        return Tables(request).reply(served.cluster, resource, found, View(now=then.now))
+        return TableFormat(request).object_reply(served.cluster, resource, found, View(now=then.now))
 
     return router
 
 
-def _check_events_list(query: ListQuery) -> None:
+def _validate_list_query(query: ListQuery) -> None:
     """Raise MethodNotAllowed for a watch, Invalid as for other lists."""
     if query.watch:
         raise MethodNotAllowed(
             "Events cannot be watched, since they are computed from the log: list them again"
         )
-    check_list(query)
+    validate_list_options(query)
 
 
-def moment_of(cluster: Cluster, query: GetQuery) -> Moment:
+def query_moment(cluster: Cluster, query: GetQuery) -> Moment:
     """The moment up to which `query` selects Events. Raises Expired for the future, BadRequest."""
     if isinstance(query, ListQuery) and query.resume:
-        resume = decode_continue(query.resume)
-        check_reached(cluster, resume.position, "continue")
+        resume = decode_continue_token(query.resume)
+        check_not_future(cluster, resume.position, "continue")
         return Moment(resume.position, resume.now)
     exact = isinstance(query, ListQuery) and query.resource_version_match == "Exact"
-    selected = selected_moment(cluster, query.at, query.resource_version, exact=exact)
+    selected = requested_moment(cluster, query.at, query.resource_version, exact=exact)
     return selected or Moment(cluster.log.head().position, cluster.clock.now())
 
 
@@ -100,7 +111,7 @@ def _get_event(
     """The Event as it was at `then`, however old it is. Raises NotFound."""
     for event in events_about(cluster, f"{namespace}/{name.rpartition('.')[0]}", until=then.position):
         if event.name == name:
-            return _form(resource)(event)
+            return _event_formatter(resource)(event)
     raise not_found(resource.kind, name)
 
 
@@ -109,44 +120,44 @@ def _list_events(
 ) -> dict[str, Any]:
     """An `EventList` as of `then`, by namespace and name: of the last hour, or all of a Pod that the fields
     name. Raises BadRequest."""
-    labels = parse_labels(query.label_selector)
-    fields = parse_fields(query.field_selector, resource.kind.qualified)
-    resume = decode_continue(query.resume) if query.resume else None
-    form = _form(resource)
+    labels = parse_label_selector(query.label_selector)
+    fields = parse_field_selector(query.field_selector, resource.kind.qualified)
+    resume = decode_continue_token(query.resume) if query.resume else None
+    form = _event_formatter(resource)
     shown = [
         manifest
-        for event in sorted(_candidates(cluster, resource, namespace, fields, then), key=_key)
-        if (resume is None or _key(event) > resume.key)
+        for event in sorted(_candidate_events(cluster, resource, namespace, fields, then), key=_event_key)
+        if (resume is None or _event_key(event) > resume.key)
         and namespace in (None, event.namespace)
         and selects(labels, {})
-        and selects_fields(fields, manifest := form(event))
+        and matches_field_selector(fields, manifest := form(event))
     ]
-    return body_of(_page(shown, then, query.limit, counted=not (labels or fields)), resource)
+    return page_to_list_body(_paginate(shown, then, query.limit, counted=not (labels or fields)), resource)
 
 
-def _candidates(
+def _candidate_events(
     cluster: Cluster, resource: Resource, namespace: str | None, fields: FieldSelector, then: Moment
 ) -> list[KubeEvent]:
     """The Events that the fields may select."""
     about = "regarding" if resource is GROUP_EVENTS else "involvedObject"
-    name = only_value(fields, f"{about}.name")
-    place = namespace or only_value(fields, f"{about}.namespace")
+    name = required_field_value(fields, f"{about}.name")
+    place = namespace or required_field_value(fields, f"{about}.namespace")
     if name and place:
         return events_about(cluster, f"{place}/{name}", until=then.position)
     return recent_events(cluster, now=then.now, until=then.position)
 
 
-def _page(shown: list[dict[str, Any]], then: Moment, limit: int, *, counted: bool) -> ListPage:
+def _paginate(shown: list[dict[str, Any]], then: Moment, limit: int, *, counted: bool) -> ListPage:
     if not limit or len(shown) <= limit:
         return ListPage(shown, then.position)
     last = shown[limit - 1]["metadata"]
-    resume = Continue(then.position, f"{last['namespace']}/{last['name']}", then.now)
+    resume = ContinueToken(then.position, f"{last['namespace']}/{last['name']}", then.now)
     return ListPage(shown[:limit], then.position, resume, len(shown) - limit if counted else None)
 
 
-def _form(resource: Resource) -> Callable[[KubeEvent], dict[str, Any]]:
+def _event_formatter(resource: Resource) -> Callable[[KubeEvent], dict[str, Any]]:
     return as_events_k8s_io if resource is GROUP_EVENTS else as_core
 
 
-def _key(event: KubeEvent) -> str:
+def _event_key(event: KubeEvent) -> str:
     return f"{event.namespace}/{event.name}"

@@ -7,32 +7,38 @@ from fastapi import APIRouter, Header, Query, Request
 from fastapi.responses import Response, StreamingResponse
 from starlette.concurrency import run_in_threadpool
 
-from ganger.api.clusters import Existing
-from ganger.api.kubernetes.reading import position_of
-from ganger.api.log_stream import MEDIA_TYPE, first_kept, follow, opened, some_of
-from ganger.api.queries import TYPES, After, Limit, Position, check_event_types, check_reached
-from ganger.api.replies import JSON, bytes_reply, item, items_body, json_reply
-from ganger.api.schemas import Entry, Head, answers
-from ganger.api.subjects import subject_of
+from ganger.api.clusters import ExistingCluster
+from ganger.api.kubernetes.reading import parse_position
+from ganger.api.log_stream import (
+    MEDIA_TYPE,
+    read_filtered_events,
+    resolve_start_position,
+    stream_sse_events,
+    with_opening_comment,
+)
+from ganger.api.replies import JSON, bytes_reply, encode_log_item, encode_log_page, json_reply
+from ganger.api.schemas import Entry, Head, route_responses
+from ganger.api.subjects import parse_subject
+from ganger.api.url_parameters import TYPES_HELP, After, Limit, Position, check_event_types, check_not_future
 from ganger.domain.errors import Expired
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.history.log_pages import LogPage
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"])
 
-LINES = "application/x-ndjson"
+NDJSON = "application/x-ndjson"
 
 Accept = Annotated[
     str,
     Header(
-        description=f"`{JSON}` for a page, `{LINES}` for one item a line, `{MEDIA_TYPE}` to follow the log"
+        description=f"`{JSON}` for a page, `{NDJSON}` for one item a line, `{MEDIA_TYPE}` to follow the log"
     ),
 ]
 Subjects = Annotated[
     tuple[str, ...],
     Query(max_length=16, description="only events about one of these objects, such as `pg/default/trainer`"),
 ]
-Types = Annotated[tuple[str, ...], Query(alias="type", description=TYPES)]
+Types = Annotated[tuple[str, ...], Query(alias="type", description=TYPES_HELP)]
 LastEventId = Annotated[
     str | None, Header(alias="last-event-id", description="the id of the last event a follower has seen")
 ]
@@ -41,11 +47,11 @@ LastEventId = Annotated[
 @router.get(
     "/log",
     summary="Events as stored",
-    responses=answers(LogPage, 400, 404, 410, texts=(LINES, MEDIA_TYPE)),
+    responses=route_responses(LogPage, 400, 404, 410, texts=(NDJSON, MEDIA_TYPE)),
 )
 async def log(
     request: Request,
-    served: Existing,
+    served: ExistingCluster,
     *,
     subject: Subjects = (),
     types: Types = (),
@@ -60,39 +66,41 @@ async def log(
     """
     check_event_types(types)
     events = served.cluster.log
-    subjects = [await run_in_threadpool(subject_of, request, each, "subject") for each in subject]
+    subjects = [await run_in_threadpool(parse_subject, request, each, "subject") for each in subject]
     if MEDIA_TYPE in accept:
         field = "Last-Event-ID" if last_event_id else "after"
-        start = position_of(last_event_id, field) if last_event_id else after
-        await run_in_threadpool(check_reached, served.cluster, start, field)
-        await run_in_threadpool(first_kept, events, start)
+        start = parse_position(last_event_id, field) if last_event_id else after
+        await run_in_threadpool(check_not_future, served.cluster, start, field)
+        await run_in_threadpool(resolve_start_position, events, start)
         headers = {"Cache-Control": "no-store", "X-Accel-Buffering": "no"}
-        frames = opened(follow(events, served.tail, start, subjects, types))
+        frames = with_opening_comment(stream_sse_events(events, served.tail, start, subjects, types))
         return StreamingResponse(frames, media_type=MEDIA_TYPE, headers=headers)
-    await run_in_threadpool(check_reached, served.cluster, after, "after")
-    found = await run_in_threadpool(some_of, events, after, limit + 1, subjects, types)
+    await run_in_threadpool(check_not_future, served.cluster, after, "after")
+    found = await run_in_threadpool(read_filtered_events, events, after, limit + 1, subjects, types)
     page = found[:limit]
-    if LINES in accept:
-        return Response(b"".join(item(event) + b"\n" for event in page), media_type=LINES)
-    return bytes_reply(items_body(page, next=page[-1].position if len(found) > limit else None))
+    if NDJSON in accept:
+        return Response(b"".join(encode_log_item(event) + b"\n" for event in page), media_type=NDJSON)
+    return bytes_reply(encode_log_page(page, next=page[-1].position if len(found) > limit else None))
 
 
-@router.get("/log/head", summary="The newest event", responses=answers(Head, 404))
-def head(served: Existing) -> Response:
+@router.get("/log/head", summary="The newest event", responses=route_responses(Head, 404))
+def head(served: ExistingCluster) -> Response:
     """Position, hash and time. If you note the hash, you can find any later change of older events."""
     newest = served.cluster.log.head()
-    return json_reply(_place(newest.position, newest.hash, newest.at))
+    return json_reply(_position_fields(newest.position, newest.hash, newest.at))
 
 
-@router.get("/log/{position}", summary="One event", responses=answers(Entry, 400, 404, 410))
-def entry(served: Existing, position: Position) -> Response:
+@router.get("/log/{position}", summary="One event", responses=route_responses(Entry, 400, 404, 410))
+def entry(served: ExistingCluster, position: Position) -> Response:
     """The event at a position."""
     event = served.cluster.log.get(position)
     if event is None:
         raise Expired(f"there is no event at position {position}")
-    return json_reply(_place(event.position, event.hash, event.at) | {"event": msgspec.Raw(event.line)})
+    return json_reply(
+        _position_fields(event.position, event.hash, event.at) | {"event": msgspec.Raw(event.line)}
+    )
 
 
-def _place(position: int, digest: bytes, at: int) -> dict[str, Any]:
+def _position_fields(position: int, digest: bytes, at: int) -> dict[str, Any]:
     time = rfc3339_micro(at) if position else None
     return {"position": position, "hash": digest.hex(), "time": time}

@@ -1,14 +1,14 @@
-"""`map`: what a gang or a Pod finds on each node."""
+"""`map`: how a gang or a Pod fits each node."""
 
 from fastapi import APIRouter
 from fastapi.responses import Response
 
-from ganger.api.clusters import Existing
+from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import SlotRoute
-from ganger.api.queries import At, state_in
 from ganger.api.replies import json_reply
-from ganger.api.schemas import answers
-from ganger.api.subjects import kind_in_path
+from ganger.api.schemas import route_responses
+from ganger.api.subjects import parse_path_kind
+from ganger.api.url_parameters import At, state_as_of
 from ganger.why.explaining.map_of_nodes import node_map
 from ganger.why.explaining.map_parts import NodeMap
 from ganger.why.question import why
@@ -19,12 +19,12 @@ router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
 @router.get(
     "/namespaces/{namespace}/{kind}/{name}/map",
     summary="What a gang finds on each node",
-    responses=answers(NodeMap, 400, 404, 410, 429),
+    responses=route_responses(NodeMap, 400, 404, 410, 429),
 )
-def map_of_nodes(served: Existing, namespace: str, kind: str, name: str, at: At = None) -> Response:
+def map_of_nodes(served: ExistingCluster, namespace: str, kind: str, name: str, at: At = None) -> Response:
     """Every node by rack: how many Pods of a group it takes, or why it takes none."""
-    cluster, found = served.cluster, kind_in_path(kind, namespaced=True)
-    with state_in(cluster, at) as (state, now):
+    cluster, found = served.cluster, parse_path_kind(kind, namespaced=True)
+    with state_as_of(cluster, at) as (state, now):
         position = state.position
     explanation = why(cluster, found, found.key_of(namespace, name), position=position, now=now, level=0)
     return json_reply(node_map(cluster.state_at(position), explanation))

@@ -9,9 +9,9 @@ from fastapi.responses import Response
 from pydantic import BaseModel, Field
 from starlette.concurrency import run_in_threadpool
 
-from ganger.api.bodies import MEDIA_TYPES, read_manifest, read_object
-from ganger.api.clusters import Existing, PerhapsNew, Served
-from ganger.api.concurrency_limits import MANY, PastRoute, asks_for_past, slots_of
+from ganger.api.bodies import MEDIA_TYPES, parse_body_object, read_manifest
+from ganger.api.clusters import AnyCluster, ExistingCluster, ServedCluster
+from ganger.api.concurrency_limits import LARGE_LIST_SIZE, PastRoute, needs_past_state, slots_of
 from ganger.api.kubernetes import writing
 from ganger.api.kubernetes.listing import list_objects
 from ganger.api.kubernetes.patches import JSON_PATCH, PATCH_TYPES, Change, read_patch
@@ -19,33 +19,33 @@ from ganger.api.kubernetes.reading import (
     GetQuery,
     ListQuery,
     Selectors,
-    check_list,
     get_object,
-    list_body,
-    selection_of,
-    view_of,
+    list_response_body,
+    parse_selection,
+    resolve_view,
+    validate_list_options,
 )
-from ganger.api.kubernetes.resource import Resource, resources
-from ganger.api.kubernetes.tables import Tables
-from ganger.api.kubernetes.unknown_fields import MODES, UnknownFields, mode_of
+from ganger.api.kubernetes.resource import Resource, stored_resources
+from ganger.api.kubernetes.tables import TableFormat
+from ganger.api.kubernetes.unknown_fields import MODES, FieldValidation, parse_field_validation
 from ganger.api.kubernetes.watch_start import watch_reply
-from ganger.api.kubernetes.writing import by_manifest, read_options
-from ganger.api.schemas import Object, ObjectList, answers
+from ganger.api.kubernetes.writing import parse_delete_options, replacement_change
+from ganger.api.schemas import Object, ObjectList, route_responses
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP, Kind
 
 _SCHEMAS = {JSON_PATCH: {"type": "array", "items": {"type": "object"}}}
 """Schemas of bodies that are not objects."""
 
-DRY_RUN = "`All`: validate, and change nothing"
-GRACE = "0: at once; default: that of the object"
+DRY_RUN_HELP = "`All`: validate, and change nothing"
+GRACE_HELP = "0: at once; default: that of the object"
 
-_READ = (400, 404, 410, 422, 429)
-_WRITE = (400, 403, 404, 409, 413, 415, 422)
+_READ_ERRORS = (400, 404, 410, 422, 429)
+_WRITE_ERRORS = (400, 403, 404, 409, 413, 415, 422)
 
 Get = Annotated[GetQuery, Query()]
 List = Annotated[ListQuery, Query()]
-DryRun = Annotated[list[str] | None, Query(alias="dryRun", description=DRY_RUN)]
-Grace = Annotated[int | None, Query(alias="gracePeriodSeconds", description=GRACE)]
+DryRun = Annotated[list[str] | None, Query(alias="dryRun", description=DRY_RUN_HELP)]
+Grace = Annotated[int | None, Query(alias="gracePeriodSeconds", description=GRACE_HELP)]
 
 # The request bodies in the OpenAPI document. Together they are a gang that starts.
 EXAMPLES: Final[Mapping[Kind, dict[str, Any]]] = {
@@ -70,7 +70,7 @@ EXAMPLES: Final[Mapping[Kind, dict[str, Any]]] = {
 class WriteQuery(BaseModel):
     """The parameters of a request that creates, replaces or patches an object."""
 
-    dry_run: list[str] | None = Field(None, alias="dryRun", description=DRY_RUN)
+    dry_run: list[str] | None = Field(None, alias="dryRun", description=DRY_RUN_HELP)
     field_validation: str | None = Field(
         None,
         alias="fieldValidation",
@@ -81,8 +81,8 @@ class WriteQuery(BaseModel):
 class ClearQuery(Selectors):
     """The parameters of a request that deletes the objects of a list."""
 
-    dry_run: list[str] | None = Field(None, alias="dryRun", description=DRY_RUN)
-    grace_period_seconds: int | None = Field(None, alias="gracePeriodSeconds", description=GRACE)
+    dry_run: list[str] | None = Field(None, alias="dryRun", description=DRY_RUN_HELP)
+    grace_period_seconds: int | None = Field(None, alias="gracePeriodSeconds", description=GRACE_HELP)
 
 
 Clearing = Annotated[ClearQuery, Query()]
@@ -90,172 +90,180 @@ Options = Annotated[WriteQuery, Query()]
 
 
 @cache
-def routers() -> list[APIRouter]:
+def object_routers() -> list[APIRouter]:
     """The routes of all kinds, in all their versions."""
-    return [_router(resource) for resource in resources()]
+    return [_build_router(resource) for resource in stored_resources()]
 
 
-def _router(resource: Resource) -> APIRouter:
+def _build_router(resource: Resource) -> APIRouter:
     router = APIRouter(tags=[resource.api_version], route_class=PastRoute)
-    _add_lists(router, resource)
-    _add_read(router, resource, resource.item, f"a {resource.kind.name}")
-    _add_writing(router, resource)
+    _add_list_routes(router, resource)
+    _add_get_route(router, resource, resource.item, f"a {resource.kind.name}")
+    _add_write_routes(router, resource)
     if resource.has_status:
         called = f"the status of a {resource.kind.name}"
-        _add_read(router, resource, f"{resource.item}/status", called)
-        _add_replacing(router, resource, f"{resource.item}/status", called, status=True)
+        _add_get_route(router, resource, f"{resource.item}/status", called)
+        _add_put_and_patch_routes(router, resource, f"{resource.item}/status", called, status=True)
     return router
 
 
-def _add_lists(router: APIRouter, resource: Resource) -> None:
-    documented: dict[str, Any] = {"responses": answers(ObjectList, *_READ)}
+def _add_list_routes(router: APIRouter, resource: Resource) -> None:
+    documented: dict[str, Any] = {"responses": route_responses(ObjectList, *_READ_ERRORS)}
     plural = resource.kind.plural
 
-    @router.get(resource.collection, summary=f"List {plural}", openapi_extra=_extra(resource), **documented)
-    async def list_them(request: Request, served: Existing, query: List) -> Response:
-        return await _list(request, served, resource, _namespace(request), query)
+    @router.get(
+        resource.collection, summary=f"List {plural}", openapi_extra=_openapi_extra(resource), **documented
+    )
+    async def list_them(request: Request, served: ExistingCluster, query: List) -> Response:
+        return await _list_in_slot_if_long(request, served, resource, _path_namespace(request), query)
 
     if resource.kind.namespaced:
 
         @router.get(resource.everywhere, summary=f"List {plural} of all namespaces", **documented)
-        async def list_all(request: Request, served: Existing, query: List) -> Response:
-            return await _list(request, served, resource, None, query)
+        async def list_all(request: Request, served: ExistingCluster, query: List) -> Response:
+            return await _list_in_slot_if_long(request, served, resource, None, query)
 
 
-async def _list(
-    request: Request, served: Served, resource: Resource, namespace: str | None, query: ListQuery
+async def _list_in_slot_if_long(
+    request: Request, served: ServedCluster, resource: Resource, namespace: str | None, query: ListQuery
 ) -> Response:
-    """The answer for a list or a watch; a long list needs a slot."""
-    listed = partial(_listed, request, served, resource, namespace, query)
-    if asks_for_past(request) or not _is_long(served.cluster.count(resource.kind), query):
+    listed = partial(_list_or_watch, request, served, resource, namespace, query)
+    if needs_past_state(request) or not _is_long_list(served.cluster.count(resource.kind), query):
         return await run_in_threadpool(listed)
-    async with slots_of(request).lists.taken(request):
+    async with slots_of(request).lists.acquire(request):
         return await run_in_threadpool(listed)
 
 
-def _is_long(count: int, query: ListQuery) -> bool:
-    """Whether a list of `count` objects may have to read more than `MANY` of them."""
+def _is_long_list(count: int, query: ListQuery) -> bool:
+    """Whether a list of `count` objects may have to read more than `LARGE_LIST_SIZE` of them."""
     selects = query.label_selector or query.field_selector
-    return count > MANY and (bool(selects) or not 0 < query.limit <= MANY)
+    return count > LARGE_LIST_SIZE and (bool(selects) or not 0 < query.limit <= LARGE_LIST_SIZE)
 
 
-def _listed(
-    request: Request, served: Served, resource: Resource, namespace: str | None, query: ListQuery
+def _list_or_watch(
+    request: Request, served: ServedCluster, resource: Resource, namespace: str | None, query: ListQuery
 ) -> Response:
-    tables = Tables(request)
+    tables = TableFormat(request)
     if query.watch:
         return watch_reply(served, resource, namespace, query, tables)
-    check_list(query)
-    view = view_of(served.cluster, query)
-    listed = list_body(served.cluster, resource, namespace, query, view)
+    validate_list_options(query)
+    view = resolve_view(served.cluster, query)
+    listed = list_response_body(served.cluster, resource, namespace, query, view)
     return tables.list_reply(served.cluster, resource, listed, view)
 
 
-def _add_read(router: APIRouter, resource: Resource, path: str, called: str) -> None:
-    """GET of an object. For its status the answer is the same."""
+def _add_get_route(router: APIRouter, resource: Resource, path: str, called: str) -> None:
+    """Add the GET of an object. For its status the answer is the same."""
 
     @router.get(
         path,
         summary=f"Read {called}",
-        responses=answers(Object, *_READ),
-        openapi_extra=_extra(resource),
+        responses=route_responses(Object, *_READ_ERRORS),
+        openapi_extra=_openapi_extra(resource),
     )
-    def read(request: Request, served: Existing, name: str, query: Get) -> Response:
-        view = view_of(served.cluster, query)
-        shown = get_object(served.cluster, resource, _namespace(request), name, view)
-        return Tables(request).reply(served.cluster, resource, shown, view)
+    def read(request: Request, served: ExistingCluster, name: str, query: Get) -> Response:
+        view = resolve_view(served.cluster, query)
+        shown = get_object(served.cluster, resource, _path_namespace(request), name, view)
+        return TableFormat(request).object_reply(served.cluster, resource, shown, view)
 
 
-def _add_writing(router: APIRouter, resource: Resource) -> None:
+def _add_write_routes(router: APIRouter, resource: Resource) -> None:
     kind = resource.kind
 
     @router.post(
         resource.collection,
         status_code=201,
         summary=f"Create a {kind.name}",
-        responses=answers(Object, *_WRITE, code=201),
-        openapi_extra=_extra(resource, body=MEDIA_TYPES, example=EXAMPLES.get(kind)),
+        responses=route_responses(Object, *_WRITE_ERRORS, code=201),
+        openapi_extra=_openapi_extra(resource, body=MEDIA_TYPES, example=EXAMPLES.get(kind)),
     )
-    async def create(request: Request, served: PerhapsNew, options: Options) -> Response:
+    async def create(request: Request, served: AnyCluster, options: Options) -> Response:
         manifest = await read_manifest(request, kind, resource.api_version)
-        unknown = UnknownFields(resource, mode_of(options.field_validation))
+        unknown = FieldValidation(resource, parse_field_validation(options.field_validation))
         dry = writing.is_dry_run(options.dry_run)
-        return await writing.create(served, unknown, _namespace(request), manifest, dry_run=dry)
+        return await writing.create(served, unknown, _path_namespace(request), manifest, dry_run=dry)
 
-    _add_replacing(router, resource, resource.item, f"a {kind.name}", status=False)
+    _add_put_and_patch_routes(router, resource, resource.item, f"a {kind.name}", status=False)
     if "deletecollection" in resource.verbs:
-        _add_clearing(router, resource)
+        _add_delete_collection_route(router, resource)
 
     @router.delete(
         resource.item,
         summary=f"Delete a {kind.name}",
-        responses=answers(Object, *_WRITE),
-        openapi_extra=_extra(resource, body=MEDIA_TYPES),
+        responses=route_responses(Object, *_WRITE_ERRORS),
+        openapi_extra=_openapi_extra(resource, body=MEDIA_TYPES),
     )
     async def delete(
-        request: Request, served: Existing, name: str, dry_run: DryRun = None, grace: Grace = None
+        request: Request, served: ExistingCluster, name: str, dry_run: DryRun = None, grace: Grace = None
     ) -> Response:
-        options = read_options(await read_object(request), grace=grace)
+        options = parse_delete_options(await parse_body_object(request), grace=grace)
         dry = writing.is_dry_run([*options.dry_run, *(dry_run or ())])
-        return await writing.delete(served, resource, _namespace(request), name, options, dry_run=dry)
+        return await writing.delete(served, resource, _path_namespace(request), name, options, dry_run=dry)
 
 
-def _add_clearing(router: APIRouter, resource: Resource) -> None:
+def _add_delete_collection_route(router: APIRouter, resource: Resource) -> None:
     @router.delete(
         resource.collection,
         summary=f"Delete {resource.kind.plural}",
-        responses=answers(ObjectList, *_WRITE),
-        openapi_extra=_extra(resource, body=MEDIA_TYPES),
+        responses=route_responses(ObjectList, *_WRITE_ERRORS),
+        openapi_extra=_openapi_extra(resource, body=MEDIA_TYPES),
     )
-    async def clear(request: Request, served: Existing, query: Clearing) -> Response:
-        options = read_options(await read_object(request), grace=query.grace_period_seconds)
+    async def clear(request: Request, served: ExistingCluster, query: Clearing) -> Response:
+        options = parse_delete_options(await parse_body_object(request), grace=query.grace_period_seconds)
         dry = writing.is_dry_run([*options.dry_run, *(query.dry_run or ())])
-        selection = selection_of(resource, _namespace(request), query)
+        selection = parse_selection(resource, _path_namespace(request), query)
         found = await run_in_threadpool(list_objects, served.cluster, selection)
-        return await writing.delete_all(served, resource, found, options, dry_run=dry)
+        return await writing.delete_collection(served, resource, found, options, dry_run=dry)
 
 
-def _add_replacing(router: APIRouter, resource: Resource, path: str, called: str, *, status: bool) -> None:
-    """PUT and PATCH of objects, or with `status` only of their status."""
+def _add_put_and_patch_routes(
+    router: APIRouter, resource: Resource, path: str, called: str, *, status: bool
+) -> None:
+    """With `status`, the routes change only the status."""
     kind = resource.kind
 
-    async def answer(
-        request: Request, served: Served, name: str, options: WriteQuery, change: Change, patch: str | None
+    async def apply_change(
+        request: Request,
+        served: ServedCluster,
+        name: str,
+        options: WriteQuery,
+        change: Change,
+        patch: str | None,
     ) -> Response:
-        unknown = UnknownFields(resource, mode_of(options.field_validation), patch)
+        unknown = FieldValidation(resource, parse_field_validation(options.field_validation), patch)
         dry = writing.is_dry_run(options.dry_run)
-        place = _namespace(request)
+        place = _path_namespace(request)
         return await writing.replace(served, unknown, place, name, change, status=status, dry_run=dry)
 
     @router.put(
         path,
         summary=f"Replace {called}",
-        responses=answers(Object, *_WRITE),
-        openapi_extra=_extra(resource, body=MEDIA_TYPES),
+        responses=route_responses(Object, *_WRITE_ERRORS),
+        openapi_extra=_openapi_extra(resource, body=MEDIA_TYPES),
     )
-    async def replace(request: Request, served: Existing, name: str, options: Options) -> Response:
+    async def replace(request: Request, served: ExistingCluster, name: str, options: Options) -> Response:
         manifest = await read_manifest(request, kind, resource.api_version)
-        return await answer(request, served, name, options, by_manifest(manifest, name), None)
+        return await apply_change(request, served, name, options, replacement_change(manifest, name), None)
 
     @router.patch(
         path,
         summary=f"Patch {called}",
-        responses=answers(Object, *_WRITE),
-        openapi_extra=_extra(resource, body=PATCH_TYPES),
+        responses=route_responses(Object, *_WRITE_ERRORS),
+        openapi_extra=_openapi_extra(resource, body=PATCH_TYPES),
     )
-    async def patch(request: Request, served: Existing, name: str, options: Options) -> Response:
+    async def patch(request: Request, served: ExistingCluster, name: str, options: Options) -> Response:
         patch = await read_patch(request, kind)
-        return await answer(request, served, name, options, patch.change, patch.text)
+        return await apply_change(request, served, name, options, patch.change, patch.text)
 
 
-def _namespace(request: Request) -> str | None:
+def _path_namespace(request: Request) -> str | None:
     """The namespace in the path; None for a cluster-wide kind. It is not a parameter of the routes'
     functions, since only some of the paths have it."""
     namespace: str | None = request.path_params.get("namespace")
     return namespace
 
 
-def _extra(
+def _openapi_extra(
     resource: Resource, *, body: tuple[str, ...] = (), example: dict[str, Any] | None = None
 ) -> dict[str, Any]:
     """Additions to the OpenAPI document: the namespace in the path, and the body."""
@@ -264,7 +272,7 @@ def _extra(
         namespace = {"name": "namespace", "in": "path", "required": True, "schema": {"type": "string"}}
         extra["parameters"] = [namespace]
     if body:
-        shown = {} if example is None else {"example": resource.shown(example)}
+        shown = {} if example is None else {"example": resource.with_type_meta(example)}
         content = {
             media_type: {"schema": _SCHEMAS.get(media_type, {"type": "object"}), **shown}
             for media_type in body

@@ -5,11 +5,11 @@ from typing import Annotated
 from fastapi import APIRouter, Query
 from fastapi.responses import Response
 
-from ganger.api.clusters import Existing
+from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import PastRoute
-from ganger.api.queries import At, state_in
 from ganger.api.replies import json_reply
-from ganger.api.schemas import answers
+from ganger.api.schemas import route_responses
+from ganger.api.url_parameters import At, state_as_of
 from ganger.domain.describing.queue_listing import QueueListing
 from ganger.why.waiting.queue import queue_of
 
@@ -18,9 +18,9 @@ Wide = Annotated[bool, Query(description="also which jobs use what each entity l
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=PastRoute)
 
 
-@router.get("/queue", summary="The queue", responses=answers(QueueListing, 400, 404, 410, 429))
-def queue(served: Existing, at: At = None, wide: Wide = False) -> Response:
+@router.get("/queue", summary="The queue", responses=route_responses(QueueListing, 400, 404, 410, 429))
+def queue(served: ExistingCluster, at: At = None, wide: Wide = False) -> Response:
     """All single Pods and groups that wait, by lane, in the order in which they will be tried."""
-    with state_in(served.cluster, at) as (state, now):
+    with state_as_of(served.cluster, at) as (state, now):
         line = queue_of(served.cluster, state, now, wide=wide)
     return json_reply(line)

@@ -5,13 +5,13 @@ from typing import Annotated
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
-from ganger.api.access import access_of
-from ganger.api.clusters import Existing
+from ganger.api.access import user_access_of
+from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import PastRoute
-from ganger.api.queries import At, state_apart
 from ganger.api.replies import json_reply
-from ganger.api.schemas import answers
-from ganger.api.tenants.answers import sight_of
+from ganger.api.schemas import route_responses
+from ganger.api.tenants.answers import visibility_check
+from ganger.api.url_parameters import At, detached_state
 from ganger.why.quota.listing import QuotaListing
 from ganger.why.quota.tree import part_of, quota_of
 
@@ -20,9 +20,11 @@ OneQueue = Annotated[str | None, Query(description="only this queue or cohort, a
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=PastRoute)
 
 
-@router.get("/quota", summary="Queues and their quota", responses=answers(QuotaListing, 400, 404, 410, 429))
-def quota(request: Request, served: Existing, at: At = None, queue: OneQueue = None) -> Response:
+@router.get(
+    "/quota", summary="Queues and their quota", responses=route_responses(QuotaListing, 400, 404, 410, 429)
+)
+def quota(request: Request, served: ExistingCluster, at: At = None, queue: OneQueue = None) -> Response:
     """The tree of cohorts and queues: quota, use, what is borrowed and lent, and which jobs run or wait."""
-    found = quota_of(served.cluster, *state_apart(served.cluster, at))
-    sees = None if access_of(request).sees_all else sight_of(request)
+    found = quota_of(served.cluster, *detached_state(served.cluster, at))
+    sees = None if user_access_of(request).sees_all else visibility_check(request)
     return json_reply(part_of(found, sees=sees, queue=queue))

@@ -6,10 +6,10 @@ from typing import Annotated
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
-from ganger.api.clusters import Existing
-from ganger.api.concurrency_limits import SlotRoute, has_left
+from ganger.api.clusters import ExistingCluster
+from ganger.api.concurrency_limits import SlotRoute, has_disconnected
 from ganger.api.replies import json_reply
-from ganger.api.schemas import answers
+from ganger.api.schemas import route_responses
 from ganger.domain.errors import BadRequest
 from ganger.replay.replay import ReplayResult, StoredLog, replay, snapshots_of
 from ganger.store.chain import StoredEvent
@@ -23,15 +23,15 @@ AgainstCurrent = Annotated[
 ]
 
 
-@router.post("/replay", summary="Check the event log", responses=answers(ReplayResult, 400, 404, 429))
-def check(request: Request, served: Existing, against_current: AgainstCurrent = False) -> Response:
+@router.post("/replay", summary="Check the event log", responses=route_responses(ReplayResult, 400, 404, 429))
+def check(request: Request, served: ExistingCluster, against_current: AgainstCurrent = False) -> Response:
     """Repeats all decisions up to the newest event. The answer comes at the end."""
     log = served.cluster.log
-    source = _WhileAsked(log, request)
+    source = _CancellableLog(log, request)
     return json_reply(replay(source, snapshots=snapshots_of(log), against_current=against_current))
 
 
-class _WhileAsked(StoredLog):
+class _CancellableLog(StoredLog):
     """A log that raises BadRequest once the client of `request` has left."""
 
     def __init__(self, log: EventLog, request: Request) -> None:
@@ -40,6 +40,6 @@ class _WhileAsked(StoredLog):
 
     def events(self) -> Iterator[StoredEvent]:
         for event in super().events():
-            if has_left(self._request):
+            if has_disconnected(self._request):
                 raise BadRequest("the client has left")
             yield event

@@ -3,12 +3,12 @@
 from fastapi import APIRouter
 from fastapi.responses import Response
 
-from ganger.api.clusters import Existing
+from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import SlotRoute
 from ganger.api.kubernetes.listing import Selection, list_objects
-from ganger.api.queries import At, moment
 from ganger.api.replies import json_reply
-from ganger.api.schemas import State, answers
+from ganger.api.schemas import State, route_responses
+from ganger.api.url_parameters import At, parse_moment
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.hash_chain import GENESIS
@@ -18,15 +18,15 @@ from ganger.why.waiting.queue import queue_of
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
 
 
-@router.get("/state", summary="The whole state", responses=answers(State, 400, 404, 410, 429))
-def state(served: Existing, at: At = None) -> Response:
+@router.get("/state", summary="The whole state", responses=route_responses(State, 400, 404, 410, 429))
+def state(served: ExistingCluster, at: At = None) -> Response:
     """All objects as Kubernetes shows them, by resource, and the queue."""
     cluster = served.cluster
     if at is None:
         head = cluster.log.head()
         then = Moment(head.position, max(cluster.clock.now(), head.at))
     else:
-        then = moment(cluster, at)
+        then = parse_moment(cluster, at)
     folded = cluster.state_at(then.position)
     newest = cluster.log.get(folded.position)
     return json_reply(

@@ -5,13 +5,13 @@ from typing import Annotated
 from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 
-from ganger.api.access import access_of
-from ganger.api.clusters import Existing
+from ganger.api.access import user_access_of
+from ganger.api.clusters import ExistingCluster
 from ganger.api.concurrency_limits import SlotRoute
-from ganger.api.queries import From, To, edge, under_either_name
 from ganger.api.replies import json_reply
-from ganger.api.schemas import answers
-from ganger.api.subjects import subject_of
+from ganger.api.schemas import route_responses
+from ganger.api.subjects import parse_subject
+from ganger.api.url_parameters import From, To, parse_bound, resolve_alias
 from ganger.domain.kube.kinds import kind_named
 from ganger.history.timeline import LEAST_POINTS, MOST_POINTS, USUAL_POINTS, Timeline, timeline
 from ganger.history.times.moments import FORMS
@@ -28,10 +28,12 @@ About = Annotated[
 ]
 
 
-@router.get("/timeline", summary="The cluster over time", responses=answers(Timeline, 400, 404, 410, 429))
+@router.get(
+    "/timeline", summary="The cluster over time", responses=route_responses(Timeline, 400, 404, 410, 429)
+)
 def cluster_over_time(
     request: Request,
-    served: Existing,
+    served: ExistingCluster,
     *,
     since: Since = None,
     until: Until = None,
@@ -43,11 +45,11 @@ def cluster_over_time(
 ) -> Response:
     """What nodes have, what is in use and what waits, at round times; and what happened to an object."""
     cluster = served.cluster
-    first = edge(cluster, *under_either_name("since", since, "from", from_), may_precede=True)
-    last = edge(cluster, *under_either_name("until", until, "to", to))
+    first = parse_bound(cluster, *resolve_alias("since", since, "from", from_), may_precede=True)
+    last = parse_bound(cluster, *resolve_alias("until", until, "to", to))
     subject = None
     if about is not None:
-        kind, _, key = subject_of(request, about, "object").partition("/")
+        kind, _, key = parse_subject(request, about, "object").partition("/")
         subject = kind_named(kind), key
     found = timeline(cluster, first, last, points=points, about=subject)
-    return json_reply(with_gpus(cluster, found, is_asked=gpus) if access_of(request).sees_all else found)
+    return json_reply(with_gpus(cluster, found, is_asked=gpus) if user_access_of(request).sees_all else found)

@@ -7,14 +7,14 @@ from fastapi.responses import Response
 from pydantic import Field, ValidationError
 from starlette.concurrency import run_in_threadpool
 
-from ganger.api.access import PathRight, access_of, policy_of
-from ganger.api.bodies import MEDIA_TYPES, read_object
-from ganger.api.clusters import Existing
-from ganger.api.concurrency_limits import has_left, slots_of
-from ganger.api.errors import bad_value, wrong_field
-from ganger.api.queries import AT, moment
+from ganger.api.access import PathRight, access_policy_of, user_access_of
+from ganger.api.bodies import MEDIA_TYPES, parse_body_object
+from ganger.api.clusters import ExistingCluster
+from ganger.api.concurrency_limits import has_disconnected, slots_of
+from ganger.api.errors import bad_value_error, field_error
 from ganger.api.replies import json_reply
-from ganger.api.schemas import RequestBody, answers, body_of
+from ganger.api.schemas import RequestBody, request_body_schema, route_responses
+from ganger.api.url_parameters import AT_HELP, parse_moment
 from ganger.history.times.moments import span_of
 from ganger.whatif.applying import apply_any
 from ganger.whatif.deleted_jobs import delete_any, kind_to_delete
@@ -45,7 +45,7 @@ class NodesToAdd(RequestBody, extra="forbid"):
 class WhatIfRequest(RequestBody, extra="forbid"):
     """The changes to try, in the order `configuration`, `delete`, `apply`, `addNodes`, `cordon`, `drain`."""
 
-    at: str | None = Field(None, description=AT)
+    at: str | None = Field(None, description=AT_HELP)
     apply: list[dict[str, Any]] = Field([], description="manifests, also of jobs and quotas")
     delete: list[ObjectToDelete] = Field([])
     configuration: dict[str, Any] | None = Field(None, description="a KubeSchedulerConfiguration")
@@ -62,35 +62,35 @@ class WhatIfRequest(RequestBody, extra="forbid"):
     )
 
 
-_BODY = {media_type: {"schema": body_of(WhatIfRequest)} for media_type in MEDIA_TYPES}
+_BODY = {media_type: {"schema": request_body_schema(WhatIfRequest)} for media_type in MEDIA_TYPES}
 
 
 @router.post(
     "/whatif",
     summary="Effects of a change",
-    responses=answers(WhatIf, 400, 404, 409, 410, 413, 415, 422, 429),
+    responses=route_responses(WhatIf, 400, 404, 409, 410, 413, 415, 422, 429),
     openapi_extra={"requestBody": {"required": True, "content": _BODY}},
 )
-async def what_if(request: Request, served: Existing) -> Response:
+async def what_if(request: Request, served: ExistingCluster) -> Response:
     """The groups and single Pods that the change affects. It is tried on a copy; the cluster stays as it
     is."""
-    question = _question(await read_object(request) or {})
-    async with slots_of(request).questions.taken(request):
-        return json_reply(await run_in_threadpool(_answer, served.cluster, question, request))
+    question = _parse_request(await parse_body_object(request) or {})
+    async with slots_of(request).questions.acquire(request):
+        return json_reply(await run_in_threadpool(_run_whatif, served.cluster, question, request))
 
 
-def _check_saving(request: Request, name: str) -> None:
+def _check_may_save(request: Request, name: str) -> None:
     """Raise Forbidden unless the user may create the cluster `name`."""
-    policy_of(request).check_writable()
-    access_of(request).require_cluster(name)
-    access_of(request).require(PathRight("post", f"/clusters/{name}"))
+    access_policy_of(request).check_writable()
+    user_access_of(request).require_cluster(name)
+    user_access_of(request).require(PathRight("post", f"/clusters/{name}"))
 
 
-def _answer(cluster: Cluster, question: WhatIfRequest, request: Request) -> Any:
+def _run_whatif(cluster: Cluster, question: WhatIfRequest, request: Request) -> Any:
     if question.save is not None:
-        _check_saving(request, question.save)
+        _check_may_save(request, question.save)
 
-    def change(fork: Cluster) -> list[RequestOutcome]:
+    def apply_changes(fork: Cluster) -> list[RequestOutcome]:
         outcomes: list[RequestOutcome] = []
         if question.configuration is not None:
             outcomes.append(fork.configure(question.configuration))
@@ -100,12 +100,12 @@ def _answer(cluster: Cluster, question: WhatIfRequest, request: Request) -> Any:
 
     return whatif(
         cluster,
-        change,
-        at=None if question.at is None else moment(cluster, question.at),
-        span_us=_span(question.span),
+        apply_changes,
+        at=None if question.at is None else parse_moment(cluster, question.at),
+        span_us=_parse_span(question.span),
         deadline_s=question.deadline_seconds,
         save=question.save,
-        unwanted=lambda: question.save is None and has_left(request),
+        unwanted=lambda: question.save is None and has_disconnected(request),
         nodes=NodeChanges(
             [NodesLike(each.count, each.like) for each in question.add_nodes], question.cordon, question.drain
         ),
@@ -114,18 +114,18 @@ def _answer(cluster: Cluster, question: WhatIfRequest, request: Request) -> Any:
     )
 
 
-def _question(document: dict[str, Any]) -> WhatIfRequest:
+def _parse_request(document: dict[str, Any]) -> WhatIfRequest:
     try:
         return WhatIfRequest.model_validate(document)
     except ValidationError as error:
         first = error.errors()[0]
-        raise wrong_field(".".join(map(str, first["loc"])), first) from error
+        raise field_error(".".join(map(str, first["loc"])), first) from error
 
 
-def _span(text: str | None) -> int | None:
+def _parse_span(text: str | None) -> int | None:
     if text is None:
         return None
     try:
         return span_of(text)
     except ValueError as error:
-        raise bad_value("for", text, str(error)) from error
+        raise bad_value_error("for", text, str(error)) from error

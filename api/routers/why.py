@@ -8,15 +8,15 @@ from fastapi import APIRouter, Query, Request
 from fastapi.responses import Response
 from msgspec.structs import replace
 
-from ganger.api.access import access_of
-from ganger.api.clusters import Existing, Served
-from ganger.api.concurrency_limits import SlotRoute, has_left
-from ganger.api.errors import bad_value
-from ganger.api.queries import At, moment
+from ganger.api.access import user_access_of
+from ganger.api.clusters import ExistingCluster, ServedCluster
+from ganger.api.concurrency_limits import SlotRoute, has_disconnected
+from ganger.api.errors import bad_value_error
 from ganger.api.replies import json_reply
-from ganger.api.schemas import answers
-from ganger.api.subjects import kind_in_path
-from ganger.api.tenants.answers import sight_of
+from ganger.api.schemas import route_responses
+from ganger.api.subjects import parse_path_kind
+from ganger.api.tenants.answers import visibility_check
+from ganger.api.url_parameters import At, parse_moment
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind, known_kind
 from ganger.history.lookup.named_jobs import JobFinder
@@ -54,16 +54,18 @@ ChangeName = Annotated[
 
 _WHY: dict[str, Any] = {
     "summary": "Explanation of an object",
-    "responses": answers(Explanation | Brief, 400, 404, 410, 429),
+    "responses": route_responses(Explanation | Brief, 400, 404, 410, 429),
 }
 
-Only = Annotated[str | None, Query(min_length=1, description="only this namespace; all if left out")]
+NamespaceFilter = Annotated[
+    str | None, Query(min_length=1, description="only this namespace; all if left out")
+]
 
 
 @router.get("/namespaces/{namespace}/{kind}/{name}/why", **_WHY)
 def why_it_is(
     request: Request,
-    served: Existing,
+    served: ExistingCluster,
     namespace: str,
     kind: str,
     name: str,
@@ -73,17 +75,17 @@ def why_it_is(
 ) -> Response:
     """Why a job has not started, or why an object is scheduled, waits or is deleted, now or in the past."""
     if known_kind(kind) is None:
-        asked = None if at is None else moment(served.cluster, at)
-        return _why_job(request, served, Ref(kind, namespace, name), asked, level, deadline)
-    found = kind_in_path(kind, namespaced=True)
-    question = _question(served, found, found.key_of(namespace, name), at)
-    return _why(request, served, question, level, deadline)
+        asked = None if at is None else parse_moment(served.cluster, at)
+        return _explain_job(request, served, Ref(kind, namespace, name), asked, level, deadline)
+    found = parse_path_kind(kind, namespaced=True)
+    question = _build_question(served, found, found.key_of(namespace, name), at)
+    return _explain_object(request, served, question, level, deadline)
 
 
 @router.get("/{kind}/{name}/why", **_WHY)
 def why_it_is_cluster_wide(
     request: Request,
-    served: Existing,
+    served: ExistingCluster,
     kind: str,
     name: str,
     at: At = None,
@@ -91,18 +93,18 @@ def why_it_is_cluster_wide(
     deadline: Deadline = None,
 ) -> Response:
     """The same for nodes and other kinds that are in no namespace."""
-    question = _question(served, kind_in_path(kind, namespaced=False), name, at)
-    return _why(request, served, question, level, deadline)
+    question = _build_question(served, parse_path_kind(kind, namespaced=False), name, at)
+    return _explain_object(request, served, question, level, deadline)
 
 
 @router.get(
     "/namespaces/{namespace}/{kind}/{name}/whatif",
     summary="Effects of a change that would help",
-    responses=answers(TriedHelp, 400, 404, 410, 429),
+    responses=route_responses(TriedHelp, 400, 404, 410, 429),
 )
 def what_if_helped(
     request: Request,
-    served: Existing,
+    served: ExistingCluster,
     namespace: str,
     kind: str,
     name: str,
@@ -110,62 +112,68 @@ def what_if_helped(
     at: At = None,
 ) -> Response:
     """When the object starts without and with a change from `wouldHelp`, and which jobs gain and lose."""
-    found = kind_in_path(kind, namespaced=True)
-    question = _question(served, found, found.key_of(namespace, name), at)
-    return json_reply(served.trials.tried(question, change, partial(has_left, request), sight_of(request)))
+    found = parse_path_kind(kind, namespaced=True)
+    question = _build_question(served, found, found.key_of(namespace, name), at)
+    return json_reply(
+        served.trials.tried(question, change, partial(has_disconnected, request), visibility_check(request))
+    )
 
 
-def _question(served: Served, kind: Kind, key: str, at: str | None) -> HelpQuestion:
-    return HelpQuestion(kind, key, None if at is None else moment(served.cluster, at))
+def _build_question(served: ServedCluster, kind: Kind, key: str, at: str | None) -> HelpQuestion:
+    return HelpQuestion(kind, key, None if at is None else parse_moment(served.cluster, at))
 
 
-def _check_level(level: int) -> None:
+def _validate_level(level: int) -> None:
     if level not in LEVELS:
-        raise bad_value("level", level, f"must be one of {', '.join(map(str, LEVELS))}")
+        raise bad_value_error("level", level, f"must be one of {', '.join(map(str, LEVELS))}")
 
 
-def _why_job(
-    request: Request, served: Served, named: Ref, at: Moment | None, level: int, deadline: float | None
+def _explain_job(
+    request: Request, served: ServedCluster, named: Ref, at: Moment | None, level: int, deadline: float | None
 ) -> Response:
-    """The kind of `named` is as the path has it. A job that left only its Pods is answered by one of them."""
-    _check_level(level)
+    """`named` has the kind as the path spells it. A job that left only its Pods is answered by one."""
+    _validate_level(level)
     cluster, (position, now) = served.cluster, at or (None, None)
     state = cluster.state if position is None else cluster.state_at(position)
-    found = JobFinder(cluster, state, named.namespace, only=True).here(named.kind, named.name)
-    if not isinstance(found, Ref):
-        return _why(request, served, HelpQuestion(found[0].kind, found[0].key, at), level, deadline)
-    unwanted = partial(has_left, request)
+    job = JobFinder(cluster, state, named.namespace, only=True).here(named.kind, named.name)
+    if not isinstance(job, Ref):
+        return _explain_object(request, served, HelpQuestion(job[0].kind, job[0].key, at), level, deadline)
+    unwanted = partial(has_disconnected, request)
     budget = served_budget(deadline, unwanted)
-    sees = sight_of(request.scope)
-    told = why_job(cluster, found, position=position, now=now, level=level, budget=budget, sees=sees)
+    sees = visibility_check(request.scope)
+    told = why_job(cluster, job, position=position, now=now, level=level, budget=budget, sees=sees)
     return json_reply(at_level(told, level))
 
 
-def _why(
-    request: Request, served: Served, question: HelpQuestion, level: int, deadline: float | None
+def _explain_object(
+    request: Request, served: ServedCluster, question: HelpQuestion, level: int, deadline: float | None
 ) -> Response:
-    _check_level(level)
-    cluster, unwanted, sees = served.cluster, partial(has_left, request), sight_of(request)
+    _validate_level(level)
+    cluster, unwanted, sees = served.cluster, partial(has_disconnected, request), visibility_check(request)
     if deadline is None and question.at is not None:
-        told = served.help.why(question, unwanted, level, sees).explanation
+        explanation = served.help.why(question, unwanted, level, sees).explanation
     else:
         kind, key, at = question
         position, now = at or (None, None)
         budget = served_budget(deadline, unwanted)
-        told = why(cluster, kind, key, position=position, now=now, level=level, budget=budget, sees=sees)
-    return json_reply(at_level(told, level))
+        explanation = why(
+            cluster, kind, key, position=position, now=now, level=level, budget=budget, sees=sees
+        )
+    return json_reply(at_level(explanation, level))
 
 
 @router.get(
-    "/why", summary="Jobs that have not started", responses=answers(UnstartedJobs, 400, 404, 410, 429)
+    "/why", summary="Jobs that have not started", responses=route_responses(UnstartedJobs, 400, 404, 410, 429)
 )
-def unstarted(request: Request, served: Existing, namespace: Only = None, at: At = None) -> Response:
+def unstarted(
+    request: Request, served: ExistingCluster, namespace: NamespaceFilter = None, at: At = None
+) -> Response:
     """Every job that has not started, with its findings, grouped by cause. It searches for no remedies."""
-    then = None if at is None else moment(served.cluster, at)
-    return json_reply(seen_overview(request, served.cluster, then, namespace))
+    then = None if at is None else parse_moment(served.cluster, at)
+    return json_reply(visible_unstarted_jobs(request, served.cluster, then, namespace))
 
 
-def seen_overview(
+def visible_unstarted_jobs(
     request: Request,
     cluster: Cluster,
     at: Moment | None,
@@ -174,7 +182,7 @@ def seen_overview(
     within_s: float | None = None,
 ) -> UnstartedJobs:
     """The jobs that have not started, as far as the user sees them and they are checked `within_s`."""
-    jobs = overview_at(cluster, at, namespace, sight_of(request.scope), on_started, within_s=within_s)
-    if namespace is None and not access_of(request).sees_all:
+    jobs = overview_at(cluster, at, namespace, visibility_check(request.scope), on_started, within_s=within_s)
+    if namespace is None and not user_access_of(request).sees_all:
         jobs = replace(jobs, lacks=(*jobs.lacks, "only the namespaces in which you may list Pods were asked"))
     return jobs

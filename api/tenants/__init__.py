@@ -1,1 +1,1 @@
-"""Keeps the names of a namespace from users without the right to see it. Start with `answers.py`."""
+"""Hides the names of a namespace from users without the right to see it. Start with `answers.py`."""

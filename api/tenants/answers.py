@@ -1,7 +1,7 @@
 """The one place through which all answers go to a user who does not see all namespaces.
 
-Routes compute and keep their answers with all names. JSON, streams and plain text are filtered on their way
-out. A page is sent only if it was made of `page_values`. Any other answer is refused.
+Routes compute and cache their answers with all names. JSON, streams and plain text are filtered on their way
+out. A page is sent only if it was made of `filter_page_values`. Any other answer is refused.
 """
 
 import re
@@ -16,13 +16,13 @@ from starlette.concurrency import run_in_threadpool
 from starlette.datastructures import MutableHeaders
 from starlette.types import ASGIApp, Message, Receive, Scope, Send
 
-from ganger.api.access import ACCESS, ResourceRight, access_of
-from ganger.api.cluster_prefix import KEY
-from ganger.api.errors import status_reply
+from ganger.api.access import ACCESS_KEY, ResourceRight, user_access_of
+from ganger.api.cluster_prefix import CLUSTER_KEY
+from ganger.api.errors import error_response
 from ganger.api.tenants.common_words import WORD
 from ganger.api.tenants.names import NameIndex, namespace_of
-from ganger.api.tenants.records import filtered
-from ganger.api.tenants.texts import RefusalFilter, TextFilter, in_plain_words
+from ganger.api.tenants.records import redact_value
+from ganger.api.tenants.texts import RefusalFilter, TextFilter, humanize_hidden_names
 from ganger.domain.errors import Forbidden, GangerError
 from ganger.domain.findings.phrase import OF_ANY_NAMESPACE, Ref
 from ganger.domain.kube.wording import HIDDEN
@@ -48,13 +48,13 @@ _HIDDEN_LINK = re.compile(rf"<a [^>]*/(?:{re.escape(HIDDEN)}|{quote(HIDDEN)})[^>
 
 
 class TenantFilter:
-    """Filters the answers of `app`. It stands behind the Guard, which knows the user."""
+    """Filters the answers of `app`. It stands behind the `Guard`, which knows the user."""
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if ACCESS not in scope or access_of(scope).sees_all or _UNFILTERED.fullmatch(scope["path"]):
+        if ACCESS_KEY not in scope or user_access_of(scope).sees_all or _UNFILTERED.fullmatch(scope["path"]):
             await self._app(scope, receive, send)
             return
         answer = scope[_ANSWER] = _FilteredAnswer(scope, receive, send)
@@ -62,7 +62,7 @@ class TenantFilter:
         await answer.finish()
 
 
-def page_values(
+def filter_page_values(
     request: Mapping[str, Any], values: Mapping[str, object], status: int = HTTPStatus.OK
 ) -> dict[str, object]:
     """The `values` for a template, as the user may see them. It can wait, so call it in a thread."""
@@ -70,22 +70,22 @@ def page_values(
     if answer is None:
         return dict(values)
     answer.is_filtered_page = True
-    texts = answer.texts(is_refusal=status in _REFUSALS)
-    return {name: filtered(value, texts) for name, value in values.items()}
+    texts = answer.text_filter(is_refusal=status in _REFUSALS)
+    return {name: redact_value(value, texts) for name, value in values.items()}
 
 
-def sight_of(request: Mapping[str, Any]) -> Callable[[str], bool]:
-    """Whether the user sees an object, by its subject. Lists and searches leave out the others with it.
+def visibility_check(request: Mapping[str, Any]) -> Callable[[str], bool]:
+    """Return a test of whether the user sees an object, by its subject, for lists and searches.
 
     It can wait, so call it in a thread, and not with a lock.
     """
-    access = access_of(request)
+    access = user_access_of(request)
 
     def sees(subject: str) -> bool:
         if Ref.of(subject).kind in OF_ANY_NAMESPACE:
             return access.sees_all
         home = namespace_of(subject)
-        return home is None or access.sees(home)
+        return home is None or access.can_see_namespace(home)
 
     return sees
 
@@ -96,27 +96,31 @@ class _FilteredAnswer:
     def __init__(self, scope: Scope, receive: Receive, send: Send) -> None:
         self.is_filtered_page = False
         self._scope, self._receive, self._send = scope, receive, send
-        self._access = access_of(scope)
-        self._asked = {each.namespace for each in self._access.granted() if isinstance(each, ResourceRight)}
-        self._cluster = scope.get(KEY, scope["app"].state.clusters.default)
+        self._access = user_access_of(scope)
+        self._asked = {
+            each.namespace for each in self._access.granted_rights() if isinstance(each, ResourceRight)
+        }
+        self._cluster = scope.get(CLUSTER_KEY, scope["app"].state.clusters.default)
         self._request = bytearray(f"{scope['path']} ".encode() + scope["query_string"] + b" ")
         self._start: Message = {}
         self._is_stream = False
         self._unsent = b""
 
-    def texts(self, *, is_refusal: bool) -> TextFilter:
+    def text_filter(self, *, is_refusal: bool) -> TextFilter:
         """A filter which knows all names up to now. So make it after the data that it is for."""
-        served = self._scope["app"].state.clusters.opened(self._cluster)
-        index = NameIndex() if served is None else served.names.caught_up(served.cluster.log)
-        sees = partial(self._sees, index)
+        served = self._scope["app"].state.clusters.get_if_open(self._cluster)
+        index = NameIndex() if served is None else served.names.catch_up(served.cluster.log)
+        sees = partial(self._can_see_namespace, index)
         if not is_refusal:
             return TextFilter(index, sees, self._cluster)
         written = WORD.findall(unquote_plus(self._request.decode("latin-1")))
         return RefusalFilter(sees, self._cluster, set(written))
 
-    def _sees(self, index: NameIndex, namespace: str) -> bool:
-        """The namespace of an allowed request counts, too. Kubernetes is asked only about real namespaces."""
-        return namespace in self._asked or (index.is_namespace(namespace) and self._access.sees(namespace))
+    def _can_see_namespace(self, index: NameIndex, namespace: str) -> bool:
+        """The namespace of an allowed request is visible. Kubernetes is asked only about real ones."""
+        return namespace in self._asked or (
+            index.is_namespace(namespace) and self._access.can_see_namespace(namespace)
+        )
 
     async def receive(self) -> Message:
         message = await self._receive()
@@ -145,7 +149,7 @@ class _FilteredAnswer:
             await run_in_threadpool(self._filter_headers)
             body = await run_in_threadpool(self._filtered_body, self._unsent)
         except GangerError as error:
-            await status_reply(error)(self._scope, self._receive, self._send)
+            await error_response(error)(self._scope, self._receive, self._send)
             return
         self._headers["content-length"] = str(len(body))
         await self._send(self._start)
@@ -163,8 +167,8 @@ class _FilteredAnswer:
 
     def _filtered_header(self, name: bytes, value: bytes) -> bytes:
         if name == b"location":
-            return self.texts(is_refusal=False).link(value.decode()).encode()
-        return self.texts(is_refusal=True)(value.decode()).encode() if name == b"warning" else value
+            return self.text_filter(is_refusal=False).filter_link(value.decode()).encode()
+        return self.text_filter(is_refusal=True)(value.decode()).encode() if name == b"warning" else value
 
     def _filtered_body(self, body: bytes) -> bytes:
         """Raises Forbidden for a media type which cannot be filtered."""
@@ -172,8 +176,8 @@ class _FilteredAnswer:
             return body
         media_type = self._headers.get("content-type", "").partition(";")[0]
         if media_type == "text/html" and self.is_filtered_page:
-            return in_plain_words(_HIDDEN_LINK.sub(r"<span>\1</span>", body.decode())).encode()
-        texts = self.texts(is_refusal=self._start["status"] in _REFUSALS)
+            return humanize_hidden_names(_HIDDEN_LINK.sub(r"<span>\1</span>", body.decode())).encode()
+        texts = self.text_filter(is_refusal=self._start["status"] in _REFUSALS)
         if media_type == "text/plain":
             return texts(body.decode()).encode()
         if media_type in _JSON_IN:
@@ -186,4 +190,4 @@ class _FilteredAnswer:
 
 
 def _filtered_json(document: str, texts: TextFilter) -> str:
-    return msgspec.json.encode(filtered(msgspec.json.decode(document), texts)).decode()
+    return msgspec.json.encode(redact_value(msgspec.json.decode(document), texts)).decode()

@@ -1,4 +1,4 @@
-"""The words which tell nothing of a tenant. Any other word in free text may be a name."""
+"""The words that reveal nothing about a tenant. Any other word in free text may be a name."""
 
 import re
 from typing import Final
@@ -22,7 +22,7 @@ _REFUSED_VALUE: Final = 'Invalid value: "'
 def may_be_name(found: re.Match[str]) -> bool:
     """Whether a word may be a name in its text. A common word may be one, as in `job 17` or `"storage"`."""
     word, text, start, end = found[0], found.string, *found.span()
-    if not is_common(word):
+    if not is_common_word(word):
         return True
     before = text[max(start - 20, 0) : start]
     if before.endswith(_REFUSED_VALUE) and _FIGURE.fullmatch(word):
@@ -32,8 +32,8 @@ def may_be_name(found: re.Match[str]) -> bool:
     return word[0].isdigit() and bool(_AFTER_A_KIND.search(before))
 
 
-def is_common(word: str) -> bool:
-    """Words such as `Insufficient` and `minCount` are common, too: names have no capital letters."""
+def is_common_word(word: str) -> bool:
+    """Return whether `word` cannot be a name. That includes `minCount`: names have no capital letters."""
     if word.lower() in MESSAGE_WORDS or _FIGURE.fullmatch(word):
         return True
     return word.isascii() and word.isalpha() and (not word.islower() or known_kind(word) is not None)

@@ -15,15 +15,15 @@ from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME
 from ganger.domain.log.events import ObjectObserved, VerdictObserved
 from ganger.store.log import EventLog
 
-_NOTHING: Final = msgspec.Raw(b"")
+_EMPTY_JSON: Final = msgspec.Raw(b"")
 _FREE_TEXT: Final = re.compile(rb'"(?:message|reason)":("(?>(?:[^"\\]++|\\.)*)")')
 _NUMBER_AS_NAME: Final = re.compile(r'"name":"(\d+)"')
 _OF_KUBELET: Final = re.compile(rb'"by":"kubelet"|"kind":"PodStatus"')
 _MISSING_HERE: Final = re.compile(rb'(?:configmap|secret) \\"([\w.-]+)\\" not found')
-"""A kubelet looks for these only in the namespace of the Pod, whose kept fields lack their names."""
+"""A kubelet looks for these only in the namespace of the Pod, whose trimmed fields lack their names."""
 
-WORDS_AT_ONCE: Final = 50_000
-WORDS_AN_EVENT: Final = 32
+WORD_BURST: Final = 50_000
+WORDS_PER_EVENT: Final = 32
 """The new words that a set takes: at once, and with each event after that."""
 
 _LONGEST_WORD: Final = 253
@@ -31,9 +31,9 @@ _LONGEST_WORD: Final = 253
 
 
 class _NamingManifest(msgspec.Struct):
-    metadata: msgspec.Raw = _NOTHING
-    spec: msgspec.Raw = _NOTHING
-    status: msgspec.Raw = _NOTHING
+    metadata: msgspec.Raw = _EMPTY_JSON
+    spec: msgspec.Raw = _EMPTY_JSON
+    status: msgspec.Raw = _EMPTY_JSON
 
 
 class _NamingPayload(msgspec.Struct):
@@ -56,7 +56,7 @@ def namespace_of(subject: str) -> str | None:
     return key[0] if len(key) > 1 or (key and kind == NAMESPACE.name) else None
 
 
-def is_restricted(subject: str) -> bool:
+def needs_cluster_wide_right(subject: str) -> bool:
     """Whether only users who see all namespaces see the object. A volume is also for those that claim it."""
     kind, slash, _ = subject.partition("/")
     return bool(slash) and kind in OF_ANY_NAMESPACE and kind != PERSISTENT_VOLUME.name
@@ -67,57 +67,56 @@ class _NamespaceWords:
 
     def __init__(self) -> None:
         self.last_seen = 0
-        self.own = LimitedWords()
-        self.told = LimitedWords()
-        self.told_alone = LimitedWords()
+        self.own = BoundedWordSet()
+        self.told = BoundedWordSet()
+        self.told_alone = BoundedWordSet()
 
     def add_free_text(self, document: bytes, position: int) -> None:
-        """Take the words of all messages and reasons in `document`, which is JSON."""
+        """Index the words of all messages and reasons in `document`, which is JSON."""
         if texts := list(map(msgspec.json.decode, _FREE_TEXT.findall(document))):
-            self.told.add(self._foreign(chain.from_iterable(map(WORD.finditer, texts))), position)
-            self.told_alone.add(self._foreign(filter(None, map(WORD.fullmatch, texts))), position)
+            self.told.add(self._foreign_names(chain.from_iterable(map(WORD.finditer, texts))), position)
+            self.told_alone.add(self._foreign_names(filter(None, map(WORD.fullmatch, texts))), position)
 
-    def _foreign(self, words: Iterator[re.Match[str]]) -> Iterator[str]:
+    def _foreign_names(self, words: Iterator[re.Match[str]]) -> Iterator[str]:
         return (found[0] for found in words if not self.own.has(found[0]) and may_be_name(found))
 
 
 class NameIndex:
-    """The words of all manifests in a log, also of deleted objects. It is empty until `caught_up`."""
+    """The words of all manifests in a log, also of deleted objects. It is empty until `catch_up`."""
 
     def __init__(self) -> None:
         self._lock = threading.Lock()
         self._position = 0
         self._begins_after = 0
-        self._shared = LimitedWords()
+        self._shared = BoundedWordSet()
         self._namespaces: defaultdict[str, _NamespaceWords] = defaultdict(_NamespaceWords)
         self._claimants: dict[str, dict[str, int]] = {}
 
-    def caught_up(self, log: EventLog) -> Self:
-        """The index, after it has read the events of `log` which are new."""
+    def catch_up(self, log: EventLog) -> Self:
+        """Index the new events of `log`, and return the index."""
         with self._lock:
             if self._begins_after < log.begins_after() and (beginning := log.beginning()) is not None:
                 self._position = max(self._position, beginning.head.position)
                 for line in beginning.carried:
-                    self._add(line)
+                    self._index_event(line)
                 self._forget_before(self._begins_after)
                 self._begins_after = beginning.head.position
             for event in log.read(self._position):
-                self._add(event.line)
+                self._index_event(event.line)
                 self._position = event.position
         return self
 
     def is_namespace(self, word: str) -> bool:
         return word in self._namespaces
 
-    def is_shared(self, word: str) -> bool:
+    def is_cluster_wide_word(self, word: str) -> bool:
         """Whether a cluster-wide object has used `word`."""
         return self._shared.has(word)
 
-    def namespaces_with(self, word: str) -> list[str]:
-        """The namespaces which have used `word`."""
+    def namespaces_using(self, word: str) -> list[str]:
         return [name for name, words in self._namespaces.copy().items() if words.own.has(word)]
 
-    def namespaces_told(self, word: str, *, alone: bool = False) -> list[str]:
+    def namespaces_with_mention(self, word: str, *, alone: bool = False) -> list[str]:
         """The namespaces about whose objects others may have written `word`; `alone`: as a whole message."""
         return [
             name
@@ -125,7 +124,7 @@ class NameIndex:
             if (words.told_alone if alone else words.told).may_have(word)
         ]
 
-    def claimants_of(self, subject: str) -> list[str]:
+    def claiming_namespaces(self, subject: str) -> list[str]:
         """The namespaces which have ever claimed a PersistentVolume."""
         return list(self._claimants.get(subject, ()))
 
@@ -143,36 +142,36 @@ class NameIndex:
             if (left := {name: last for name, last in seen.items() if last >= position})
         }
 
-    def _words_of(self, namespace: str) -> _NamespaceWords:
+    def _touch_namespace(self, namespace: str) -> _NamespaceWords:
         words = self._namespaces[namespace]
         words.last_seen = self._position
         return words
 
-    def _add(self, line: bytes) -> None:
+    def _index_event(self, line: bytes) -> None:
         event = _decode(line)
         if home := _claiming_namespace(event):
             self._claimants.setdefault(event.subjects[0], {})[home] = self._position
         for subject in (*(f"Pod/{key}" for key in event.payload.victims), *event.subjects):
             if namespace := namespace_of(subject):
                 home = namespace
-                self._words_of(home).own.add(subject.split("/", 2)[1:], self._position)
+                self._touch_namespace(home).own.add(subject.split("/", 2)[1:], self._position)
         if home is not None and event.type == VerdictObserved.__name__:
-            self._words_of(home).add_free_text(line, self._position)
+            self._touch_namespace(home).add_free_text(line, self._position)
         # An attachment has no namespace, but the name of its volume must stay in that of the claim.
-        if (manifest := event.payload.object) is None or is_restricted(event.subjects[0]):
+        if (manifest := event.payload.object) is None or needs_cluster_wide_right(event.subjects[0]):
             return
         if home is None:
             self._shared.add(_words_in(manifest.metadata, manifest.spec, manifest.status), self._position)
         elif event.type == ObjectObserved.__name__:
-            # Of these kinds only declared fields are kept. So only a message can tell of other namespaces.
+            # These kinds are trimmed to declared fields. So only a message can name other namespaces.
             own = _words_in(manifest.metadata, manifest.spec, _FREE_TEXT.sub(b"", bytes(manifest.status)))
             missing = _MISSING_HERE.findall(line) if _OF_KUBELET.search(line) else ()
-            self._words_of(home).own.add(chain(own, map(bytes.decode, missing)), self._position)
-            self._words_of(home).add_free_text(line, self._position)
+            self._touch_namespace(home).own.add(chain(own, map(bytes.decode, missing)), self._position)
+            self._touch_namespace(home).add_free_text(line, self._position)
         else:
             # The words of its status are not its own: there a scheduler can name objects of other namespaces.
-            self._words_of(home).own.add(_words_in(manifest.metadata, manifest.spec), self._position)
-            self._words_of(home).add_free_text(bytes(manifest.status), self._position)
+            self._touch_namespace(home).own.add(_words_in(manifest.metadata, manifest.spec), self._position)
+            self._touch_namespace(home).add_free_text(bytes(manifest.status), self._position)
 
 
 def _claiming_namespace(event: _NamingLine) -> str | None:
@@ -184,12 +183,12 @@ def _claiming_namespace(event: _NamingLine) -> str | None:
 
 
 def _words_in(*parts: msgspec.Raw | bytes) -> Iterator[str]:
-    """Without most numbers, since each event has a new resourceVersion."""
+    """Yield the words of JSON `parts`, without most numbers: each event has a new resourceVersion."""
     text = b" ".join(parts).decode()
     return chain(_NUMBER_AS_NAME.findall(text), (word for word in WORD.findall(text) if not word.isdecimal()))
 
 
-class LimitedWords:
+class BoundedWordSet:
     """Words, each with the position at which it was last seen. Threads may read while one writes.
 
     Words over the limit are dropped. Show a word only if the set `has` it, and hide one if it `may_have` it.
@@ -197,12 +196,12 @@ class LimitedWords:
 
     def __init__(self) -> None:
         self._seen: dict[str, int] = {}
-        self._room = WORDS_AT_ONCE
+        self._room = WORD_BURST
         self._dropped_at: int | None = None
 
     def add(self, words: Iterable[str], position: int) -> None:
-        """Take the words of one event, the first ones first."""
-        self._room = min(self._room + WORDS_AN_EVENT, WORDS_AT_ONCE)
+        """Add the words of one event, in order, as far as the limit allows."""
+        self._room = min(self._room + WORDS_PER_EVENT, WORD_BURST)
         for word in (each[:_LONGEST_WORD] for each in words):
             is_new = word not in self._seen
             if is_new and not self._room:

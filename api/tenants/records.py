@@ -1,7 +1,7 @@
 """Hides other namespaces in data: in decoded JSON, and in the values of a page.
 
-Every text is filtered, whatever its field is called. A record about a hidden object loses more: it keeps its
-numbers and the fields in `_KEPT`. So a new field is hidden until it is added there.
+Every text is filtered, whatever its field is called. A record about a hidden object loses more: it retains
+only its numbers and the fields in `_VISIBLE_FIELDS`. So a new field is hidden until it is added there.
 """
 
 import re
@@ -23,7 +23,7 @@ _ABOUT_OTHERS: Final = ("apiVersion", "by", "preemptor")
 _WRAPPED: Final = ("event", "metadata", "object")
 """A record is also about the same object as the record in one of these fields."""
 
-_KEPT: Final = frozenset(
+_VISIBLE_FIELDS: Final = frozenset(
     {"at", "begin", "created", "due", "end", "since", "started", "time", "until"}
     | {"change", "fate", "kind", "lane", "outcome", "state", "type"}
     | {"amount", "resource"}
@@ -35,90 +35,101 @@ _NODE_OR_AMOUNT = re.compile(r"Node/\S+|[\d.]+ (?:\w*B )?(?:cpu|memory|pods|GPUs
 _PLAIN_REFERENCE = re.compile(r"[\w./-]+")
 """A sentence can begin with a subject, too."""
 
-_WITHOUT_NAMES: Final = (NoneType, msgspec.UnsetType, int, float, Enum, range)
+_NAMELESS_TYPES: Final = (NoneType, msgspec.UnsetType, int, float, Enum, range)
 
-_AS_WRITTEN: Final = ("apiVersion", "metadata", "spec")
+_UNFILTERED_FIELDS: Final = ("apiVersion", "metadata", "spec")
 """The parts of a visible manifest which stay as they are, since clients write them back."""
 
 
-def filtered(value: Any, texts: TextFilter, *, hidden: bool = False) -> Any:
+def redact_value(value: Any, texts: TextFilter, *, hidden: bool = False) -> Any:
     """A copy of `value` without hidden names. `hidden`: it is a part of a record about a hidden object.
 
     Raises TypeError for a value whose fields cannot be read.
     """
-    if isinstance(value, _WITHOUT_NAMES):
+    if isinstance(value, _NAMELESS_TYPES):
         return value
     if isinstance(value, str):
-        shown = texts.link(value) if isinstance(value, PageLink) else texts(value)
+        shown = texts.filter_link(value) if isinstance(value, PageLink) else texts(value)
         return value if shown == value else shown  # Markup stays Markup only if it is unchanged
     if isinstance(value, msgspec.Raw):
-        return filtered(msgspec.json.decode(value), texts, hidden=hidden)
+        return redact_value(msgspec.json.decode(value), texts, hidden=hidden)
     if isinstance(value, Mapping):
-        return {filtered(name, texts): each for name, each in _record(value, texts, hidden=hidden).items()}
+        return {
+            redact_value(name, texts): each
+            for name, each in _redact_fields(value, texts, hidden=hidden).items()
+        }
     if type(value) in (list, tuple):
-        return type(value)(filtered(each, texts, hidden=hidden) for each in value)
-    return _instance(value, texts, hidden=hidden)
+        return type(value)(redact_value(each, texts, hidden=hidden) for each in value)
+    return _redact_instance(value, texts, hidden=hidden)
 
 
-def _instance(value: Any, texts: TextFilter, *, hidden: bool) -> Any:
+def _redact_instance(value: Any, texts: TextFilter, *, hidden: bool) -> Any:
     if isinstance(value, msgspec.Struct):
-        return msgspec.structs.replace(value, **_record(msgspec.structs.asdict(value), texts, hidden=hidden))
+        return msgspec.structs.replace(
+            value, **_redact_fields(msgspec.structs.asdict(value), texts, hidden=hidden)
+        )
     if hasattr(value, "_asdict"):
-        return value._replace(**_record(value._asdict(), texts, hidden=hidden))
+        return value._replace(**_redact_fields(value._asdict(), texts, hidden=hidden))
     if callable(value):
         raise TypeError(f"cannot hide the names that {value!r} returns")
     shown = copy(value)
-    vars(shown).update(_record(vars(value), texts, hidden=hidden))
+    vars(shown).update(_redact_fields(vars(value), texts, hidden=hidden))
     return shown
 
 
-def _record(fields: Mapping[str, Any], texts: TextFilter, *, hidden: bool) -> dict[str, Any]:
-    if hidden or _is_hidden(fields, texts):
+def _redact_fields(fields: Mapping[str, Any], texts: TextFilter, *, hidden: bool) -> dict[str, Any]:
+    if hidden or _is_about_hidden_object(fields, texts):
         return {
-            name: filtered(each, texts, hidden=True) if name in _KEPT else _emptied(each, texts)
+            name: redact_value(each, texts, hidden=True)
+            if name in _VISIBLE_FIELDS
+            else _strip_to_figures(each, texts)
             for name, each in fields.items()
         }
     if "source" in fields and isinstance(fields.get("lacks"), list):
         # ClusterObserved names the namespace which was read, and quotes errors of the API server.
-        fields = {**fields, "lacks": _emptied(fields["lacks"], texts)}
-    as_written = _AS_WRITTEN if "metadata" in fields else ("apiVersion",)
-    return {name: each if name in as_written else filtered(each, texts) for name, each in fields.items()}
+        fields = {**fields, "lacks": _strip_to_figures(fields["lacks"], texts)}
+    as_written = _UNFILTERED_FIELDS if "metadata" in fields else ("apiVersion",)
+    return {name: each if name in as_written else redact_value(each, texts) for name, each in fields.items()}
 
 
-def _is_hidden(fields: Mapping[str, Any], texts: TextFilter) -> bool:
+def _is_about_hidden_object(fields: Mapping[str, Any], texts: TextFilter) -> bool:
     if "payload" in fields and not isinstance(fields["payload"], str):  # an event of the log, not a label
         payload = fields["payload"]
         facts = msgspec.json.decode(payload) if isinstance(payload, msgspec.Raw) else payload
-        return any(map(texts.hides, fields["subjects"])) or _is_hidden(facts, texts)
+        return any(map(texts.is_hidden_object, fields["subjects"])) or _is_about_hidden_object(facts, texts)
     if "error" in fields and fields.get("kind") in (PERSISTENT_VOLUME.name, VOLUME_ATTACHMENT.name):
         return True  # it could not be read, so its claim is not known
     namespace = fields.get("namespace")
     if fields.get("kind") == NAMESPACE.name:
-        namespace = (_part(fields, "metadata") or fields).get("name") or fields.get("key")
+        namespace = (_nested_record(fields, "metadata") or fields).get("name") or fields.get("key")
     if fields.get("kind") == PERSISTENT_VOLUME.name:
-        namespace = _part(_part(fields, "spec"), "claimRef").get("namespace")
+        namespace = _nested_record(_nested_record(fields, "spec"), "claimRef").get("namespace")
     if namespace and isinstance(namespace, str):
         return not texts.sees(namespace)
     named = (each for name, each in fields.items() if isinstance(each, str) and name not in _ABOUT_OTHERS)
     wrapped = (each for name in _WRAPPED if isinstance(each := fields.get(name), Mapping))
-    return any(map(texts.hides, named)) or any(_is_hidden(each, texts) for each in wrapped)
+    return any(map(texts.is_hidden_object, named)) or any(
+        _is_about_hidden_object(each, texts) for each in wrapped
+    )
 
 
-def _part(fields: Mapping[str, Any], name: str) -> Mapping[str, Any]:
+def _nested_record(fields: Mapping[str, Any], name: str) -> Mapping[str, Any]:
     """The record in a field. Labels can have the same name, with a text."""
     part = fields.get(name)
     return part if isinstance(part, Mapping) else {}
 
 
-def _emptied(value: Any, texts: TextFilter) -> Any:
-    """Only the numbers, amounts and subjects of `value`."""
-    if isinstance(value, _WITHOUT_NAMES):
+def _strip_to_figures(value: Any, texts: TextFilter) -> Any:
+    """Return only the numbers, amounts and subjects of `value`."""
+    if isinstance(value, _NAMELESS_TYPES):
         return value
     if isinstance(value, str):
-        is_reference = texts.namespace_in(value) and (texts.hides(value) or _PLAIN_REFERENCE.fullmatch(value))
+        is_reference = texts.namespace_in(value) and (
+            texts.is_hidden_object(value) or _PLAIN_REFERENCE.fullmatch(value)
+        )
         return texts(value) if not value or is_reference or _NODE_OR_AMOUNT.fullmatch(value) else HIDDEN
     if type(value) in (list, tuple):
-        return type(value)(_emptied(each, texts) for each in value if isinstance(each, str))
+        return type(value)(_strip_to_figures(each, texts) for each in value if isinstance(each, str))
     if isinstance(value, Mapping | msgspec.Raw):
         return {}
-    return filtered(value, texts, hidden=True)
+    return redact_value(value, texts, hidden=True)

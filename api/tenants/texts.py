@@ -5,11 +5,11 @@ tenants may use the same names. Other schedulers write free text, in which any w
 object which the log does not have. So their words are hidden unless they are common, or the user knows them.
 ganger quotes such text in its own sentences, whole or in parts. So these words are hidden in all texts.
 
-No word is hidden because another namespace uses it. The gap in a known sentence would tell that name, and a
+No word is hidden because another namespace uses it. The gap in a known sentence would reveal that name, and a
 tenant could remove any word from the answers to others.
 
-A refusal repeats the request. If it hid only what others use, it would tell whether a guess is right. So its
-filter does not look at what is hidden.
+A refusal repeats the request. If it hid only what others use, it would reveal whether a guess is right. So
+its filter does not look at what is hidden.
 """
 
 import re
@@ -17,8 +17,8 @@ from collections.abc import Callable, Container
 from functools import cache
 from typing import Final
 
-from ganger.api.tenants.common_words import WORD, is_common, may_be_name
-from ganger.api.tenants.names import NameIndex, is_restricted, namespace_of
+from ganger.api.tenants.common_words import WORD, is_common_word, may_be_name
+from ganger.api.tenants.names import NameIndex, namespace_of, needs_cluster_wide_right
 from ganger.domain.findings.phrase import without_names
 from ganger.domain.kube.wording import HIDDEN
 
@@ -50,7 +50,7 @@ _ONE = re.compile(rf"\b({_KIND}|{_KIND_IN_TEXT})[ /]{re.escape(HIDDEN_KEY)}")
 _SEVERAL = re.compile(rf"\bPods {re.escape(HIDDEN_KEY)}(?:, {re.escape(HIDDEN_KEY)})*")
 
 
-def in_plain_words(text: str) -> str:
+def humanize_hidden_names(text: str) -> str:
     """`text` with `a Pod in another namespace` for `Pod (hidden)/(hidden)`."""
     text = _ONE.sub(r"a \1 in another namespace", _SEVERAL.sub("Pods in other namespaces", text))
     return text.replace(HIDDEN_KEY, "a job in another namespace")
@@ -64,7 +64,7 @@ class TextFilter:
         self._index = index
         self._cluster = cluster
         self._filtered: dict[str, str] = {}
-        self._namespaces_told = cache(index.namespaces_told)
+        self._namespaces_told = cache(index.namespaces_with_mention)
 
     def namespace_in(self, text: str) -> str | None:
         """The namespace if all of `text` is a subject or a key with one, else None."""
@@ -73,57 +73,66 @@ class TextFilter:
         key = _KEY.fullmatch(text)
         return key["namespace"] if key and self._may_be_key(key) else None
 
-    def hides(self, text: str) -> bool:
+    def is_hidden_object(self, text: str) -> bool:
         """Whether `text` is the subject or the key of an object which the user may not see."""
-        if is_restricted(text):
+        if needs_cluster_wide_right(text):
             return True
         namespace = self.namespace_in(text)
-        return not all(map(self.sees, self._index.claimants_of(text) if namespace is None else [namespace]))
+        return not all(
+            map(self.sees, self._index.claiming_namespaces(text) if namespace is None else [namespace])
+        )
 
     def __call__(self, text: str) -> str:
         """`text` without hidden names. A subject keeps its kind and its form."""
         if text not in self._filtered:
-            self._filtered[text] = _without_names(text) if self.hides(text) else self._sentences(text)
+            self._filtered[text] = (
+                _redact_reference(text) if self.is_hidden_object(text) else self._redact_free_text(text)
+            )
         return self._filtered[text]
 
-    def link(self, url: str) -> str:
-        """For a link which ganger made. Its query repeats the request, so only its path is filtered."""
-        return _PATH.sub(self._path, url)
+    def filter_link(self, url: str) -> str:
+        """Filter only the path of a link that ganger made: its query repeats the request."""
+        return _PATH.sub(self._redact_path, url)
 
-    def _sentences(self, text: str) -> str:
-        text = _KEY_IN_TEXT.sub(self._key, _PATH.sub(self._path, _NAMESAKES.sub("", text)))
-        text = WORD.sub(self._word, text)
-        return in_plain_words(text) if HIDDEN in text else text
+    def _redact_free_text(self, text: str) -> str:
+        text = _KEY_IN_TEXT.sub(self._redact_key, _PATH.sub(self._redact_path, _NAMESAKES.sub("", text)))
+        text = WORD.sub(self._redact_word, text)
+        return humanize_hidden_names(text) if HIDDEN in text else text
 
-    def _path(self, found: re.Match[str]) -> str:
+    def _redact_path(self, found: re.Match[str]) -> str:
         return (
             found[0] if self.sees(found["namespace"]) else f"/namespaces/{HIDDEN}/{found['plural']}/{HIDDEN}"
         )
 
-    def _key(self, found: re.Match[str]) -> str:
+    def _redact_key(self, found: re.Match[str]) -> str:
         kind, namespace = found["kind"] or "", found["namespace"]
         is_key = kind or self._may_be_key(found)
         return kind + HIDDEN_KEY if is_key and not self.sees(namespace) else found[0]
 
     def _may_be_key(self, found: re.Match[str]) -> bool:
-        """For two words with a slash. The log need not have the namespace, but `and/or` has none."""
+        """Return whether `a/b` may be `namespace/name`, also of an unknown namespace; `and/or` is not."""
         word = found["namespace"]
-        return self._index.is_namespace(word) or not (is_common(word) or self._is_known(word))
+        return self._index.is_namespace(word) or not (is_common_word(word) or self._is_visible_word(word))
 
-    def _word(self, found: re.Match[str]) -> str:
+    def _redact_word(self, found: re.Match[str]) -> str:
         word = found[0]
-        is_foreign = may_be_name(found) and self._may_be_free_text(found) and not self._is_known(word)
+        is_foreign = may_be_name(found) and self._may_be_free_text(found) and not self._is_visible_word(word)
         return HIDDEN if is_foreign else word
 
-    def _is_known(self, word: str) -> bool:
+    def _is_visible_word(self, word: str) -> bool:
         """Whether an object which the user sees has `word`."""
         index = self._index
         return (
-            word == self._cluster or index.is_shared(word) or any(map(self.sees, index.namespaces_with(word)))
+            word == self._cluster
+            or index.is_cluster_wide_word(word)
+            or any(map(self.sees, index.namespaces_using(word)))
         )
 
     def _may_be_free_text(self, found: re.Match[str]) -> bool:
-        """A uid in a sentence counts as that, too. A word alone is mostly a field or one of its states."""
+        """Return whether another program may have written the word. A uid in a sentence counts, too.
+
+        A word alone is mostly a field or one of its states.
+        """
         word, text = found[0], found.string
         may_be_uid = text.startswith(_BEFORE_ANY_UID) or (word != text and _UID.search(word))
         if may_be_uid or _CUT.match(text, found.end()):
@@ -138,17 +147,22 @@ class RefusalFilter(TextFilter):
         super().__init__(NameIndex(), sees, cluster)
         self._written = written
 
-    def _is_known(self, word: str) -> bool:
+    def _is_visible_word(self, word: str) -> bool:
         return word in self._written
 
     def _may_be_key(self, found: re.Match[str]) -> bool:
         """A guessed namespace alone must not uncover a name in it."""
-        return not (is_common(found["namespace"]) or all(map(self._is_known, WORD.findall(found[0]))))
+        return not (
+            is_common_word(found["namespace"]) or all(map(self._is_visible_word, WORD.findall(found[0])))
+        )
 
 
-def _without_names(reference: str) -> str:
+def _redact_reference(reference: str) -> str:
     return without_names(reference) if _SUBJECT.fullmatch(reference) else HIDDEN_KEY
 
 
 class PageLink(str):
-    """A link which ganger made. The filter for tenants must tell it from a message that looks like one."""
+    """A link which ganger made.
+
+    The filter for tenants must distinguish it from a message that looks like one.
+    """

@@ -74,9 +74,9 @@ def monitored(
     if port is None:
         yield
         return
-    from ganger.api.listening import listen, url_of
+    from ganger.api.listening import listener_url, open_listener
     from ganger.api.monitoring.job_metrics import JobMetrics
-    from ganger.api.monitoring.metrics_port import answering, metrics_app
+    from ganger.api.monitoring.metrics_port import metrics_app, serve_in_thread
 
     app = metrics_app(
         cluster.log.stream,
@@ -85,8 +85,8 @@ def monitored(
         jobs=JobMetrics([cluster]),
         names_namespaces=names_namespaces,
     )
-    with listen(host, port) as listener, answering(app, listener):
-        note(f"metrics at {url_of(listener)}/metrics")
+    with open_listener(host, port) as listener, serve_in_thread(app, listener):
+        note(f"metrics at {listener_url(listener)}/metrics")
         yield
 
 

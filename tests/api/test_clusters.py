@@ -38,9 +38,9 @@ def test_a_server_works_on_every_cluster_that_has_something_to_do(store: Store) 
 
 def test_a_server_without_workers_opens_what_it_is_asked_for(store: Store) -> None:
     with closing(Clusters(store, "default", clock=SystemClock, work=False)) as clusters:
-        assert [each.cluster.log.stream for each in clusters.all()] == ["default"]
+        assert [each.cluster.log.stream for each in clusters.all_open()] == ["default"]
         clusters.open("east")
-        assert [each.cluster.log.stream for each in clusters.all()] == ["default", "east"]
+        assert [each.cluster.log.stream for each in clusters.all_open()] == ["default", "east"]
         assert _types(store, "east") == ["PodAdded"]
 
 

@@ -8,7 +8,7 @@ import pytest
 from starlette.responses import StreamingResponse
 from starlette.types import Message
 
-from ganger.api.compression import LEAST, Compression, accepts_gzip
+from ganger.api.compression import MIN_GZIP_BYTES, Compression, accepts_gzip
 from support.objects.build import node
 from support.running.api_world import NODES, PODS, Api
 
@@ -34,7 +34,7 @@ def test_long_lists_and_pages_are_compressed_for_those_who_accept_it(api: Api) -
     for path in (NODES, "/ui/nodes"):
         plain = api.client.get(path, headers={"Accept-Encoding": "identity"})
         short = api.client.get(path, headers={"Accept-Encoding": "gzip"})
-        assert len(plain.content) >= LEAST
+        assert len(plain.content) >= MIN_GZIP_BYTES
         assert "content-encoding" not in plain.headers
         assert short.headers["content-encoding"] == "gzip"
         assert short.headers["vary"] == "Accept-Encoding"

@@ -9,7 +9,7 @@ import pytest
 import uvicorn
 from uvicorn.server import ServerState
 
-from ganger.api.idle_connections import CHECK_S, LEAST_BODY, Connection, Idle
+from ganger.api.idle_connections import MIN_BODY_BYTES, REQUEST_TIMEOUT_S, Connection, IdleConnections
 
 HEAD = b"GET / HTTP/1.1\r\nHost: localhost\r\n"
 BODY = b"POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: 99999\r\n\r\n"
@@ -46,7 +46,7 @@ class Clients:
     def __init__(self, most_idle: int = 99) -> None:
         self.answer = asyncio.Event()
         self.hosts: list[bytes] = []
-        self._idle = Idle(most_idle)
+        self._idle = IdleConnections(most_idle)
         self._timers: dict[object, Callable[[], None]] = {}
         self._config = uvicorn.Config(
             self._app, interface="asgi3", lifespan="off", log_config=None, ws="none"
@@ -65,14 +65,14 @@ class Clients:
         return connection, wire
 
     async def pass_time(self) -> None:
-        """Let `CHECK_S` seconds pass."""
+        """Let `REQUEST_TIMEOUT_S` seconds pass."""
         await settled()
         due, self._timers = self._timers, {}
         for each in due.values():
             each()
 
     def _put_off(self, seconds: float, what: Callable[[], None]) -> Any:
-        assert seconds == CHECK_S
+        assert seconds == REQUEST_TIMEOUT_S
         key = object()
         self._timers[key] = what
         return SimpleNamespace(cancel=lambda: self._timers.pop(key, None))
@@ -98,7 +98,9 @@ async def settled() -> None:
         pytest.param([HEAD], id="half the headers"),
         pytest.param([b"\r\n"], id="empty lines"),
         pytest.param([BODY, b""], id="no body"),
-        pytest.param([BODY, b"a" * LEAST_BODY, b"a" * (LEAST_BODY - 1)], id="a body that hardly goes on"),
+        pytest.param(
+            [BODY, b"a" * MIN_BODY_BYTES, b"a" * (MIN_BODY_BYTES - 1)], id="a body that hardly goes on"
+        ),
     ],
 )
 def test_half_a_request_is_not_waited_for(sent: list[bytes]) -> None:

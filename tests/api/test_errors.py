@@ -2,7 +2,7 @@ import logging
 
 import pytest
 
-from ganger.api.bodies import LIMIT, MOST_OF_YAML
+from ganger.api.bodies import MAX_BODY_BYTES, MAX_YAML_VALUES
 from ganger.store.errors import StoreLocked
 from support.objects.build import node, pod
 from support.running.api_world import BOOK, CORE, NODES, PODS, Api
@@ -128,7 +128,7 @@ def test_an_answer_to_a_wrong_method_names_the_right_ones(api: Api) -> None:
         ),
         pytest.param(
             "application/yaml",
-            b"a: [" + b"[]," * MOST_OF_YAML + b"]",
+            b"a: [" + b"[]," * MAX_YAML_VALUES + b"]",
             (
                 400,
                 "BadRequest",
@@ -141,7 +141,7 @@ def test_an_answer_to_a_wrong_method_names_the_right_ones(api: Api) -> None:
         ),
         pytest.param(
             "application/json",
-            b" " * (LIMIT + 1),
+            b" " * (MAX_BODY_BYTES + 1),
             (413, "RequestEntityTooLarge", "Request entity too large: limit is 3145728"),
             id="too large",
         ),
@@ -164,7 +164,7 @@ def test_malformed_yaml_names_line_and_column(api: Api) -> None:
 
 
 def test_a_body_of_unknown_length_is_too_large_as_well(api: Api) -> None:
-    chunks = iter([b" " * LIMIT, b" "])
+    chunks = iter([b" " * MAX_BODY_BYTES, b" "])
     reply = api.refused("POST", NODES, content=chunks, headers={"Content-Type": "application/json"})
     assert reply[:2] == (413, "RequestEntityTooLarge")
 

@@ -26,10 +26,10 @@ def test_the_log_comes_in_pieces_and_keeps_its_slot_meanwhile(
     api_on_both: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     api = api_on_both
-    monkeypatch.setattr(export, "PIECE_BYTES", 1)
+    monkeypatch.setattr(export, "CHUNK_BYTES", 1)
     api.post(PODS, pod("a"), pod("b"), pod("c"))
     export_log(api.served.cluster.log, expected := io.BytesIO())
-    api.app.state.slots.exports = Slots(made=1, waiting=0)
+    api.app.state.required_slots.exports = Slots(made=1, waiting=0)
     pieces: list[bytes] = []
     meanwhile: list[int] = []
 
@@ -51,7 +51,7 @@ def test_the_log_comes_in_pieces_and_keeps_its_slot_meanwhile(
 @pytest.mark.parametrize("client", ["leaves", "stops reading"])
 def test_a_lost_client_frees_its_slot(api: Api, monkeypatch: pytest.MonkeyPatch, client: str) -> None:
     api.post(PODS, pod("a"))
-    api.app.state.slots.exports = Slots(made=1, waiting=0)
+    api.app.state.required_slots.exports = Slots(made=1, waiting=0)
 
     async def ask() -> None:
         has_left = asyncio.Event()

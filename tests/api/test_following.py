@@ -8,7 +8,7 @@ import pytest
 from sqlalchemy import make_url
 
 from ganger.api.clusters import Clusters
-from ganger.api.log_stream import Tail, follow
+from ganger.api.log_stream import Tail, stream_sse_events
 from ganger.replay.exporting.log_window import beginning_at
 from ganger.store.engine import Store, open_store
 from ganger.store.files.archive import export_log
@@ -37,15 +37,15 @@ def test_a_follower_sees_what_is_there_then_what_comes(store: Store) -> None:
 
     async def run() -> None:
         cluster.apply([node("n1"), node("n2")])
-        frames = follow(cluster.log, served.tail, 0)
-        resumed = follow(cluster.log, served.tail, 1)
+        frames = stream_sse_events(cluster.log, served.tail, 0)
+        resumed = stream_sse_events(cluster.log, served.tail, 1)
         assert await _ids(frames, 2) == [1, 2]
         assert await _ids(resumed, 1) == [2]
         waiting = [asyncio.ensure_future(_ids(each, 1)) for each in (frames, resumed)]
         await asyncio.to_thread(cluster.apply, [node("n3")])
         assert await asyncio.gather(*waiting) == [[3], [3]]
         ending = asyncio.ensure_future(anext(frames, None))
-        await asyncio.to_thread(clusters.end_following)
+        await asyncio.to_thread(clusters.end_watches)
         assert await asyncio.wait_for(ending, 30) is None
 
     asyncio.run(run())
@@ -61,7 +61,7 @@ def test_a_follower_of_subjects_gets_each_of_their_events_once(
         cluster.apply([each])
 
     async def run() -> None:
-        frames = follow(cluster.log, tail, 0, ["Node/n", "Pod/default/a", "PodGroup/default/g"])
+        frames = stream_sse_events(cluster.log, tail, 0, ["Node/n", "Pod/default/a", "PodGroup/default/g"])
         assert await _ids(frames, 4) == [1, 2, 3, 5]
         coming = asyncio.ensure_future(_ids(frames, 1))
         for later in (pod("other"), pod("c", group="g")):
@@ -83,7 +83,7 @@ def test_a_page_of_the_log_is_narrowed_to_subjects(api: Api) -> None:
 def test_the_pages_of_some_types_have_each_of_their_events_once(
     api_on_both: Api, monkeypatch: pytest.MonkeyPatch, subjects: tuple[str, ...], types: tuple[str, ...]
 ) -> None:
-    monkeypatch.setattr("ganger.api.log_stream.SEARCHED_AT_ONCE", 3)
+    monkeypatch.setattr("ganger.api.log_stream.TYPE_SCAN_RANGE", 3)
     members = [pod(name, group="g") for name in "abc"]
     for each in (node("x"), group("g", min_count=9), *members, pod("d"), node("y"), group("h"), pod("e")):
         api_on_both.served.cluster.apply([each])
@@ -106,7 +106,7 @@ def test_a_follower_of_a_type_gets_only_its_events(api: Api) -> None:
     api.post(NODES, node("a"))
 
     async def run() -> None:
-        frames = follow(cluster.log, api.served.tail, 0, types=["NodeAdded"])
+        frames = stream_sse_events(cluster.log, api.served.tail, 0, types=["NodeAdded"])
         assert await _ids(frames, 1) == [1]
         coming = asyncio.ensure_future(_ids(frames, 1))
         for later in (pod("other"), node("b")):
@@ -130,7 +130,7 @@ def test_a_quiet_log_shows_that_it_is_alive(sqlite_store: Store, monkeypatch: py
     served = clusters.open("default")
 
     async def first() -> bytes:
-        return await anext(follow(served.cluster.log, served.tail, 0))
+        return await anext(stream_sse_events(served.cluster.log, served.tail, 0))
 
     assert asyncio.run(first()).startswith(b":")
     clusters.close()
@@ -152,7 +152,7 @@ def test_a_follower_goes_on_after_an_outage(
     async def run(admin: psycopg.Connection) -> None:
         for name in "abc":  # as often as it takes until the writer has all connections that it needs
             elsewhere.apply([node(name)])
-        frames = follow(clusters.open("default").cluster.log, clusters.open("default").tail, 0)
+        frames = stream_sse_events(clusters.open("default").cluster.log, clusters.open("default").tail, 0)
         assert await _ids(frames, 3) == [1, 2, 3]
         coming = asyncio.ensure_future(_ids(frames, 1))
         await asyncio.to_thread(wait_for, lambda: serving.change_feed.position("default") == 3)
@@ -178,7 +178,7 @@ def test_an_event_is_sent_as_it_is_stored(api: Api) -> None:
     log, tail = api.served.cluster.log, Tail(api.clusters.store, "default")
 
     async def first() -> bytes:
-        return await anext(follow(log, tail, 0))
+        return await anext(stream_sse_events(log, tail, 0))
 
     (event,) = log.read()
     expected = b'id: 1\ndata: {"hash":"%b","event":%b}\n\n'
@@ -218,7 +218,7 @@ def test_a_window_of_a_log_is_read_from_where_it_begins(api: Api) -> None:
 
     async def first() -> bytes:
         async with asyncio.timeout(9):
-            return await anext(follow(served.cluster.log, served.tail, 0))
+            return await anext(stream_sse_events(served.cluster.log, served.tail, 0))
 
     page = api.get(f"/clusters/w{BOOK}/log?limit=1")
     rest = api.get(f"/clusters/w{BOOK}/log?after={page['next']}")

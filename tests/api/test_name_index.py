@@ -4,7 +4,7 @@ import tracemalloc
 
 import pytest
 
-from ganger.api.tenants.names import WORDS_AN_EVENT, WORDS_AT_ONCE, LimitedWords, NameIndex
+from ganger.api.tenants.names import WORD_BURST, WORDS_PER_EVENT, BoundedWordSet, NameIndex
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
 from support.objects.build import node, pod
@@ -14,9 +14,9 @@ from support.running.advising import Advising, refused
 def _entries(index: NameIndex, name: str) -> list[bool]:
     return [
         index.is_namespace(f"{name}-team"),
-        bool(index.namespaces_with(name)),
-        bool(index.namespaces_told(f"{name}-said")),
-        bool(index.namespaces_told(f"{name}-said", alone=True)),
+        bool(index.namespaces_using(name)),
+        bool(index.namespaces_with_mention(f"{name}-said")),
+        bool(index.namespaces_with_mention(f"{name}-said", alone=True)),
     ]
 
 
@@ -24,11 +24,11 @@ def test_pruned_names_stay_until_the_next_prune(sqlite_store: Store) -> None:
     gone, stays = (refused(pod(name, namespace=f"{name}-team"), f"{name}-said") for name in ("gone", "stays"))
     record = Advising(sqlite_store, gone, stays)
     record.write([{"type": "DELETED", "object": gone}])
-    index = NameIndex().caught_up(record.cluster.log)
+    index = NameIndex().catch_up(record.cluster.log)
     for number, is_kept in enumerate([True, False, False]):
         record.see(node(f"n{number}"))
         prune(record.cluster, record.cluster.position)
-        index.caught_up(record.cluster.log)
+        index.catch_up(record.cluster.log)
         assert set(_entries(index, "gone")) == {is_kept}
         assert all(_entries(index, "stays"))
 
@@ -37,29 +37,29 @@ def test_pruned_names_stay_until_the_next_prune(sqlite_store: Store) -> None:
 def test_huge_texts_take_little_memory_and_only_the_share_of_their_namespace(
     sqlite_store: Store, monkeypatch: pytest.MonkeyPatch, separator: str
 ) -> None:
-    monkeypatch.setattr("ganger.api.tenants.names.WORDS_AT_ONCE", 100)
+    monkeypatch.setattr("ganger.api.tenants.names.WORD_BURST", 100)
     texts = [separator.join(f"w{part}x{number}" for number in range(10_000)) for part in range(3)]
     huge = [
         refused(pod("huge", annotations={"ganger.dev/run-seconds": text.upper()}), text) for text in texts
     ]
     record = Advising(sqlite_store, *huge, pod("later"), pod("p", namespace="other", labels={"app": "web"}))
-    NameIndex().caught_up(record.cluster.log)  # fills the caches of the store
+    NameIndex().catch_up(record.cluster.log)  # fills the caches of the store
 
     tracemalloc.start()
-    index = NameIndex().caught_up(record.cluster.log)
+    index = NameIndex().catch_up(record.cluster.log)
     size, _ = tracemalloc.get_traced_memory()
     tracemalloc.stop()
 
     assert size < sum(map(len, texts)) / 2
-    assert index.namespaces_told(texts[-1].split()[-1]) == ["default"]
-    assert (index.namespaces_with("later"), index.namespaces_with("web")) == (["default"], ["other"])
+    assert index.namespaces_with_mention(texts[-1].split()[-1]) == ["default"]
+    assert (index.namespaces_using("later"), index.namespaces_using("web")) == (["default"], ["other"])
 
 
 def test_any_word_may_be_a_dropped_one_until_its_event_is_forgotten() -> None:
-    words, many = LimitedWords(), list(map(str, range(WORDS_AT_ONCE + 100)))
+    words, many = BoundedWordSet(), list(map(str, range(WORD_BURST + 100)))
     for position in (1, 2):
         words.add(many, position)
-    assert sum(map(words.has, many)) == WORDS_AT_ONCE + WORDS_AN_EVENT
+    assert sum(map(words.has, many)) == WORD_BURST + WORDS_PER_EVENT
     for position, may_have in ((2, True), (3, False)):
         words.forget_before(position)
         assert words.may_have(many[-1]) is may_have

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from starlette.types import Receive, Scope, Send
 
-from ganger.api.kubernetes.shortcut import Shortcut
+from ganger.api.kubernetes.fast_path import FastPath
 from support.objects.build import group, node, pod
 from support.running.api_world import CORE, GROUPS, NODES, PODS, Api
 
@@ -95,4 +95,4 @@ def test_what_takes_the_short_way(api: Api, method: str, path: str, short: bool)
         "headers": [],
         "app": api.app,
     }
-    assert (Shortcut(routes)._answer(scope) is not None) is short
+    assert (FastPath(routes)._find_handler(scope) is not None) is short

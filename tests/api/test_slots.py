@@ -13,8 +13,8 @@ from fastapi.testclient import TestClient
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.api.access import ACCESS, UNRESTRICTED
-from ganger.api.concurrency_limits import Slots, has_left
+from ganger.api.access import ACCESS_KEY, UNRESTRICTED
+from ganger.api.concurrency_limits import Slots, has_disconnected
 from ganger.api.errors import TooManyRequests
 from ganger.api.routers import objects
 from ganger.api.routers import replay as replay_route
@@ -64,14 +64,14 @@ def test_without_a_slot_nothing_that_takes_long_is_answered_and_all_else_is(api:
     api.post(NODES, node("n"))
     api.post(GROUPS, group("g", min_count=1))
     api.post(PODS, pod("p"))
-    api.app.state.slots.questions = Slots(made=0, waiting=0)
+    api.app.state.required_slots.questions = Slots(made=0, waiting=0)
     for method, path in LONG:
         reply = api.client.request(method, path)
         assert (reply.status_code, reply.headers.get("retry-after")) == (429, "2"), path
         assert "try again later" in reply.text
     assert {path: api.client.get(path).status_code for path in SHORT} == dict.fromkeys(SHORT, 200)
     api.post(PODS, pod("q"))
-    api.app.state.slots.questions = Slots(made=1, waiting=0)
+    api.app.state.required_slots.questions = Slots(made=1, waiting=0)
     assert {path: api.client.request(*path).status_code for path in LONG} == dict.fromkeys(LONG, 200)
 
 
@@ -88,7 +88,7 @@ def test_who_finds_no_slot_is_told_while_others_are_answered(
         return replay(*words, **named)
 
     monkeypatch.setattr(replay_route, "replay", slowly)
-    api.app.state.slots.questions = Slots(made=1, waiting=0)
+    api.app.state.required_slots.questions = Slots(made=1, waiting=0)
     codes: list[int] = []
     first = Thread(target=lambda: codes.append(api.client.post(f"{BOOK}/replay").status_code))
     first.start()
@@ -134,10 +134,10 @@ def test_the_slow_questions_of_one_reader_leave_a_slot_for_another(
 
 
 def test_long_lists_have_slots_of_their_own(api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(objects, "MANY", 2)
+    monkeypatch.setattr(objects, "LARGE_LIST_SIZE", 2)
     api.post(NODES, node("n1"), node("n2"), node("n3"))
     api.post(PODS, pod("p"))
-    api.app.state.slots.lists = Slots(made=0, waiting=0)
+    api.app.state.required_slots.lists = Slots(made=0, waiting=0)
     long = [
         NODES,
         f"{NODES}?limit=3",
@@ -184,7 +184,7 @@ class Client:
         self.leaves = asyncio.Event()
         self.answered = False
         self.request = Request(
-            {"type": "http", "client": (str(reader), 1), ACCESS: UNRESTRICTED}, self._receive
+            {"type": "http", "client": (str(reader), 1), ACCESS_KEY: UNRESTRICTED}, self._receive
         )
         self.task = asyncio.ensure_future(self._ask(slots))
 
@@ -193,7 +193,7 @@ class Client:
         return {"type": "http.disconnect"}
 
     async def _ask(self, slots: Slots) -> None:
-        async with slots.taken(self.request):
+        async with slots.acquire(self.request):
             self.answered = True
             await self.ends.wait()
             self.answered = False
@@ -229,7 +229,7 @@ def test_slots_are_never_overtaken_nor_lost(
                 (client.ends if move == "ends" else client.leaves).set()
                 await _settled()
                 if move == "leaves":
-                    assert has_left(client.request)
+                    assert has_disconnected(client.request)
                     assert was_answered or isinstance(client.task.exception(), BadRequest)
             there = [each for each in clients if not each.task.done()]
             assert [each.answered for each in there] == [place < answered for place in range(len(there))]

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from ganger.api.pages.links import path_of
+from ganger.api.pages.links import object_path
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.sources.reading.files import Tally, opened_source
@@ -95,7 +95,7 @@ def test_changes_of_an_observed_cluster_can_be_tried(api: Api, name: str, past: 
         follow(cluster, api.clock, [source])
     pages: list[str] = []
     for entity in cluster.state.queue.entities.values():
-        path = path_of(kind_named(entity.kind), entity.key)
+        path = object_path(kind_named(entity.kind), entity.key)
         pages += _tried(api, f"/ui{path}?at={cluster.position if past else ''}").values()
     assert pages
     for text in pages:

@@ -10,7 +10,7 @@ import pytest
 from starlette.requests import Request
 
 from ganger.api.access import PathRight, Right
-from ganger.api.auth.rules import QUESTIONS_BY_POST, READER_PATHS, access_rules
+from ganger.api.auth.rules import READ_ONLY_POSTS, READER_PATHS, access_rules
 from ganger.domain.kube.kinds import KINDS
 from support.api_servers.recorder_resources import RESOURCES
 from support.commands.deployed import grants
@@ -51,7 +51,7 @@ def _rights_to_read() -> Iterator[Right]:
     for (route, rule), kind, query in product(access_rules().items(), KINDS, (b"", b"watch=true")):
         method, path = route.split()
         is_for_kind = "{kind}/{name}" not in path or kind.namespaced == ("{namespace}" in path)
-        if is_for_kind and (method == "GET" or path in QUESTIONS_BY_POST):
+        if is_for_kind and (method == "GET" or path in READ_ONLY_POSTS):
             values = {"kind": kind.plural, "namespace": "team-a", "name": "trainer"}
             given = {name: value for name, value in values.items() if f"{{{name}}}" in path}
             yield from rule(Request({"type": "http", "path_params": given, "query_string": query}))

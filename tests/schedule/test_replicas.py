@@ -5,7 +5,7 @@ from itertools import count
 
 import pytest
 
-from ganger.api.monitoring.metrics_port import why_not_ready
+from ganger.api.monitoring.metrics_port import recorder_readiness_problems
 from ganger.domain.errors import Forbidden
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.policy import GpuPolicy
@@ -72,7 +72,7 @@ def test_the_other_replica_waits_and_binds_what_the_first_has_committed(world, p
         first.until(lambda _: world.server.bindings)
         with world.running(postgres_url) as second:
             second.until(lambda _: second.stands_by())
-            assert why_not_ready(second.follower.progress.figures(), time.monotonic()) == []
+            assert recorder_readiness_problems(second.follower.progress.figures(), time.monotonic()) == []
             first.follower.stop()
             first.task.result()
             world.server.takes_bindings = True

@@ -9,7 +9,7 @@ from prometheus_client.parser import text_string_to_metric_families
 from starlette.testclient import TestClient
 
 from ganger.api.monitoring.metrics_port import metrics_app
-from ganger.api.monitoring.scheduler_metrics import metrics_of
+from ganger.api.monitoring.scheduler_metrics import create_scheduler_metrics
 from ganger.domain.describing.kube_events import NOTE_BYTES, PREEMPTED, SCHEDULED
 from ganger.domain.kube.messages import HELD_ROOM_MESSAGE, RELEASED_MESSAGE
 from ganger.domain.kube.policy import GpuPolicy
@@ -436,7 +436,7 @@ def test_a_long_message_leaves_room_for_the_cause():
 def _under_gpu(world, **settings):
     """Returns what reads a metric by its name and its labels, but for the cluster."""
     world.commit([SchedulerConfigured(gpu=GpuPolicy(**settings))])
-    registry = metrics_of(world.figures).registry
+    registry = create_scheduler_metrics(world.figures).registry
 
     def measured(name, **labels):
         world.cluster.clock.advance_to(world.now)

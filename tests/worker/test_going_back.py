@@ -75,11 +75,11 @@ def test_a_watch_expires_and_the_next_one_follows_the_new_log(store: Store, loca
         until = asyncio.get_running_loop().time() + 30
         with backed_up(location) as restore:
             cluster.apply([node("lost-1"), node("lost-2")])
-            old = clusters.open("default").broadcast.follow(0, 30, until)
+            old = clusters.open("default").broadcast.follow_changes(0, 30, until)
             assert (await anext(old)).position == 2
             restore()
         cluster.apply([node("new")])
-        new = clusters.open("default").broadcast.follow(0, 30, until)
+        new = clusters.open("default").broadcast.follow_changes(0, 30, until)
         with pytest.raises(Expired, match="went back"):
             await anext(old)
         assert [each.key for each in (await anext(new)).changes] == ["new"]

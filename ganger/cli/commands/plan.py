@@ -252,11 +252,11 @@ def _unchanged(load: "Load", own: "SchedulerConfigured | None", *, has_own_nodes
 
 
 def _draw(plan: "Plan", goal: "Goal | None", chart: Path) -> None:
-    from ganger.api.pages.plan_chart import plan_chart
+    from ganger.api.pages.plan_chart import render_plan_chart
     from ganger.cli.whole_files import whole_or_not_at_all
 
     with whole_or_not_at_all(chart) as part:
-        part.write_text(plan_chart(plan, goal), encoding="utf-8")
+        part.write_text(render_plan_chart(plan, goal), encoding="utf-8")
 
 
 def _refuse_together(one: dict[str, object], others: dict[str, object]) -> None:

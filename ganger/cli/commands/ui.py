@@ -49,8 +49,8 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
         raise click.UsageError("-n is for a running cluster, not for a file or a store")
     if observed is None:
         _check_store(settings)
-    from ganger.api.listening import url_of
-    from ganger.api.server import open_endpoint, serve, serve_saved
+    from ganger.api.listening import listener_url
+    from ganger.api.server import open_endpoint, serve, serve_saved_cluster
     from ganger.cli.observing import open_observed
     from ganger.cli.recording import recording, serve_until
 
@@ -67,7 +67,9 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
         ):
             recorder, once = None, replace(observed, namespace=next(iter(namespaces), None))
             run = partial(
-                serve_saved, opened.enter_context(open_observed(once, settings.declarations)), endpoint
+                serve_saved_cluster,
+                opened.enter_context(open_observed(once, settings.declarations)),
+                endpoint,
             )
             if not observed.files:
                 note("the Pods cannot be watched, so the page stays at this moment")
@@ -83,7 +85,7 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
                     ending.wait()
                     return
                 time.sleep(0.05)
-        url = f"{url_of(endpoint.listener)}/ui"
+        url = f"{listener_url(endpoint.listener)}/ui"
         print(url, flush=True)
         if not no_browser:
             Thread(target=_browse, args=(url,), daemon=True).start()  # some browsers return only at their end

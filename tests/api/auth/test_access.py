@@ -14,7 +14,7 @@ from starlette.types import Message
 
 from ganger.api.app import create_app
 from ganger.api.auth.guard import RECHECK_US
-from ganger.api.auth.rules import OPEN_PATHS, QUESTIONS_BY_POST, access_rules
+from ganger.api.auth.rules import OPEN_PATHS, READ_ONLY_POSTS, access_rules
 from ganger.store.errors import StoreError
 from support.objects.build import node, pod
 from support.running.api_world import BOOK, NODES, PODS, Api
@@ -112,7 +112,7 @@ def test_read_only_refuses_every_change(api: Api, tmp_path: Path, by: str) -> No
     for method, path in _guarded_routes(api):
         if method != "GET":
             code = api.client.request(method, _filled(path), json={}).status_code
-            assert code == (200 if path in QUESTIONS_BY_POST else 403), path
+            assert code == (200 if path in READ_ONLY_POSTS else 403), path
     assert api.refused("POST", f"{BOOK}/whatif", json={"save": "fork"})[0] == 403
 
 

@@ -5,7 +5,7 @@ import pytest
 from fastapi.responses import PlainTextResponse
 from fastapi.testclient import TestClient
 
-from ganger.api.cross_site import CrossSite
+from ganger.api.cross_site import CrossSiteGuard
 from support.objects.build import pod
 from support.running.api_world import BOOK, PODS, Api, status_of
 
@@ -22,7 +22,7 @@ OTHER_SITE = (403, "Forbidden", "requests by web pages of other sites are refuse
     ],
 )
 def test_names_by_which_a_server_is_reached(hosts: str) -> None:
-    client = TestClient(CrossSite(PlainTextResponse("ok"), ["ganger.EXAMPLE.com", "ganger"]))
+    client = TestClient(CrossSiteGuard(PlainTextResponse("ok"), ["ganger.EXAMPLE.com", "ganger"]))
     answers = {host: client.get("/", headers={"Host": host}).text for host in hosts.split()}
     assert answers == dict.fromkeys(answers, "ok")
 

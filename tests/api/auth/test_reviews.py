@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 
 from ganger.api.access import AccessPolicy
-from ganger.api.auth.reviews import ACCESS_REVIEWS, KEEP_US, TOKEN_REVIEWS, RecentAnswers, Reviews
-from ganger.api.auth.securing import open_policy
+from ganger.api.auth.policy_setup import open_access_policy
+from ganger.api.auth.reviews import ACCESS_REVIEWS, CACHE_TTL_US, TOKEN_REVIEWS, KubernetesAuthority, TtlCache
 from ganger.api.auth.server_options import ServerOptions
 from ganger.sources.api_server.errors import ClusterError
 from ganger.sources.api_server.opening import find_access
@@ -32,7 +32,7 @@ def kubernetes(api: Api, tmp_path: Path) -> Iterator[ScriptedApiServer]:
         server.answer(TOKEN_REVIEWS, _status(authenticated=True, user={"username": "ada", **ADA}))
         server.answer(ACCESS_REVIEWS, _status(allowed=True))
         access = find_access(kubeconfig=write_kubeconfig(tmp_path, server.url))
-        with closing(Reviews(access, "default", api.clock.now)) as reviews:
+        with closing(KubernetesAuthority(access, "default", api.clock.now)) as reviews:
             api.app.state.policy = AccessPolicy(reviews)
             api.client.headers.update(bearer("ada"))
             yield server
@@ -90,7 +90,7 @@ def test_a_yes_holds_only_for_seconds(
     api.get(PODS)
     kubernetes.answer(review, reply)
     api.get(PODS)
-    api.clock.advance_to(api.clock.now() + KEEP_US)
+    api.clock.advance_to(api.clock.now() + CACHE_TTL_US)
     assert api.refused("GET", PODS)[0] == code
 
 
@@ -109,12 +109,19 @@ def test_all_rights_in_one_kubernetes_open_no_other_cluster(api: Api) -> None:
 def test_a_server_which_may_not_review_names_the_role(api: Api, kubernetes: ScriptedApiServer) -> None:
     kubernetes.forbid("subjectaccessreviews")
     with pytest.raises(ClusterError, match="system:auth-delegator"):
-        api.app.state.policy.authority.check()
+        api.app.state.policy.authority.check_reviews_allowed()
 
 
 def test_only_the_newest_answers_are_kept() -> None:
-    recent, numbers = RecentAnswers[int](2, 1, lambda: 0), iter(range(9))
-    assert [recent.answer(question, lambda: next(numbers)) for question in "abacba"] == [0, 1, 0, 2, 1, 3]
+    recent, numbers = TtlCache[int](2, 1, lambda: 0), iter(range(9))
+    assert [recent.get_or_compute(question, lambda: next(numbers)) for question in "abacba"] == [
+        0,
+        1,
+        0,
+        2,
+        1,
+        3,
+    ]
 
 
 @pytest.mark.parametrize(("audiences", "code"), [(["ganger"], 200), (["other"], 401), ([], 401)])
@@ -125,7 +132,7 @@ def test_a_token_must_be_for_the_audience(api, kubernetes, tmp_path, audiences, 
     options = ServerOptions(
         host="", port=0, auth="kubernetes", kubeconfig=kubeconfig, token_audiences=("ganger",)
     )
-    with open_policy(options, "default") as api.app.state.policy:
+    with open_access_policy(options, "default") as api.app.state.policy:
         assert api.client.get(PODS).status_code == code
     reviews = [json.loads(each.body)["spec"] for each in kubernetes.requests]
     assert {"token": token_of("ada"), "audiences": ["ganger"]} in reviews

@@ -59,4 +59,4 @@ def test_a_mistake_is_named_without_the_token(tmp_path: Path, entries: str, said
 def test_a_file_that_windows_saved(tmp_path, encoding) -> None:
     text = f"tokens:\r\n- user: ada\r\n  token: {'t' * 16}\r\n  namespaces: [a]\r\n"
     (tmp_path / "tokens").write_bytes(text.encode(encoding))
-    assert TokenFile(tmp_path / "tokens", "default").account_of("t" * 16).user == "ada"
+    assert TokenFile(tmp_path / "tokens", "default").authenticate("t" * 16).user == "ada"

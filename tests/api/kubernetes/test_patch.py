@@ -7,14 +7,14 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from ganger.api.bodies import LIMIT
+from ganger.api.bodies import MAX_BODY_BYTES
 from ganger.api.kubernetes.patches import (
     JSON_PATCH,
+    MAX_OPERATIONS,
     MERGE_PATCH,
-    MOST_OPERATIONS,
     PATCH_TYPES,
     STRATEGIC_MERGE_PATCH,
-    _change,
+    _parse_patch,
 )
 from ganger.domain.errors import BadRequest, Invalid
 from ganger.domain.kube.kinds import NODE
@@ -198,7 +198,7 @@ CONFLICT = (
         ),
         pytest.param(
             JSON_PATCH,
-            [{"op": "add", "path": "/metadata/annotations", "value": {"a": "x" * (LIMIT // 4)}}]
+            [{"op": "add", "path": "/metadata/annotations", "value": {"a": "x" * (MAX_BODY_BYTES // 4)}}]
             + [{"op": "copy", "from": "/metadata/annotations/a", "path": "/metadata/annotations/b"}] * 5,
             (422, "Invalid", REJECTED),
             id="copies that come to too much",
@@ -223,7 +223,7 @@ CONFLICT = (
         ),
         pytest.param(
             JSON_PATCH,
-            [{"op": "remove", "path": "/metadata"}] * (MOST_OPERATIONS + 1),
+            [{"op": "remove", "path": "/metadata"}] * (MAX_OPERATIONS + 1),
             (
                 413,
                 "RequestEntityTooLarge",
@@ -355,7 +355,7 @@ def test_every_malformed_operation_is_refused(bound: Api, op: Any) -> None:
         operation = dict(zip(("path", "from", "value"), members, strict=True)) | {"op": op}
         patch = [{name: value for name, value in operation.items() if value is not ABSENT}]
         with suppress(BadRequest, Invalid):
-            _change(patch, JSON_PATCH, NODE)(current)
+            _parse_patch(patch, JSON_PATCH, NODE)(current)
     assert current == bound.get(f"{NODES}/n")
 
 

@@ -1,6 +1,6 @@
 import pytest
 
-from ganger.api.kubernetes.listing import parse_fields, parse_labels, selects_fields
+from ganger.api.kubernetes.listing import matches_field_selector, parse_field_selector, parse_label_selector
 from ganger.domain.admission.label_selectors import selects
 from ganger.domain.errors import BadRequest
 
@@ -34,7 +34,7 @@ LABELS = {"app": "trainer", "rack": "7", "ganger.dev/queue": "a"}
     ],
 )
 def test_labels(text: str, expected: bool) -> None:
-    assert selects(parse_labels(text), LABELS) is expected
+    assert selects(parse_label_selector(text), LABELS) is expected
 
 
 @pytest.mark.parametrize(
@@ -51,7 +51,7 @@ def test_labels(text: str, expected: bool) -> None:
 )
 def test_labels_that_cannot_be_read(text: str, part: str) -> None:
     with pytest.raises(BadRequest) as refusal:
-        parse_labels(text)
+        parse_label_selector(text)
     assert str(refusal.value).startswith(f'labelSelector: Invalid value: "{text}": ')
     assert part in str(refusal.value)
 
@@ -80,7 +80,7 @@ POD = {
     ],
 )
 def test_fields(text: str, kind: str, manifest: dict[str, object], expected: bool) -> None:
-    assert selects_fields(parse_fields(text, kind), manifest) is expected
+    assert matches_field_selector(parse_field_selector(text, kind), manifest) is expected
 
 
 @pytest.mark.parametrize(
@@ -95,4 +95,4 @@ def test_fields(text: str, kind: str, manifest: dict[str, object], expected: boo
 )
 def test_fields_that_cannot_be_read(text: str, kind: str, message: str) -> None:
     with pytest.raises(BadRequest, match=message):
-        parse_fields(text, kind)
+        parse_field_selector(text, kind)

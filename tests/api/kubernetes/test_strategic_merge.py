@@ -5,7 +5,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.api.kubernetes.strategic_merge import rules_of, strategic_merge
+from ganger.api.kubernetes.strategic_merge import merge_rules_of, strategic_merge
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import NODE, POD, POD_DISRUPTION_BUDGET, POD_GROUP, Kind
 
@@ -173,7 +173,7 @@ MERGES = [
 @pytest.mark.parametrize(("kind", "current", "patch", "expected"), MERGES)
 def test_what_a_patch_makes_of_an_object(kind: Kind, current: Any, patch: Any, expected: Any) -> None:
     before = copy.deepcopy((current, patch))
-    assert strategic_merge(current, patch, rules_of(kind)) == expected
+    assert strategic_merge(current, patch, merge_rules_of(kind)) == expected
     assert (current, patch) == before
 
 
@@ -218,7 +218,7 @@ def test_what_a_patch_makes_of_an_object(kind: Kind, current: Any, patch: Any, e
 def test_what_is_no_patch(patch: Any, said: str) -> None:
     current = {"metadata": {"finalizers": ["x/1"]}, "spec": {"containers": [{"name": "a"}]}}
     with pytest.raises(BadRequest) as refused:
-        strategic_merge(current, patch, rules_of(POD))
+        strategic_merge(current, patch, merge_rules_of(POD))
     assert str(refused.value) == said
 
 
@@ -237,10 +237,10 @@ def test_the_patch_that_kubectl_would_send_leads_to_what_is_wanted(live: Any, wa
     order = [{"name": name} for name in names]
     patch = {"spec": {"containers": wanted + gone, "$setElementOrder/containers": order}}
     current = {"spec": {"containers": live}}
-    assert strategic_merge(current, patch, rules_of(POD)) == {"spec": {"containers": wanted}}
+    assert strategic_merge(current, patch, merge_rules_of(POD)) == {"spec": {"containers": wanted}}
 
 
 @given(live=ITEMS)
 def test_a_patch_with_what_is_there_changes_nothing(live: Any) -> None:
     current = {"spec": {"containers": live}, "metadata": {"finalizers": ["x/1", "y/2"]}}
-    assert strategic_merge(current, current, rules_of(POD)) == current
+    assert strategic_merge(current, current, merge_rules_of(POD)) == current

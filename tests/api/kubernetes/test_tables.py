@@ -126,7 +126,7 @@ def test_pages_of_a_table(full: Api) -> None:
 
 
 def test_a_watch_in_tables(full: Api, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("ganger.api.kubernetes.watch_start.LONGEST_S", 0.0)
+    monkeypatch.setattr("ganger.api.kubernetes.watch_start.DEFAULT_TIMEOUT_S", 0.0)
     text = full.client.get(f"{NODES}?watch=true", headers={"Accept": ACCEPT}).text
     line: dict[str, Any] = json.loads(text)
     assert (line["type"], line["object"]["kind"]) == ("ADDED", "Table")
@@ -134,7 +134,7 @@ def test_a_watch_in_tables(full: Api, monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_a_watch_shows_how_a_group_stands(full: Api, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("ganger.api.kubernetes.watch_start.LONGEST_S", 0.0)
+    monkeypatch.setattr("ganger.api.kubernetes.watch_start.DEFAULT_TIMEOUT_S", 0.0)
     text = full.client.get(f"{GROUPS}?watch=true&resourceVersion=1", headers={"Accept": ACCEPT}).text
     rows = [json.loads(line)["object"]["rows"] for line in text.splitlines()]
     assert {"|".join(row["cells"][:6]) for (row,) in rows} == {"g|Gang|1|1|1|Scheduled"}

@@ -9,10 +9,10 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from ganger.api.clusters import Clusters, Served
-from ganger.api.kubernetes.listing import Selection, list_objects, parse_fields, parse_labels
-from ganger.api.kubernetes.resource import Resource, resources
-from ganger.api.kubernetes.watch_stream import Broadcast, Watch, watch
+from ganger.api.clusters import Clusters, ServedCluster
+from ganger.api.kubernetes.listing import Selection, list_objects, parse_field_selector, parse_label_selector
+from ganger.api.kubernetes.resource import Resource, stored_resources
+from ganger.api.kubernetes.watch_stream import Broadcast, Watch, watch_event_lines
 from ganger.api.log_stream import Tail
 from ganger.domain.kube.kinds import KINDS, POD
 from ganger.domain.log.upcasters import draft_event
@@ -36,7 +36,7 @@ FRESH = "resourceVersionMatch=NotOlderThan"
 @pytest.fixture
 def hasty(api: Api, monkeypatch: pytest.MonkeyPatch) -> Api:
     """A watch ends here as soon as it has told all there is."""
-    monkeypatch.setattr("ganger.api.kubernetes.watch_start.LONGEST_S", 0.0)
+    monkeypatch.setattr("ganger.api.kubernetes.watch_start.DEFAULT_TIMEOUT_S", 0.0)
     return api
 
 
@@ -263,7 +263,7 @@ def test_a_cluster_that_is_not_there_cannot_be_watched(hasty: Api) -> None:
     assert hasty.refused("GET", f"/clusters/absent{NODES}?watch=true")[0] == 404
 
 
-NODE = next(resource for resource in resources() if resource.kind.name == "Node")
+NODE = next(resource for resource in stored_resources() if resource.kind.name == "Node")
 ALL_NODES = Watch(resource=NODE, selection=Selection(NODE.kind), bookmarks=False, timeout_s=60.0)
 
 
@@ -272,14 +272,14 @@ class Live:
 
     def __init__(self, store: Store) -> None:
         self.clusters = Clusters(store, "default", clock=SystemClock, work=False)
-        self.served: Served = self.clusters.open("default")
+        self.served: ServedCluster = self.clusters.open("default")
         self.broadcast: Broadcast = self.served.broadcast
 
     async def add(self, *names: str) -> None:
         await asyncio.to_thread(self.served.cluster.apply, [node(name) for name in names])
 
     def watch(self, position: int) -> AsyncIterator[bytes]:
-        return watch(self.broadcast, ALL_NODES, position)
+        return watch_event_lines(self.broadcast, ALL_NODES, position)
 
 
 async def _names(lines: AsyncIterator[bytes], count: int) -> str:
@@ -306,7 +306,7 @@ def test_all_who_watch_hear_of_what_comes(live: Live) -> None:
         await live.add("c")
         assert await asyncio.gather(*waiting) == ["c", "c"]
         ending = asyncio.ensure_future(anext(first, None))
-        await asyncio.to_thread(live.clusters.end_following)
+        await asyncio.to_thread(live.clusters.end_watches)
         assert await asyncio.wait_for(ending, 30) is None
         assert await anext(second, None) is None
         assert live.broadcast._changes is None
@@ -383,7 +383,7 @@ def test_a_watch_loses_nothing_while_the_store_cannot_be_read(
 def narrow(monkeypatch: pytest.MonkeyPatch) -> None:
     """Pages of two events, and no more than two changes kept."""
     monkeypatch.setattr("ganger.api.kubernetes.watch_stream.PAGE", 2)
-    monkeypatch.setattr("ganger.api.kubernetes.watch_stream.KEPT", 2)
+    monkeypatch.setattr("ganger.api.kubernetes.watch_stream.BUFFERED_CHANGES", 2)
 
 
 @pytest.mark.usefixtures("narrow")
@@ -406,7 +406,7 @@ def test_who_is_slow_misses_nothing_and_holds_up_nobody(live: Live) -> None:
 
 @pytest.mark.usefixtures("narrow")
 def test_who_is_too_far_behind_is_told_to_list_again(live: Live, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("ganger.api.kubernetes.watch_stream.MOST_BEHIND", 0)
+    monkeypatch.setattr("ganger.api.kubernetes.watch_stream.MAX_LAGGING_CLIENTS", 0)
 
     async def run() -> None:
         await live.add(*"abcdefgh")
@@ -463,10 +463,10 @@ LATE = 10**18
 SELECTIONS = [
     *(Selection(kind) for kind in KINDS),
     Selection(POD, namespace="default"),
-    Selection(POD, labels=parse_labels("app=x")),
-    Selection(POD, fields=parse_fields("spec.nodeName=", "Pod")),
-    Selection(POD, fields=parse_fields("status.phase=Running", "Pod")),
-    Selection(NODE.kind, fields=parse_fields("spec.unschedulable=true", "Node")),
+    Selection(POD, labels=parse_label_selector("app=x")),
+    Selection(POD, fields=parse_field_selector("spec.nodeName=", "Pod")),
+    Selection(POD, fields=parse_field_selector("status.phase=Running", "Pod")),
+    Selection(NODE.kind, fields=parse_field_selector("spec.unschedulable=true", "Node")),
 ]
 
 
@@ -487,7 +487,7 @@ def test_a_list_and_then_a_watch_end_where_a_later_list_does(
         asked = Watch(resource=resource, selection=selection, bookmarks=True, timeout_s=0.0)
         seen, position = _objects(cluster, selection, before), begin
         while position < end:
-            for line in asyncio.run(_all(watch(broadcast, asked, position))):
+            for line in asyncio.run(_all(watch_event_lines(broadcast, asked, position))):
                 position = _take(seen, line)
         assert {key: _by_events(now, each) for key, each in seen.items()} == {
             key: _by_events(now, each) for key, each in _objects(cluster, selection, now).items()

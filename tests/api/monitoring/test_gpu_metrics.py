@@ -90,7 +90,7 @@ def test_after_events_that_are_not_read_the_gpus_are_right_and_waits_count_on(bu
     if cause == "pruned":
         prune(cluster, cluster.position)
     else:
-        monkeypatch.setattr(gpu_metrics, "_MOST_EVENTS", 3)
+        monkeypatch.setattr(gpu_metrics, "_MAX_NEW_EVENTS", 3)
     assert _scrape(busy.client) == (LATER, waits)
     monkeypatch.undo()
     cluster.apply([pod("next")])

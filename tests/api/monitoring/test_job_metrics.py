@@ -77,13 +77,13 @@ def test_a_reader_gets_the_namespaces_that_it_does_not_see_as_one_sum(recorded):
 
         user, clusters = "prometheus", ("default",)
 
-        def has(self, right):
+        def has_right(self, right):
             return getattr(right, "namespace", "own") == "own"
 
-        def opens(self, cluster):
+        def can_access_cluster(self, cluster):
             return cluster in self.clusters
 
-        def account_of(self, token):
+        def authenticate(self, token):
             return self
 
     recorded.app.state.policy = AccessPolicy(reader := Reader())
@@ -168,7 +168,7 @@ def test_a_check_sleeps_only_while_other_threads_work(others_s, sleeps, monkeypa
     priority = low_priority.LowPriority()
     for _ in range(10):
         clock.now, clock.others = clock.now + 0.0015, clock.others + others_s
-        priority.give_way()
+        priority.yield_cpu()
     assert len(clock.slept) == sleeps
 
 

@@ -11,8 +11,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.api.pages import job_list, quota, story
-from ganger.api.pages.paging import page_of
-from ganger.api.pages.routes import MEMBERS
+from ganger.api.pages.paging import paginate
+from ganger.api.pages.routes import MEMBERS_PER_PAGE
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.report.projection import Unfinished, projection_of
 from ganger.sources.reading.files import Tally, opened_source
@@ -96,11 +96,11 @@ def _on_all_pages(api: Api, path: str, pattern: str) -> list[str]:
 def test_the_links_of_a_pager_reach_each_item_once(total: int, step: int, after: int) -> None:
     items, seen, begin = range(total), [], 0
     while begin is not None:
-        shown, pages = page_of(items, begin, step)
+        shown, pages = paginate(items, begin, step)
         seen += shown
         begin = dict(pages.moves).get("next")
     assert seen == list(items)
-    shown, pages = page_of(items, after, step)
+    shown, pages = paginate(items, after, step)
     assert list(shown) == list(range(pages.after, pages.until))
     assert bool(shown) is bool(total)
     assert all(0 <= target < total and target != pages.after for _, target in pages.moves)
@@ -119,9 +119,9 @@ def test_a_chart_of_pods_says_that_it_lacks_the_queue(backlog: Api) -> None:
 
 
 def test_paging_checks_the_jobs_once(backlog: Api, monkeypatch: pytest.MonkeyPatch) -> None:
-    checks, check = [], job_list.seen_overview
-    monkeypatch.setattr(job_list, "JOBS", 3)
-    monkeypatch.setattr(job_list, "seen_overview", lambda *given: checks.append(1) or check(*given))
+    checks, check = [], job_list.visible_unstarted_jobs
+    monkeypatch.setattr(job_list, "JOBS_PER_PAGE", 3)
+    monkeypatch.setattr(job_list, "visible_unstarted_jobs", lambda *given: checks.append(1) or check(*given))
     names = _on_all_pages(backlog, "/ui", r'<td data-of="job"><a [^>]*>([^<]+)')
     assert names == ["train", *(f"sweep-{number + 1}" for number in range(COPIES)), "old"]
     backlog.clock.advance_to(backlog.clock.now() + 30 * SECOND)
@@ -176,7 +176,7 @@ def test_the_totals_of_some_jobs_do_not_claim_to_be_whole(
 
 
 def test_the_lists_of_an_object_come_in_pages(api: Api) -> None:
-    names = [f"p{number:02}" for number in range(MEMBERS + 1)]
+    names = [f"p{number:02}" for number in range(MEMBERS_PER_PAGE + 1)]
     api.served.cluster.apply(
         [node("n", cpu=str(len(names))), *(pod(name, cpu="1", node="n") for name in names)]
     )
@@ -225,11 +225,11 @@ def test_no_page_calls_a_workload_podgroup(backlog: Api) -> None:
 
 
 def test_the_jobs_of_a_queue_come_in_pages(backlog: Api, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(quota, "JOBS", 3)
+    monkeypatch.setattr(quota, "JOBS_PER_PAGE", 3)
     every = _link(_html(backlog, "/ui/quota"), f"All {COPIES + 1} jobs that wait")
     names = _on_all_pages(backlog, every, r">Job n04/([^<]+)")
     assert names == ["train", *(f"sweep-{number + 1}" for number in range(COPIES))]
-    monkeypatch.setattr(quota, "QUEUES", 2)
+    monkeypatch.setattr(quota, "QUEUES_PER_PAGE", 2)
     assert _on_all_pages(backlog, "/ui/quota", r'rowgroup".*?<a [^>]*>([^<]+)') == [
         "n04-org",
         "n04-a",
@@ -283,7 +283,7 @@ def test_a_day_of_kueue_opens_with_its_longest_waits(api: Api, monkeypatch: pyte
     rivals = re.findall(
         pattern := r'<li><a href="[^"]*">(Job [^<]+)</a>(?: <span class="faint">overtook|</li>)', text
     )
-    monkeypatch.setattr(story, "RIVALS", len(rivals) - 1)
+    monkeypatch.setattr(story, "RIVALS_PER_PAGE", len(rivals) - 1)
     assert _on_all_pages(api, links[0], pattern)[: len(rivals)] == rivals
 
 

@@ -4,7 +4,7 @@ from urllib.parse import unquote
 
 import pytest
 
-from ganger.api.pages.find import RESULTS
+from ganger.api.pages.find import MAX_RESULTS
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.worker.cluster import Cluster
 from support.objects.build import group, node, pod
@@ -104,8 +104,8 @@ def test_a_typing_error_gets_similar_names(api: Api) -> None:
 
 
 def test_a_long_list_says_that_it_is_cut(api: Api) -> None:
-    api.served.cluster.apply([node(f"n{number}") for number in range(RESULTS + 1)])
-    assert f"the first {RESULTS}." in _listed(api, "n").text
+    api.served.cluster.apply([node(f"n{number}") for number in range(MAX_RESULTS + 1)])
+    assert f"the first {MAX_RESULTS}." in _listed(api, "n").text
 
 
 def test_a_written_moment_becomes_an_exact_one_on_the_same_page(api: Api) -> None:
@@ -123,7 +123,7 @@ def test_clusters_are_listed_without_opening_them(api_on_both: Api) -> None:
     page = Page(api.client.get("/ui/clusters").text)
     assert "/clusters/staging/ui" in page.links
     assert "staging 1 1 Jan 2026" in page.text
-    assert api.clusters.opened("staging") is None
+    assert api.clusters.get_if_open("staging") is None
     api.post(NODES, node("n"))
     assert _leads_to(api, "/") == "/ui"
 

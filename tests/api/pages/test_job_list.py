@@ -8,7 +8,7 @@ import msgspec
 import pytest
 from prometheus_client.parser import text_string_to_metric_families
 
-from ganger.api.pages.job_list import JOBS, _Row
+from ganger.api.pages.job_list import JOBS_PER_PAGE, _Row
 from ganger.domain.findings.finding import Effect, Stage
 from ganger.domain.findings.shown import ShownFinding
 from ganger.domain.kube.times import SECOND
@@ -149,9 +149,9 @@ def test_the_use_of_one_namespace_is_not_given_as_that_of_the_cluster(api: Api, 
 
 
 def test_a_long_list_goes_on_with_its_filter_and_order(api: Api) -> None:
-    names = [f"p{number:03}" for number in range(JOBS + 1)]
+    names = [f"p{number:03}" for number in range(JOBS_PER_PAGE + 1)]
     api.served.cluster.apply([*(pod(name, cpu="1") for name in names), pod("a", namespace="a")])
     first = _page(api, "/ui?namespace=default&sort=-job")
-    assert f"1 to {JOBS} of {JOBS + 1} jobs" in first.text
+    assert f"1 to {JOBS_PER_PAGE} of {JOBS_PER_PAGE + 1} jobs" in first.text
     (more,) = {link for link in first.links if "after=" in link}
     assert _names(first) + _names(_page(api, more)) == names[::-1]

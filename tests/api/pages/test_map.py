@@ -8,8 +8,8 @@ import pytest
 from starlette.requests import Request
 
 from ganger.api.pages.links import Links
-from ganger.api.pages.node_map import map_values
-from ganger.api.pages.templating import part
+from ganger.api.pages.node_map import map_template_values
+from ganger.api.pages.templating import render_template
 from ganger.domain.kube.times import SECOND
 from ganger.testing.manifests import configuration
 from ganger.why.explaining.map_of_nodes import node_map
@@ -69,8 +69,10 @@ def test_a_large_cluster_is_folded_and_small(per_rack: int, opened: int, drawn: 
     names = [hashlib.sha256(str(index).encode()).hexdigest()[:17] for index in range(1200)]
     nodes = [node(name, labels={"rack": f"r{index // per_rack}"}) for index, name in enumerate(names)]
     log = MemoryLog(*nodes, pod("p", cpu="9"))
-    values = map_values(node_map(log.state, log.why("Pod/default/p")))
-    text = part("map.html", values | {"error": "", "links": Links(Request({"type": "http"}), None)})
+    values = map_template_values(node_map(log.state, log.why("Pod/default/p")))
+    text = render_template(
+        "map.html", values | {"error": "", "links": Links(Request({"type": "http"}), None)}
+    )
     assert text.partition("<details>")[0].count("/ui/nodes/") == opened
     assert len(set(re.findall(r"/ui/nodes/\w+", text))) == drawn
     assert "1200 too small" in text

@@ -78,7 +78,7 @@ def test_filter_and_order(mixed: Api, query: str, names: str) -> None:
 
 
 def test_the_next_page_keeps_filter_and_order(mixed: Api, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(nodes, "NODES", 2)
+    monkeypatch.setattr(nodes, "NODES_PER_PAGE", 2)
     (later,) = re.findall(
         r'rel="next" href="([^"]+)', mixed.client.get("/ui/nodes?model=H100&sort=-name").text
     )

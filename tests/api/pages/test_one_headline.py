@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.api.pages.words import with_gpus
+from ganger.api.pages.formatting import shorten_gpu_amounts
 from ganger.cli.main import run
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.kinds import POD_GROUP
@@ -37,7 +37,7 @@ def test_all_views_have_one_headline_and_one_list_of_remedies(
 
     assert " ".join(terminal.split()).startswith(told["summary"])
     state_and_summary = told["summary"].partition(f"/{name} ")[2].removeprefix("is ")
-    assert with_gpus(state_and_summary)[1:] in page
+    assert shorten_gpu_amounts(state_and_summary)[1:] in page
     assert len(told["wouldHelp"]) > 1
     words = [each for remedy in told["wouldHelp"] for each in (remedy["change"], *remedy.get("commands", ()))]
     for view in (" ".join(terminal.split()), page):

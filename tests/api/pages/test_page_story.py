@@ -6,8 +6,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.api.pages.bars import BarChart, BarRow, Period
-from ganger.api.pages.words import with_gpus, with_times
+from ganger.api.pages.bars import BarChart, BarPeriod, BarRow
+from ganger.api.pages.formatting import mark_up_times, shorten_gpu_amounts
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from support.objects.build import group, node, pod
@@ -134,16 +134,18 @@ def test_only_a_gang_that_ended_well_is_a_success(
 
 def test_only_whole_gpus_of_one_maker_are_shortened() -> None:
     others = "2 nvidia.com/gpu.shared, 3 nvidia.com/gpumem, 4 amd.com/gpu"
-    assert with_gpus(f"1 nvidia.com/gpu, 11 nvidia.com/gpu. {others}") == f"1 GPU, 11 GPUs. {others}"
+    assert (
+        shorten_gpu_amounts(f"1 nvidia.com/gpu, 11 nvidia.com/gpu. {others}") == f"1 GPU, 11 GPUs. {others}"
+    )
 
 
 def test_a_text_that_only_looks_like_a_time_stays() -> None:
-    assert with_times("at 2026-13-45T00:00:00Z").striptags() == "at 2026-13-45T00:00:00Z"
+    assert mark_up_times("at 2026-13-45T00:00:00Z").striptags() == "at 2026-13-45T00:00:00Z"
 
 
 @given(st.integers(-50, 150), st.none() | st.integers(0, 200), st.integers(0, 100))
 def test_a_bar_can_be_seen_and_stays_on_its_axis(begin: int, length: int | None, end: int) -> None:
-    row = BarRow("job", "", "", [Period("runs", begin, None if length is None else begin + length)])
+    row = BarRow("job", "", "", [BarPeriod("runs", begin, None if length is None else begin + length)])
     for bar in BarChart([row], 0, end).bars(row):
         assert 0 <= bar.left < bar.left + bar.width <= 100.01
 
@@ -166,7 +168,7 @@ def test_the_map_says_that_it_is_later_than_the_attempt(api: Api) -> None:
     api.served.cluster.delete([(POD, "default/holder-0")], grace=0)
     text = _text(api)
     told = api.get(f"{BOOK}/namespaces/default/podgroups/g/why")
-    assert with_gpus(told["findings"][0]["clauses"][0]) in text
+    assert shorten_gpu_amounts(told["findings"][0]["clauses"][0]) in text
     assert told["findings"][0]["clauses"][0].startswith("it needs 4 nodes with 8 nvidia.com/gpu free, 3 have")
     assert f"as of position {api.served.cluster.position}; its last attempt was at position" in text
     assert "There is room for 3." in text

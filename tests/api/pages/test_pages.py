@@ -15,8 +15,8 @@ from starlette.types import Message
 
 from ganger.api.errors import TooManyRequests
 from ganger.api.pages import frame
-from ganger.api.pages.routes import ROWS
-from ganger.api.pages.words import short_time, with_gpus, with_times
+from ganger.api.pages.formatting import format_short_time, mark_up_times, shorten_gpu_amounts
+from ganger.api.pages.routes import ROWS_PER_PAGE
 from ganger.domain.describing.figures import title
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.readable_amounts import readable_quantity
@@ -213,7 +213,13 @@ def _is_on(shown: str, text: str) -> bool:
 
     Its clauses may have lines of their own.
     """
-    forms = [text, title(text), short_time(text), with_times(text).striptags(), with_gpus(text)]
+    forms = [
+        text,
+        title(text),
+        format_short_time(text),
+        mark_up_times(text).striptags(),
+        shorten_gpu_amounts(text),
+    ]
     forms += [text.rpartition("/")[2]] if re.fullmatch(r"\w*PodGroup/[^ /]+/[^ /]+", text) else []
     if re.fullmatch(r"\w+/[^ /]+/[^ /]+", text):  # in the namespace of the question: `Pod dear`
         forms.append(Audience("default").text((Ref.of(text),)))
@@ -394,7 +400,7 @@ def test_an_object_is_found_by_its_name(rejected: Api) -> None:
 
 
 def test_a_long_list_goes_on(api: Api) -> None:
-    names = [f"p{number:03}" for number in range(ROWS + 1)]
+    names = [f"p{number:03}" for number in range(ROWS_PER_PAGE + 1)]
     api.served.cluster.apply([pod(name, cpu="1") for name in names])
     first = _page(api, "/ui/pods")
     (more,) = [link for link in first.links if "after=" in link]
@@ -407,12 +413,12 @@ def test_a_long_list_goes_on(api: Api) -> None:
 
 def test_a_long_history_goes_on(api: Api) -> None:
     api.post(NODES, node("n1", cpu="1"))
-    for number in range(ROWS):
+    for number in range(ROWS_PER_PAGE):
         api.served.cluster.apply([node("n1", cpu=str(number + 2))])
     (more,) = [link for link in _page(api, "/ui/nodes/n1").links if "after=" in link]
     rest = _page(api, more)
-    assert f"/ui/nodes/n1?at={ROWS + 1}" in rest.links
-    assert f"/ui/nodes/n1?at={ROWS}" not in rest.links
+    assert f"/ui/nodes/n1?at={ROWS_PER_PAGE + 1}" in rest.links
+    assert f"/ui/nodes/n1?at={ROWS_PER_PAGE}" not in rest.links
 
 
 @pytest.mark.parametrize(

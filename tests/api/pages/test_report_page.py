@@ -8,7 +8,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.api.pages.report import GROUPS, gpu_chart
+from ganger.api.pages.report import ROWS_PER_PAGE, gpu_chart
 from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.report.gpus_in_time import series_of
@@ -115,8 +115,11 @@ def test_the_table_is_sorted_and_cut_into_pages(busy: Api) -> None:
         return re.findall(r">([\w/]+)</a>", table[0])
 
     assert [names(f"sort={each}") for each in ("p95", "-p95", "gpuHours")] == [["b", "a"], *[["a", "b"]] * 2]
-    first, second = (names(f"by=job&sort=-name&after={each}") for each in (0, GROUPS))
-    assert (len(first), first + second) == (GROUPS, [*(f"b/w{n:02}" for n in range(24, -1, -1)), "a/runs"])
+    first, second = (names(f"by=job&sort=-name&after={each}") for each in (0, ROWS_PER_PAGE))
+    assert (len(first), first + second) == (
+        ROWS_PER_PAGE,
+        [*(f"b/w{n:02}" for n in range(24, -1, -1)), "a/runs"],
+    )
 
 
 @pytest.mark.parametrize(

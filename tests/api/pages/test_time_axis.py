@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.api.pages.time_axis import MOST_TICKS, ticks
+from ganger.api.pages.time_axis import MAX_TICKS, time_ticks
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 
 
@@ -19,12 +19,12 @@ from ganger.domain.kube.times import SECOND, parse_rfc3339
     ],
 )
 def test_labels_are_round_times(end: str, labels: str) -> None:
-    found = ticks(parse_rfc3339("2026-01-14T22:00:00Z"), parse_rfc3339(end))
+    found = time_ticks(parse_rfc3339("2026-01-14T22:00:00Z"), parse_rfc3339(end))
     assert ", ".join(each.label for each in found) == labels
 
 
 @given(st.integers(0, 2 * 10**9 * SECOND), st.integers(2, 20), st.integers(0, 8))
 def test_every_span_has_a_few_ticks_in_order(begin: int, factor: int, power: int) -> None:
-    places = [each.percent for each in ticks(begin, begin + factor * 10**power * SECOND)]
-    assert 2 <= len(places) <= MOST_TICKS
+    places = [each.percent for each in time_ticks(begin, begin + factor * 10**power * SECOND)]
+    assert 2 <= len(places) <= MAX_TICKS
     assert [0, *places, 100] == sorted([0, *set(places), 100])

@@ -5,7 +5,7 @@ import re
 
 import pytest
 
-from ganger.api.tenants.common_words import WORD, is_common
+from ganger.api.tenants.common_words import WORD, is_common_word
 from ganger.sources.reading.files import Tally, opened_source
 from ganger.sources.reading.following import follow
 from support.pages.html_pages import Page
@@ -97,4 +97,4 @@ def test_the_configuration_of_a_webhook_is_only_for_those_who_see_all(api, tmp_p
     ],
 )
 def test_the_fixed_words_of_a_message_are_common(message):
-    assert [word for word in WORD.findall(message) if not is_common(word)] == []
+    assert [word for word in WORD.findall(message) if not is_common_word(word)] == []

@@ -13,10 +13,10 @@ from fastapi.responses import HTMLResponse, JSONResponse, Response, StreamingRes
 from fastapi.testclient import TestClient
 from starlette.types import Receive, Scope, Send
 
-from ganger.api.access import ACCESS, UserAccess
+from ganger.api.access import ACCESS_KEY, UserAccess
 from ganger.api.log_stream import Tail
 from ganger.api.tenants.answers import TenantFilter
-from ganger.api.tenants.common_words import WORD, is_common
+from ganger.api.tenants.common_words import WORD, is_common_word
 from ganger.domain.kube.kinds import kind_named, known_kind
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
@@ -60,7 +60,8 @@ VARIANTS = {
 
 @pytest.fixture(autouse=True)
 def _two_users(api: Api, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("ganger.api.kubernetes.watch_start.LONGEST_S", 0.0)  # a watch ends at the head
+    # A watch ends at the head.
+    monkeypatch.setattr("ganger.api.kubernetes.watch_start.DEFAULT_TIMEOUT_S", 0.0)
     require_tokens(api, tmp_path, ada={"namespaces": ["default"]}, root={"namespaces": ["*"]})
 
 
@@ -527,7 +528,7 @@ def _owned(manifest: Manifest, names: Iterable[str]) -> Manifest:
 def test_names_stay_hidden_when_a_namespace_has_too_many_words(
     api: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("ganger.api.tenants.names.WORDS_AT_ONCE", 100)
+    monkeypatch.setattr("ganger.api.tenants.names.WORD_BURST", 100)
     many = [f"zzjob-{number}" for number in range(300)]
     theirs = _owned(pod("zzholder", cpu="6", node="n1", namespace=THEIRS), many)
     record = Advising(api.served.cluster.log.store, node("n1"), theirs)
@@ -580,7 +581,7 @@ def test_the_recorded_messages_of_schedulers_stay_readable() -> None:
         for each in objects:
             conditions = each.get("status", {}).get("conditions") or ()
             unknown |= {word for one in conditions for word in WORD.findall(one.get("message", ""))} - known
-    assert {word for word in unknown if not is_common(word)} == set()
+    assert {word for word in unknown if not is_common_word(word)} == set()
 
 
 def test_hidden_objects_do_not_use_up_a_search(api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -598,10 +599,10 @@ def test_no_names_are_read_for_a_user_who_sees_all(api: Api) -> None:
 
 
 def _from_a_new_route(api: Api, reply: Response, url: str = "/new") -> httpx2.Response:
-    access = UserAccess(api.app.state.policy.authority.account_of(token_of("ada")))
+    access = UserAccess(api.app.state.policy.authority.authenticate(token_of("ada")))
 
     async def app(scope: Scope, receive: Receive, send: Send) -> None:
-        await TenantFilter(reply)({**scope, "app": api.app, ACCESS: access}, receive, send)
+        await TenantFilter(reply)({**scope, "app": api.app, ACCESS_KEY: access}, receive, send)
 
     theirs = [pod(name, namespace=THEIRS) for name in ("llama", "twin-0")]
     api.served.cluster.apply([*theirs, pod("twin-0"), pod("a", namespace="batch")])

@@ -38,8 +38,8 @@ def import_ganger() -> None:
                 import_module(module.name)
     for name in _IMPORTED_LATER:
         import_module(name)
-    objects.routers()
-    kube_events.routers()
+    objects.object_routers()
+    kube_events.event_routers()
     gc.freeze()
     gc.enable()
 

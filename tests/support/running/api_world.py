@@ -9,7 +9,7 @@ from fastapi.testclient import TestClient
 
 from ganger.api.access import AccessPolicy
 from ganger.api.app import create_app
-from ganger.api.clusters import Clusters, Served
+from ganger.api.clusters import Clusters, ServedCluster
 from ganger.api.concurrency_limits import AllSlots
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
@@ -35,7 +35,7 @@ class Api:
         self.client = TestClient(self.app, base_url="http://localhost", raise_server_exceptions=False)
 
     @property
-    def served(self) -> Served:
+    def served(self) -> ServedCluster:
         """The server's own cluster."""
         return self.clusters.open("default")
 
@@ -65,7 +65,7 @@ def application(clusters: Clusters, name: str = "") -> FastAPI:
     app = _app(name)
     app.state.clusters = clusters
     app.state.policy = AccessPolicy()
-    app.state.slots = AllSlots()
+    app.state.required_slots = AllSlots()
     return app
 
 

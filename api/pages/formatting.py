@@ -1,4 +1,4 @@
-"""Times and resources, as the pages write them. Times are in UTC."""
+"""Formats times and resources for the pages. Times are in UTC."""
 
 import re
 from datetime import UTC, datetime
@@ -22,7 +22,7 @@ _GPU: Final = "nvidia.com/gpu"
 _GPUS = re.compile(rf"\b(\d+) {re.escape(_GPU)}(?![\w-]|\.\w)")
 
 
-def short_time(moment: str, *, seconds: bool = False, year: bool = False) -> str:
+def format_short_time(moment: str, *, seconds: bool = False, year: bool = False) -> str:
     """An RFC 3339 time as `14 Jan 06:43`. A text that is no time stays as it is."""
     try:
         time = datetime.fromisoformat(moment).astimezone(UTC)
@@ -31,39 +31,41 @@ def short_time(moment: str, *, seconds: bool = False, year: bool = False) -> str
     return f"{time.day} {time:%b{' %Y' if year else ''} %H:%M{':%S' if seconds else ''}}"
 
 
-def exact_moment(at: int) -> str:
-    """A time in microseconds, for the address of a page."""
+def format_url_time(at: int) -> str:
+    """Format a time in microseconds for the address of a page."""
     return without_zeros(rfc3339_micro(at))
 
 
-def time_element(moment: str, *, seconds: bool = False, year: bool = False) -> Markup:
-    """`short_time` as an element, which no line breaks and which has the exact time; empty for no time."""
+def html_time_element(moment: str, *, seconds: bool = False, year: bool = False) -> Markup:
+    """`format_short_time` as an element, which no line breaks and which has the exact time; empty for no
+    time.
+    """
     if not moment:
         return Markup()
-    shown = short_time(moment, seconds=seconds, year=year)
+    shown = format_short_time(moment, seconds=seconds, year=year)
     return Markup('<time datetime="{0}" title="{0}">{1}</time>').format(without_zeros(moment), shown)
 
 
-def with_times(text: str) -> Markup:
+def mark_up_times(text: str) -> Markup:
     """`text` with each of its RFC 3339 times as an element."""
-    return Markup(_TIME.sub(lambda found: time_element(found[0], seconds=True), str(escape(text))))
+    return Markup(_TIME.sub(lambda found: html_time_element(found[0], seconds=True), str(escape(text))))
 
 
-def unit(resource: str) -> str:
+def resource_unit(resource: str) -> str:
     """`GPUs`, or the name of another resource."""
     return {_GPU: "GPUs", CARDS: GPU_CARDS}.get(resource, resource)
 
 
-def with_gpus(text: str) -> str:
+def shorten_gpu_amounts(text: str) -> str:
     """`text` with `8 GPUs` for `8 nvidia.com/gpu`."""
     return _GPUS.sub(lambda found: "1 GPU" if found[1] == "1" else f"{found[1]} GPUs", text)
 
 
 def amount_with_unit(quantity: str, resource: str) -> str:
     """A Kubernetes quantity of `resource`: `8 GPUs`, `1956 GiB memory`."""
-    return with_gpus(f"{readable_quantity(resource, quantity)} {resource}")
+    return shorten_gpu_amounts(f"{readable_quantity(resource, quantity)} {resource}")
 
 
-def name_of(subject: str, namespace: str | None = None) -> str:
+def display_name(subject: str, namespace: str | None = None) -> str:
     """The name in `Kind/namespace/name`, with its namespace unless that is `namespace`."""
     return subject.partition("/")[2].removeprefix(f"{namespace}/")

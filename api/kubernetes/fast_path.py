@@ -13,33 +13,35 @@ from starlette.requests import Request
 from starlette.responses import Response
 from starlette.types import ASGIApp, Receive, Scope, Send
 
-from ganger.api.access import access_of
+from ganger.api.access import user_access_of
 from ganger.api.bodies import read_manifest
-from ganger.api.cluster_prefix import KEY
-from ganger.api.clusters import Clusters, Served
-from ganger.api.errors import ganger_error
+from ganger.api.cluster_prefix import CLUSTER_KEY
+from ganger.api.clusters import Clusters, ServedCluster
+from ganger.api.errors import handle_ganger_error
 from ganger.api.kubernetes import writing
 from ganger.api.kubernetes.reading import View, get_object
-from ganger.api.kubernetes.resource import Resource, resources
-from ganger.api.kubernetes.tables import Tables
-from ganger.api.kubernetes.unknown_fields import UnknownFields, mode_of
+from ganger.api.kubernetes.resource import Resource, stored_resources
+from ganger.api.kubernetes.tables import TableFormat
+from ganger.api.kubernetes.unknown_fields import FieldValidation, parse_field_validation
 from ganger.api.replies import json_reply
 from ganger.domain.errors import GangerError
 
 _PATH: Final = re.compile(r"(/api/v1|/apis/[^/]+/[^/]+)(?:/namespaces/([^/]+))?/([^/]+)(?:/([^/]+))?")
 
-_Answer = Callable[[Request], Awaitable[Response]]
+_Handler = Callable[[Request], Awaitable[Response]]
 
 
-class Shortcut:
-    """Answers those requests, and passes all others to `app`."""
+class FastPath:
+    """Middleware that answers simple creates and gets, and passes all other requests to `app`."""
 
     def __init__(self, app: ASGIApp) -> None:
         self._app = app
-        self._resources = {(each.root, each.kind.plural, each.kind.namespaced): each for each in resources()}
+        self._resources = {
+            (each.root, each.kind.plural, each.kind.namespaced): each for each in stored_resources()
+        }
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        answer = self._answer(scope)
+        answer = self._find_handler(scope)
         if answer is None:
             await self._app(scope, receive, send)
             return
@@ -47,10 +49,10 @@ class Shortcut:
         try:
             response = await answer(request)
         except GangerError as error:
-            response = await ganger_error(request, error)
+            response = await handle_ganger_error(request, error)
         await response(scope, receive, send)
 
-    def _answer(self, scope: Scope) -> _Answer | None:
+    def _find_handler(self, scope: Scope) -> _Handler | None:
         """The function that answers the request in `scope`; None if `app` has to."""
         if scope["type"] != "http" or scope["query_string"]:
             return None
@@ -60,34 +62,36 @@ class Shortcut:
         root, namespace, plural, name = match.groups()
         resource = self._resources.get((root, plural, namespace is not None))
         clusters: Clusters = scope["app"].state.clusters
-        served = clusters.opened(scope.get(KEY, clusters.default))
+        served = clusters.get_if_open(scope.get(CLUSTER_KEY, clusters.default))
         if resource is None or served is None:
             return None
         if scope["method"] == "POST" and name is None:
-            return _creation(served, resource, namespace)
+            return _make_create_handler(served, resource, namespace)
         if scope["method"] == "GET" and name is not None and served.cluster.position:
-            if Tables(Request(scope)).wanted:
+            if TableFormat(Request(scope)).wanted:
                 return None
-            return _reading(served, resource, namespace, name)
+            return _make_get_handler(served, resource, namespace, name)
         return None
 
 
-def _creation(served: Served, resource: Resource, namespace: str | None) -> _Answer:
-    unknown = UnknownFields(resource, mode_of(None))
+def _make_create_handler(served: ServedCluster, resource: Resource, namespace: str | None) -> _Handler:
+    unknown = FieldValidation(resource, parse_field_validation(None))
 
     async def create(request: Request) -> Response:
         manifest = await read_manifest(request, resource.kind, resource.api_version)
-        as_user = served.used_by(access_of(request).user)
+        as_user = served.as_user(user_access_of(request).user)
         return await writing.create(as_user, unknown, namespace, manifest, dry_run=False)
 
     return create
 
 
-def _reading(served: Served, resource: Resource, namespace: str | None, name: str) -> _Answer:
+def _make_get_handler(
+    served: ServedCluster, resource: Resource, namespace: str | None, name: str
+) -> _Handler:
     def read() -> Response:
         return json_reply(get_object(served.cluster, resource, namespace, name, View()))
 
-    async def in_thread(_: Request) -> Response:
+    async def read_in_thread(_: Request) -> Response:
         return await run_in_threadpool(read)
 
-    return in_thread
+    return read_in_thread

@@ -8,8 +8,8 @@ from fastapi import Path, Query, Request, params
 from fastapi.dependencies.utils import get_flat_params
 from fastapi.routing import APIRoute
 
-from ganger.api.access import access_of
-from ganger.api.errors import bad_value
+from ganger.api.access import user_access_of
+from ganger.api.errors import bad_value_error
 from ganger.domain.errors import BadRequest, Expired
 from ganger.domain.log.events import PAYLOADS
 from ganger.domain.state.snapshots.codec import copy_state
@@ -17,14 +17,14 @@ from ganger.domain.state.state import State
 from ganger.history.times.moments import FORMS, Moment, moment_of, time_of
 from ganger.worker.cluster import Cluster
 
-AT = f"as of {FORMS}; now if left out"
+AT_HELP = f"as of {FORMS}; now if left out"
 
-TYPES = "only events of this type, such as `GroupAttempted`; repeatable"
+TYPES_HELP = "only events of this type, such as `GroupAttempted`; repeatable"
 
-MOST_INT64 = 2**63 - 1
+MAX_INT64 = 2**63 - 1
 """The largest number in Kubernetes' API."""
 
-At = Annotated[str | None, Query(description=AT)]
+At = Annotated[str | None, Query(description=AT_HELP)]
 From = Annotated[str | None, Query(alias="from", description="the same as `since`")]
 To = Annotated[str | None, Query(description="the same as `until`")]
 After = Annotated[int, Query(ge=0, description="only events after this position")]
@@ -32,7 +32,7 @@ Position = Annotated[int, Path(ge=0, description="a position of the event log")]
 Limit = Annotated[int, Query(ge=1, le=10_000, description="at most so many")]
 
 
-def moment(cluster: Cluster, at: str, field: str = "at", *, may_precede: bool = False) -> Moment:
+def parse_moment(cluster: Cluster, at: str, field: str = "at", *, may_precede: bool = False) -> Moment:
     """The moment `at`, the value of the parameter `field`. Raises BadRequest, Expired for the future.
 
     Raises Expired for a time before the log begins, too, unless it `may_precede` it.
@@ -40,33 +40,33 @@ def moment(cluster: Cluster, at: str, field: str = "at", *, may_precede: bool = 
     try:
         return moment_of(cluster, at, may_precede=may_precede)
     except ValueError as error:
-        raise bad_value(field, at, str(error)) from error
+        raise bad_value_error(field, at, str(error)) from error
 
 
-def under_either_name(
-    field: str, text: str | None, other: str, other_text: str | None
-) -> tuple[str, str | None]:
+def resolve_alias(field: str, text: str | None, other: str, other_text: str | None) -> tuple[str, str | None]:
     """The name and the value of a parameter that has two names. Raises BadRequest if both are given."""
     if other_text is None:
         return field, text
     if text is not None:
-        raise bad_value(other, other_text, f"cannot be used together with {field}")
+        raise bad_value_error(other, other_text, f"cannot be used together with {field}")
     return other, other_text
 
 
-def edge(cluster: Cluster, field: str, text: str | None, *, may_precede: bool = False) -> Moment | None:
-    """As `moment`, for an end of a period, which can be left out."""
-    return None if text is None else moment(cluster, text, field, may_precede=may_precede)
+def parse_bound(
+    cluster: Cluster, field: str, text: str | None, *, may_precede: bool = False
+) -> Moment | None:
+    """Parse an end of a period with `parse_moment`; None if it is left out."""
+    return None if text is None else parse_moment(cluster, text, field, may_precede=may_precede)
 
 
 def check_event_types(types: Iterable[str]) -> None:
     """Raise BadRequest if a value of the parameter `type` is no type of event."""
     for each in types:
         if each not in PAYLOADS:
-            raise bad_value("type", each, f"must be one of {', '.join(sorted(PAYLOADS))}")
+            raise bad_value_error("type", each, f"must be one of {', '.join(sorted(PAYLOADS))}")
 
 
-def check_reached(cluster: Cluster, position: int, field: str) -> None:
+def check_not_future(cluster: Cluster, position: int, field: str) -> None:
     """Raise Expired if the parameter `field` is a position in the future."""
     head = cluster.log.head().position
     if position > head:
@@ -74,13 +74,13 @@ def check_reached(cluster: Cluster, position: int, field: str) -> None:
 
 
 @contextmanager
-def state_in(cluster: Cluster, at: str | None) -> Iterator[tuple[State, int]]:
+def state_as_of(cluster: Cluster, at: str | None) -> Iterator[tuple[State, int]]:
     """The State as of `at` and the time of that moment (µs); the State does not change in the context.
 
-    Raises as `moment`.
+    Raises as `parse_moment`.
     """
     if at is not None:
-        then = moment(cluster, at)
+        then = parse_moment(cluster, at)
         yield cluster.state_at(then.position), then.now
         return
     with cluster.lock:
@@ -88,31 +88,31 @@ def state_in(cluster: Cluster, at: str | None) -> Iterator[tuple[State, int]]:
         yield cluster.state, cluster.clock.now()
 
 
-def state_apart(cluster: Cluster, at: str | None) -> tuple[State, int]:
-    """As `state_in`, for slow work, which the scheduler must not wait for. The State is the caller's own."""
-    with state_in(cluster, at) as (state, now):
+def detached_state(cluster: Cluster, at: str | None) -> tuple[State, int]:
+    """Return a private copy of what `state_as_of` gives, for slow work that must not block the scheduler."""
+    with state_as_of(cluster, at) as (state, now):
         return state.fork(share_pods=False) if at is None else state, now
 
 
 @contextmanager
-def state_for(request: Request, cluster: Cluster, at: str | None) -> Iterator[tuple[State, int]]:
-    """As `state_in`, for a context that asks for the user's rights. The scheduler must not wait for those."""
-    with state_in(cluster, at) as (state, now):
-        if access_of(request).sees_all:
+def state_for_user(request: Request, cluster: Cluster, at: str | None) -> Iterator[tuple[State, int]]:
+    """As `state_as_of`, but yield a copy if rights must be checked: that must not block the scheduler."""
+    with state_as_of(cluster, at) as (state, now):
+        if user_access_of(request).sees_all:
             yield state, now
             return
         unlocked = copy_state(state)
     yield unlocked, now
 
 
-def time(cluster: Cluster, field: str, text: str | None) -> int | None:
-    """The time in the parameter `field`, in microseconds. Raises as `moment`."""
+def parse_time(cluster: Cluster, field: str, text: str | None) -> int | None:
+    """The time in the parameter `field`, in microseconds. Raises as `parse_moment`."""
     if text is None:
         return None
     try:
         return time_of(cluster, text)
     except ValueError as error:
-        raise bad_value(field, text, str(error)) from error
+        raise bad_value_error(field, text, str(error)) from error
 
 
 # ganger's own routes refuse unknown query parameters.
@@ -121,19 +121,17 @@ def time(cluster: Cluster, field: str, text: str | None) -> int | None:
 # present would be taken for one about the past.
 
 
-async def known_alone(request: Request) -> None:
-    """Raise BadRequest for an unknown query parameter."""
+async def reject_unknown_parameters(request: Request) -> None:
     if not request.query_params:
         return
-    names = _names(request.scope["route"])
+    names = _query_parameter_names(request.scope["route"])
     for name in request.query_params:
         if name not in names:
             known = f"the parameters are {', '.join(names)}" if names else "there are none here"
             raise BadRequest(f"{name}: unknown parameter: {known}")
 
 
-def _names(route: APIRoute) -> tuple[str, ...]:
-    """The query parameters of `route`."""
+def _query_parameter_names(route: APIRoute) -> tuple[str, ...]:
     others = (params.Path, params.Header, params.Cookie)
     found = get_flat_params(route.dependant)
     return tuple(field.alias for field in found if not isinstance(field.field_info, others))

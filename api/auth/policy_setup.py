@@ -1,4 +1,4 @@
-"""From a server's options to its policy. What is unsafe or cannot work is refused at the start."""
+"""Builds a server's access policy from its options, and refuses what is unsafe or cannot work."""
 
 import logging
 import ssl
@@ -8,7 +8,7 @@ from ipaddress import ip_address
 from pathlib import Path
 
 from ganger.api.access import AccessPolicy
-from ganger.api.auth.reviews import Reviews
+from ganger.api.auth.reviews import KubernetesAuthority
 from ganger.api.auth.server_options import KUBERNETES, NO_AUTH, ServerOptions
 from ganger.api.auth.token_file import TokenFile
 from ganger.domain.errors import GangerError
@@ -22,7 +22,7 @@ class BadServerOptions(GangerError):
 
 
 @contextmanager
-def open_policy(options: ServerOptions, cluster: str) -> Iterator[AccessPolicy]:
+def open_access_policy(options: ServerOptions, cluster: str) -> Iterator[AccessPolicy]:
     """The policy for a server of `cluster`. Raises BadServerOptions, BadTokenFile and ClusterError."""
     _check_tls(options.tls_cert, options.tls_key)
     if options.token_audiences and options.auth != KUBERNETES:
@@ -33,14 +33,14 @@ def open_policy(options: ServerOptions, cluster: str) -> Iterator[AccessPolicy]:
         yield AccessPolicy(None, options.read_only)
     elif options.auth == KUBERNETES:
         access = find_access(options.context, options.kubeconfig)
-        with closing(Reviews(access, cluster, audiences=options.token_audiences)) as reviews:
-            reviews.check()
+        with closing(KubernetesAuthority(access, cluster, audiences=options.token_audiences)) as reviews:
+            reviews.check_reviews_allowed()
             yield AccessPolicy(reviews, options.read_only)
     else:
         yield AccessPolicy(TokenFile(Path(options.auth), cluster), options.read_only)
 
 
-def check_exposure(options: ServerOptions, address: str) -> None:
+def require_auth_if_exposed(options: ServerOptions, address: str) -> None:
     """Raise BadServerOptions if other machines reach the IP `address`, and `options` have no `auth`."""
     if ip_address(address).is_loopback:
         return

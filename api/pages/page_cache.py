@@ -1,0 +1,40 @@
+"""Caches the slow parts of pages, so that a page of a long list does not repeat the work of the last."""
+
+import time
+from collections.abc import Callable
+from typing import Any, Final
+
+from ganger.report.projection import projection_of
+from ganger.report.rows import Projection
+from ganger.why.bounded_store import BoundedStore
+from ganger.worker.cluster import Cluster
+
+_LISTS: Final = 4
+
+_MAX_CACHED_JOBS: Final = 50_000
+"""A projection with more jobs takes too much memory to cache."""
+
+
+def make_timeout_check(seconds: float | None) -> Callable[[], bool]:
+    """Return a function that checks whether `seconds` have passed since this call. None: never."""
+    began = time.monotonic()
+    return lambda: seconds is not None and time.monotonic() - began >= seconds
+
+
+class PageCache:
+    """The cache for one log. After `patience_s`, a slow part of a page stops and notes what it left out."""
+
+    def __init__(self, cluster: Cluster) -> None:
+        self._cluster = cluster
+        self.patience_s = 15.0
+        self.job_lists: BoundedStore[Any] = BoundedStore(_LISTS)
+        self._projection: tuple[int, int, Projection] | None = None
+
+    def job_projection(self, since: int, within_s: float | None) -> Projection:
+        """Return at least the jobs from `since` on. `end` can be old. Raises Unfinished after `within_s`."""
+        position = self._cluster.log.head().position
+        if (kept := self._projection) is not None and kept[0] == position and kept[1] <= since:
+            return kept[2]
+        found = projection_of(self._cluster, since, stop=make_timeout_check(within_s))
+        self._projection = (position, since, found) if len(found.jobs) <= _MAX_CACHED_JOBS else None
+        return found
