@@ -26,7 +26,7 @@ from ganger.store.health import HealthChecker, check_readable, check_writable
 from ganger.store.log import EventLog
 from ganger.store.verify import verify_log
 from ganger.whatif.tried_help import HelpTrials
-from ganger.why.kept_help import KeptHelp
+from ganger.why.help_cache import HelpCache
 from ganger.worker.clocks import Clock, steady_us, wall_us
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
 from ganger.worker.cycle_worker import SERVER_LIMITS, Worker
@@ -50,7 +50,7 @@ class ServedCluster:
     requests: RequestBatcher
     tail: Tail
     broadcast: Broadcast
-    help: KeptHelp
+    help: HelpCache
     trials: HelpTrials
     pages: PageCache
     names: NameIndex = field(default_factory=NameIndex)
@@ -178,7 +178,7 @@ class Clusters:
     def _build_served_cluster(self, cluster: Cluster, requests: RequestBatcher) -> ServedCluster:
         """Wrap `cluster` with new followers and empty caches."""
         tail = Tail(self.store, cluster.log.stream)
-        kept = KeptHelp(cluster)
+        kept = HelpCache(cluster)
         broadcast, pages = Broadcast(cluster, tail), PageCache(cluster)
         return ServedCluster(cluster, cluster.log, requests, tail, broadcast, kept, HelpTrials(kept), pages)
 

@@ -18,8 +18,8 @@ def print_scrape(file: str) -> None:
     settings = SchedulerConfigured(gpu=GpuPolicy(), scheduler_names=("ganger",))
     objects = json.loads(Path(file).read_text())
     with TemporaryDirectory() as folder, scheduled(Path(folder, "log.db"), objects, settings) as cluster:
-        JobsByCause(cluster).current()  # imports the checks
+        JobsByCause(cluster).refresh_jobs()  # imports the checks
         gc.collect()  # as a scheduler does after each check
         began = time.process_time()
-        jobs = JobsByCause(cluster).current()
+        jobs = JobsByCause(cluster).refresh_jobs()
         print(len(jobs), time.process_time() - began)

@@ -32,7 +32,7 @@ def measure() -> list[Row]:
                 def scrape() -> None:
                     if kind:
                         _add(cluster, kind, namespace, f"new-{next(numbers)}")
-                    by_cause.current()
+                    by_cause.refresh_jobs()
 
                 return 1 / median_ratio(scrape, lambda: overview_at(cluster, None, None))
 

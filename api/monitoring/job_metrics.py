@@ -241,7 +241,7 @@ class JobMetrics:
                 self._followed[name] = _FollowedCluster(cluster, JobsByCause(cluster))
             if followed := self._followed.get(name):
                 began = cluster.clock.now()
-                followed.by_cause.current(LowPriority().yield_cpu)
+                followed.by_cause.refresh_jobs(LowPriority().yield_cpu)
                 followed.checked_at = began
         except GangerError as error:
             log.warning("the jobs of cluster %r were not checked: %s", name, error)
@@ -273,7 +273,7 @@ class _UnstartedJobsCollector(Collector):
         for each in self._followed:
             name, now = each.cluster.log.stream, each.cluster.clock.now()
             checked.add_metric([name], each.checked_at / SECOND)
-            found, left_out = each.by_cause.known()
+            found, left_out = each.by_cause.cached_jobs()
             unchecked.add_metric([name], left_out)
             for labels, same in sorted(self._group_by_labels(name, found).items()):
                 jobs.add_metric(labels, len(same))

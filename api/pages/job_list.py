@@ -22,8 +22,8 @@ from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import gpu_figure, gpu_noun, number_of
 from ganger.why.case.case import Case
-from ganger.why.case.job_gpus import gpus_of_pods
-from ganger.why.checks.started import counts_of
+from ganger.why.case.job_gpus import total_gpus_of_pods
+from ganger.why.checks.started import job_pod_counts
 from ganger.why.waiting.overview_items import UnstartedJob, UnstartedJobs
 
 JOBS_PER_PAGE: Final = 50
@@ -117,11 +117,11 @@ class FirstPage:
             "unchecked": jobs.unchecked,
             "verb": jobs.verb,
             "has_read_pods": jobs.has_read_pods,
-            "if_empty": jobs.if_empty,
+            "if_empty": jobs.empty_message,
             "not_looked_at": jobs.not_looked_at,
             "lacks": jobs.lacks,
-            "guessed": jobs.guessed,
-            "is_whole": jobs.is_whole,
+            "guessed": jobs.guessed_shares_note,
+            "is_whole": jobs.is_complete,
             "figures": [*_key_figures(waiting, running, is_partial=jobs.unchecked > 0), *in_use],
             "causes": list(Counter(row.cause.code for row in waiting if row.cause).items()),
             "runs": len(running),
@@ -195,5 +195,5 @@ def _waiting_job_row(job: UnstartedJob, now: int) -> _Row:
 
 def _running_job_row(case: Case) -> _Row:
     pods = case.job.bound
-    gpus = as_number(gpus_of_pods(case, pods))
-    return _Row(counts_of(case), case.now - min(map(started, pods)), gpus)
+    gpus = as_number(total_gpus_of_pods(case, pods))
+    return _Row(job_pod_counts(case), case.now - min(map(started, pods)), gpus)

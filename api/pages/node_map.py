@@ -12,8 +12,8 @@ from ganger.domain.findings.phrase import Ref
 from ganger.history.group_titles import GroupTitles
 from ganger.why.answer.explanation import Explanation
 from ganger.why.case.case import Case
-from ganger.why.case.planned_pods import planned
-from ganger.why.explaining.map_of_nodes import node_map
+from ganger.why.case.planned_pods import planned_job
+from ganger.why.explaining.map_of_nodes import build_node_map
 from ganger.why.explaining.map_parts import MappedDomain, MappedNode, NodeFit, NodeMap
 from ganger.why.explaining.topology_domains import kind_of_domain
 from ganger.worker.cluster import Cluster
@@ -62,7 +62,7 @@ async def render_map_part(
             if job is None
             else _map_for_missing_pods(Case(cluster, state, page.moment.now, job), explanation)
         )
-        found, attempt = to_come or node_map(state, explanation), explanation.attempt
+        found, attempt = to_come or build_node_map(state, explanation), explanation.attempt
         is_later = (
             found.needed and state.policy is None and attempt is not None and attempt.position < page.position
         )
@@ -81,11 +81,11 @@ def _map_for_missing_pods(case: Case, explanation: Explanation) -> NodeMap | Non
     if explanation.started:
         return None
     case = case.for_its_scheduler()
-    if not any(role.number for role in case.job.missing) or (plan := planned(case)).entity is None:
+    if not any(role.number for role in case.job.missing) or (plan := planned_job(case)).entity is None:
         return None
     ref = Ref.of(plan.entity.name)
     about = ObjectRef(kind=ref.kind, namespace=ref.namespace, name=ref.name, uid="")
-    found = node_map(plan.trial.state, _PlannedPods(about, explanation.at))
+    found = build_node_map(plan.trial.state, _PlannedPods(about, explanation.at))
     return replace(found, object=explanation.object, group=None, pod=None)
 
 

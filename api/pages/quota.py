@@ -13,7 +13,7 @@ from ganger.api.pages.paging import paginate
 from ganger.api.tenants.answers import visibility_check
 from ganger.api.url_parameters import detached_state
 from ganger.why.quota.listing import FEW_JOBS, QuotaQueue, with_depths
-from ganger.why.quota.tree import part_of, quota_of
+from ganger.why.quota.tree import build_quota_listing, filter_listing
 
 QUEUES_PER_PAGE: Final = 25
 JOBS_PER_PAGE: Final = 50
@@ -40,8 +40,10 @@ def quota(request: Request, served: ExistingCluster, query: Annotated[_Query, Qu
     page = PageFrame(request, served.cluster, query.at, state, now)
     page.follow_events(WHOLE_CLUSTER)
     page.preserve_parameters("queue")
-    every = quota_of(served.cluster, state, now)
-    found = part_of(every, sees=None if page.sees_all else visibility_check(request), queue=query.queue)
+    every = build_quota_listing(served.cluster, state, now)
+    found = filter_listing(
+        every, sees=None if page.sees_all else visibility_check(request), queue=query.queue
+    )
     queues, pages = paginate(list(with_depths(found.queues)), query.after, QUEUES_PER_PAGE)
     return page.render(
         "quota.html",

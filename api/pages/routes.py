@@ -58,10 +58,10 @@ from ganger.history.timeline import gang_in_time
 from ganger.store.catalog import stream_names
 from ganger.why.answer.explanation import LEVELS, Explanation
 from ganger.why.case.case import SCHEDULED_KINDS
-from ganger.why.kept_help import HelpQuestion, served_budget
+from ganger.why.help_cache import HelpQuestion, server_search_budget
 from ganger.why.question import why, why_job
 from ganger.why.story.excerpt import Excerpt
-from ganger.why.story.job_in_time import job_in_time
+from ganger.why.story.job_in_time import job_wait_chart_data
 from ganger.worker.cluster import Cluster
 
 ROWS_PER_PAGE: Final = 200
@@ -225,12 +225,14 @@ def _render_job_page(request: Request, served: ServedCluster, named: Ref, query:
 
     def search_remedies() -> dict[str, object]:
         return remedies_template_values(
-            ask(budget=served_budget(None, partial(has_disconnected, request))), explanation
+            ask(budget=server_search_budget(None, partial(has_disconnected, request))), explanation
         )
 
     parts = [partial(page.render_slow_part, "help.html", search_remedies)] if has_help else []
     parts += [
-        partial(render_timeline_part, request, served, page, partial(job_in_time, Excerpt(cluster, job)))
+        partial(
+            render_timeline_part, request, served, page, partial(job_wait_chart_data, Excerpt(cluster, job))
+        )
     ]
     parts += (
         [partial(render_map_part, cluster, page, explanation, job)]

@@ -4,7 +4,7 @@ from typing import Final, Literal, NamedTuple
 
 from ganger.domain.findings.finding import Effect, Stage
 from ganger.why.answer.explanation import Explanation
-from ganger.why.answer.headline import findings_to_tell
+from ganger.why.answer.headline import findings_to_show
 
 Tone = Literal["good", "bad", "held", "plain"]
 
@@ -31,7 +31,7 @@ def css_tone_of(status: Effect | None) -> Tone:
 
 def build_stage_row(answer: Explanation) -> list[StageInRow]:
     """Return all stages in order, each with its gravest finding; none if no finding is shown."""
-    findings = findings_to_tell(answer)
+    findings = findings_to_show(answer)
     if not findings:
         return []
     gravest = {finding.stage: finding.status for finding in reversed(findings)}

@@ -8,9 +8,9 @@ from ganger.api.pages.frame import PageFrame
 from ganger.api.pages.paging import paginate
 from ganger.api.tenants.answers import visibility_check
 from ganger.domain.findings.phrase import Ref
-from ganger.why.story.excerpt import Edge, Excerpt
+from ganger.why.story.excerpt import Excerpt, ExcerptBound
 from ganger.why.story.rivals import Rivals
-from ganger.why.story.story import story_of
+from ganger.why.story.story import build_story_page
 from ganger.worker.cluster import Cluster
 
 ITEMS_PER_PAGE: Final = 100
@@ -26,10 +26,12 @@ async def render_story_part(
     def template_values() -> dict[str, object]:
         page.chosen |= {"story": str(after)} if after else {}
         last = cluster.log.get(page.position) if "at" in page.chosen else None
-        excerpt = Excerpt(cluster, job, until=None if last is None else Edge(last.at, last.position))
+        excerpt = Excerpt(cluster, job, until=None if last is None else ExcerptBound(last.at, last.position))
         rivals, sees = Rivals(), visibility_check(request)
-        story = story_of(excerpt, after=after, limit=ITEMS_PER_PAGE, sees=sees, on_rivals=rivals.add)
-        earlier, overtakers = rivals.distinct()
+        story = build_story_page(
+            excerpt, after=after, limit=ITEMS_PER_PAGE, sees=sees, on_rivals=rivals.merge
+        )
+        earlier, overtakers = rivals.blockers_and_overtakers()
         every = [*((each, False) for each in earlier), *((each, True) for each in overtakers)]
         seen = [(each, came_later) for each, came_later in every if sees(each)]
         shown, pages = paginate(seen, after_rivals, RIVALS_PER_PAGE)

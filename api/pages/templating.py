@@ -21,7 +21,7 @@ from ganger.history.history import Entry
 from ganger.tables.unsafe_characters import visible
 from ganger.why.answer import detail_lines
 from ganger.why.answer import headline as answer
-from ganger.why.answer.wait_lines import tried_when, waiting_line
+from ganger.why.answer.wait_lines import describe_retry_triggers, describe_wait
 
 STATIC: Final = Path(__file__).with_name("static")
 SCRIPTS: Final = sorted(path.name for path in STATIC.glob("*.js"))
@@ -67,14 +67,14 @@ _environment = Environment(
 _environment.globals |= {"scripts": SCRIPTS, "detail_lines": detail_lines}
 _environment.filters |= {
     "headline": answer.headline_of,
-    "caveat": answer.caveat_of,
+    "caveat": answer.rival_jobs_caveat,
     "tone": css_tone_of,
-    "other_findings": answer.other_findings,
-    "no_help": answer.why_no_help,
-    "pod_counts": answer.pod_counts,
-    "quotes": answer.quotes_of,
-    "warnings_beside": answer.warnings_beside,
-    "result": answer.result_of,
+    "other_findings": answer.secondary_findings,
+    "no_help": answer.no_remedy_message,
+    "pod_counts": answer.format_pod_counts,
+    "quotes": answer.quotes_with_opinions,
+    "warnings_beside": answer.unquoted_warnings,
+    "result": answer.describe_test_result,
     "stages": build_stage_row,
     "subject": _subject_title,
     "page": paginate,
@@ -87,8 +87,8 @@ _environment.filters |= {
     "amount": _format_amount,
     "quota_bar": quota_bar_parts,
     "breakable": _insert_word_breaks,
-    "tried_when": tried_when,
-    "waiting": waiting_line,
+    "tried_when": describe_retry_triggers,
+    "waiting": describe_wait,
     "what_happened": _event_summary_text,
     "whole_times": formatting.mark_up_times,
 }

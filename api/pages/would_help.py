@@ -31,7 +31,7 @@ from ganger.whatif.forking.courses import JobCourse, StartInFork
 from ganger.whatif.tried_help import AffectedJob, TriedHelp, changes_to_try
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.headline import headline_of, remedies_of
-from ganger.why.kept_help import HelpQuestion, change_names
+from ganger.why.help_cache import HelpQuestion, change_names
 from ganger.why.question import why
 
 router = page_router()

@@ -11,7 +11,7 @@ from ganger.api.replies import json_reply
 from ganger.api.schemas import route_responses
 from ganger.api.url_parameters import parse_bound
 from ganger.history.times.moments import FORMS
-from ganger.why.disagreements.listing import DisagreementList, disagreements
+from ganger.why.disagreements.listing import DisagreementList, find_disagreements
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=ScanRoute)
 
@@ -32,4 +32,4 @@ def list_disagreements(
     """Each with the smallest manifests that show it. For clusters that another scheduler runs."""
     cluster = served.cluster
     first, last = parse_bound(cluster, "since", since, may_precede=True), parse_bound(cluster, "until", until)
-    return json_reply(disagreements(cluster, since=first, until=last, limit=limit))
+    return json_reply(find_disagreements(cluster, since=first, until=last, limit=limit))

@@ -29,9 +29,9 @@ from ganger.history.log_pages import LogPage
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.times.moments import FORMS
 from ganger.store.chain import StoredEvent
-from ganger.why.story.excerpt import Edge, Excerpt
+from ganger.why.story.excerpt import Excerpt, ExcerptBound
 from ganger.why.story.items import StoryPage
-from ganger.why.story.job_subjects import job_behind
+from ganger.why.story.job_subjects import find_owning_job
 from ganger.worker.cluster import Cluster
 
 
@@ -108,7 +108,7 @@ def _find_job(cluster: Cluster, kind: str, namespace: str, name: str) -> Ref:
     cluster.refresh_if_empty()
     with state_as_of(cluster, None) as (state, _):
         found = JobFinder(cluster, state, namespace, only=True).here(kind, name)
-    return found if isinstance(found, Ref) else job_behind(cluster, Ref.of(found[0].subject), kind, name)
+    return found if isinstance(found, Ref) else find_owning_job(cluster, Ref.of(found[0].subject), kind, name)
 
 
 def _history_response(
@@ -116,9 +116,9 @@ def _history_response(
 ) -> Response:
     excerpt = _select_excerpt(cluster, ref, query)
     if query.view == "story":
-        from ganger.why.story.story import story_of  # it loads all that explains a refusal
+        from ganger.why.story.story import build_story_page  # it loads all that explains a refusal
 
-        story = story_of(
+        story = build_story_page(
             excerpt,
             after=query.after,
             before=query.before,
@@ -143,8 +143,10 @@ def _select_excerpt(cluster: Cluster, ref: Ref, query: HistoryQuery) -> Excerpt:
     check_not_future(cluster, query.after, "after")
     check_event_types(query.type)
     field, end = resolve_alias("until", query.until, "at", query.at)
-    since = Edge.of(query.since, parse_time(cluster, "since", query.since))
-    return Excerpt(cluster, ref, since, Edge.of(end, parse_time(cluster, field, end)), query.uid).existing()
+    since = ExcerptBound.of(query.since, parse_time(cluster, "since", query.since))
+    return Excerpt(
+        cluster, ref, since, ExcerptBound.of(end, parse_time(cluster, field, end)), query.uid
+    ).require_existing()
 
 
 def _page_events(excerpt: Excerpt, query: HistoryQuery) -> list[StoredEvent]:

@@ -9,7 +9,7 @@ from ganger.api.replies import json_reply
 from ganger.api.schemas import route_responses
 from ganger.api.subjects import parse_path_kind
 from ganger.api.url_parameters import At, state_as_of
-from ganger.why.explaining.map_of_nodes import node_map
+from ganger.why.explaining.map_of_nodes import build_node_map
 from ganger.why.explaining.map_parts import NodeMap
 from ganger.why.question import why
 
@@ -27,4 +27,4 @@ def map_of_nodes(served: ExistingCluster, namespace: str, kind: str, name: str, 
     with state_as_of(cluster, at) as (state, now):
         position = state.position
     explanation = why(cluster, found, found.key_of(namespace, name), position=position, now=now, level=0)
-    return json_reply(node_map(cluster.state_at(position), explanation))
+    return json_reply(build_node_map(cluster.state_at(position), explanation))

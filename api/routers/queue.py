@@ -11,7 +11,7 @@ from ganger.api.replies import json_reply
 from ganger.api.schemas import route_responses
 from ganger.api.url_parameters import At, state_as_of
 from ganger.domain.describing.queue_listing import QueueListing
-from ganger.why.waiting.queue import queue_of
+from ganger.why.waiting.queue import queue_listing_of
 
 Wide = Annotated[bool, Query(description="also which jobs use what each entity lacks, and which overtook it")]
 
@@ -22,5 +22,5 @@ router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=PastRoute)
 def queue(served: ExistingCluster, at: At = None, wide: Wide = False) -> Response:
     """All single Pods and groups that wait, by lane, in the order in which they will be tried."""
     with state_as_of(served.cluster, at) as (state, now):
-        line = queue_of(served.cluster, state, now, wide=wide)
+        line = queue_listing_of(served.cluster, state, now, wide=wide)
     return json_reply(line)

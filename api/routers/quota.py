@@ -13,7 +13,7 @@ from ganger.api.schemas import route_responses
 from ganger.api.tenants.answers import visibility_check
 from ganger.api.url_parameters import At, detached_state
 from ganger.why.quota.listing import QuotaListing
-from ganger.why.quota.tree import part_of, quota_of
+from ganger.why.quota.tree import build_quota_listing, filter_listing
 
 OneQueue = Annotated[str | None, Query(description="only this queue or cohort, and those above and below it")]
 
@@ -25,6 +25,6 @@ router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=PastRoute)
 )
 def quota(request: Request, served: ExistingCluster, at: At = None, queue: OneQueue = None) -> Response:
     """The tree of cohorts and queues: quota, use, what is borrowed and lent, and which jobs run or wait."""
-    found = quota_of(served.cluster, *detached_state(served.cluster, at))
+    found = build_quota_listing(served.cluster, *detached_state(served.cluster, at))
     sees = None if user_access_of(request).sees_all else visibility_check(request)
-    return json_reply(part_of(found, sees=sees, queue=queue))
+    return json_reply(filter_listing(found, sees=sees, queue=queue))

@@ -13,7 +13,7 @@ from ganger.domain.kube.kinds import KINDS
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.hash_chain import GENESIS
 from ganger.history.times.moments import Moment
-from ganger.why.waiting.queue import queue_of
+from ganger.why.waiting.queue import queue_listing_of
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
 
@@ -38,6 +38,6 @@ def state(served: ExistingCluster, at: At = None) -> Response:
                 kind.resource: list_objects(cluster, Selection(kind), state=folded, now=then.now).items
                 for kind in KINDS
             },
-            "queue": queue_of(cluster, folded, then.now),
+            "queue": queue_listing_of(cluster, folded, then.now),
         }
     )

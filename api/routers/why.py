@@ -22,9 +22,9 @@ from ganger.domain.kube.kinds import Kind, known_kind
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.times.moments import Moment
 from ganger.whatif.tried_help import TriedHelp
-from ganger.why.answer.explanation import LEVELS, Brief, Explanation, at_level
+from ganger.why.answer.explanation import LEVELS, Brief, Explanation, explanation_at_level
 from ganger.why.case.case import Case
-from ganger.why.kept_help import HelpQuestion, served_budget
+from ganger.why.help_cache import HelpQuestion, server_search_budget
 from ganger.why.question import why, why_job
 from ganger.why.waiting.overview import overview_at
 from ganger.why.waiting.overview_items import UnstartedJobs
@@ -139,10 +139,10 @@ def _explain_job(
     if not isinstance(job, Ref):
         return _explain_object(request, served, HelpQuestion(job[0].kind, job[0].key, at), level, deadline)
     unwanted = partial(has_disconnected, request)
-    budget = served_budget(deadline, unwanted)
+    budget = server_search_budget(deadline, unwanted)
     sees = visibility_check(request.scope)
     told = why_job(cluster, job, position=position, now=now, level=level, budget=budget, sees=sees)
-    return json_reply(at_level(told, level))
+    return json_reply(explanation_at_level(told, level))
 
 
 def _explain_object(
@@ -155,11 +155,11 @@ def _explain_object(
     else:
         kind, key, at = question
         position, now = at or (None, None)
-        budget = served_budget(deadline, unwanted)
+        budget = server_search_budget(deadline, unwanted)
         explanation = why(
             cluster, kind, key, position=position, now=now, level=level, budget=budget, sees=sees
         )
-    return json_reply(at_level(explanation, level))
+    return json_reply(explanation_at_level(explanation, level))
 
 
 @router.get(

@@ -13,7 +13,7 @@ from ganger.domain.kube.taints import CORDON_KEY, PREFER_NO_SCHEDULE
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.why.case.case import Case
-from ganger.why.case.job_gpus import counts_in, gpus_of_pods
+from ganger.why.case.job_gpus import gpu_counts_for, total_gpus_of_pods
 from ganger.worker.cluster import Cluster
 
 NOT_READY, CORDONED, TAINTED, OPEN = STATES = ("NotReady", "cordoned", "tainted", "open")
@@ -54,7 +54,7 @@ def use_of_nodes(cluster: Cluster, state: State, now: int) -> list[NodeUse]:
     for pod in state.pods.values():
         if pod.node is not None and not pod.terminal:
             on_node[pod.node].append(pod)
-    records, counts, found = state.node_records, counts_in(state), []
+    records, counts, found = state.node_records, gpu_counts_for(state), []
     manifests = cluster.manifests_at([each.manifest for each in records.values()])
     for name in sorted(records):
         facts, used, cards = state.nodes.facts(name), state.nodes.used(name), counts.of_node(name)
@@ -66,7 +66,7 @@ def use_of_nodes(cluster: Cluster, state: State, now: int) -> list[NodeUse]:
                 state=_state_of(facts, conditions or []),
                 model=cards.model,
                 gpus=cards.total,
-                used=gpus_of_pods(Case(cluster, state, now, Ref(NODE.name, "", name)), on_node[name]),
+                used=total_gpus_of_pods(Case(cluster, state, now, Ref(NODE.name, "", name)), on_node[name]),
                 failed=max(_installed(state, facts, status) - cards.total, 0),
                 pods=used[PODS],
                 left={each: int(has) - used.get(each, 0) for each, has in facts.allocatable.items()},

@@ -76,7 +76,7 @@ def _groups(state: "State", kind: Kind, keys: Collection[str], now: int) -> dict
     from ganger.domain.describing.figures import VerdictKind
     from ganger.domain.describing.queue_listing import BINDING
     from ganger.domain.state.queue import Lane
-    from ganger.why.explaining.question import Question, ended_below, group_verdict, quorum_part
+    from ganger.why.explaining.question import Question, ended_pods_by_group, group_verdict, quorum_part
 
     question = Question(state, now, None, None)
     ended: Counter[str | None] | None = None
@@ -88,7 +88,7 @@ def _groups(state: "State", kind: Kind, keys: Collection[str], now: int) -> dict
             continue
         entity = state.entity_of_group(kind.name, key)
         if entity is None and ended is None:
-            ended = ended_below(state)
+            ended = ended_pods_by_group(state)
         verdict = group_verdict(question, group, entity, ended or Counter())
         lane = None if entity is None else state.queue.lane_of(entity, now).value
         if entity is None and group.foreign and verdict is VerdictKind.GATED:

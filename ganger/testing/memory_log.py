@@ -10,9 +10,9 @@ from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.testing.manifests import Manifest, key_of
-from ganger.why.answer.conclusions import Conclusions, explanation_of
+from ganger.why.answer.conclusions import Conclusions, build_explanation
 from ganger.why.answer.explanation import Explanation
-from ganger.why.explaining.explain import attempt_at, explain
+from ganger.why.explaining.explain import explain, last_attempt_position
 from ganger.why.explaining.question import Binding
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
 from ganger.worker.clocks import VIRTUAL_START_US
@@ -71,7 +71,7 @@ class MemoryLog:
     def why(self, subject: str) -> Explanation:
         """The explanation of `subject` (`Pod/default/a`)."""
         kind, _, key = subject.partition("/")
-        position = attempt_at(self.state, kind, key)
+        position = last_attempt_position(self.state, kind, key)
         binding = None
         for event in self.events:
             if isinstance(event.payload, ev.PodBound) and event.payload.pod == key:
@@ -79,8 +79,10 @@ class MemoryLog:
         if binding is not None:
             position = max(at for at in self._attempts() if at < binding.position)
         attempt = None if position is None else self._recorded(position)
-        return explanation_of(
-            Conclusions.of(explain(self.state, kind, key, now=self.now, attempt=attempt, binding=binding)),
+        return build_explanation(
+            Conclusions.from_analysis(
+                explain(self.state, kind, key, now=self.now, attempt=attempt, binding=binding)
+            ),
             Audience(),
         )
 

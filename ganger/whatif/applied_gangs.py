@@ -8,7 +8,7 @@ from ganger.domain.log.envelope import USER
 from ganger.domain.workloads.foreign.kueue import Kueue
 from ganger.domain.workloads.foreign.registry import adapter_for
 from ganger.domain.workloads.jobs.pods_of_jobs import name_in
-from ganger.why.trial.as_observed import as_observed
+from ganger.why.trial.as_observed import observed_events_for
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
@@ -34,5 +34,5 @@ def apply_gang(cluster: Cluster, manifest: dict[str, Any]) -> RequestOutcome:
     metadata = {"name": name, "namespace": namespace, "uid": trial.new_uid() if known is None else known.uid}
     status = read[key].manifest.get("status") if key in read else None
     wanted = {**manifest, "metadata": {**manifest["metadata"], **metadata}, "status": status or {}}
-    cluster.append(as_observed(trial, [wanted]), actor=USER)
+    cluster.append(observed_events_for(trial, [wanted]), actor=USER)
     return RequestOutcome(kind, key, "created" if known is None else "configured", manifest)

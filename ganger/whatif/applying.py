@@ -26,7 +26,7 @@ from ganger.domain.workloads.validation.updates import as_updated
 from ganger.whatif.applied_gangs import apply_gang, is_gang
 from ganger.whatif.manifest_checks import check_manifest
 from ganger.whatif.unknown_kinds import is_unknown_job
-from ganger.why.trial.editing import declared_for, read_edit, ref_of
+from ganger.why.trial.editing import read_kind_edit_events, read_kind_for, ref_of
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
@@ -52,12 +52,12 @@ def apply_any(
     _check_namespaces(cluster.state, named)
     named = [_as_stored(cluster, each) for each in named]
     outcomes = cluster.apply(
-        [each for each in named if declared_for(each, readers) is None and not is_gang(each)]
+        [each for each in named if read_kind_for(each, readers) is None and not is_gang(each)]
     )
     for manifest in named:
         if is_gang(manifest):
             outcomes.append(apply_gang(cluster, manifest))
-        elif (declared := declared_for(manifest, readers)) is not None:
+        elif (declared := read_kind_for(manifest, readers)) is not None:
             outcomes.append(_apply_read(cluster, declared, manifest, _subject_of(manifest) in accepted))
     return outcomes
 
@@ -144,7 +144,9 @@ def _apply_read(
         else as_updated(declared, manifest, known.manifest, minor)
     )
     uid = Trial(cluster, state, cluster.clock.now()).new_uid()
-    cluster.append(read_edit(state, cluster.manifests_at, declared, PutObject(wanted), uid), actor=USER)
+    cluster.append(
+        read_kind_edit_events(state, cluster.manifests_at, declared, PutObject(wanted), uid), actor=USER
+    )
     change: Change = "created" if known is None else "configured"
     ignored = manifest_warnings(manifest, readers_in(state))
     return RequestOutcome(declared.kind, key, change, manifest, (*warnings, *ignored))

@@ -13,7 +13,7 @@ from ganger.history.lookup.jobs import all_jobs
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import stored_workload
-from ganger.why.trial.editing import deletion_of
+from ganger.why.trial.editing import job_deletion_events
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 
@@ -55,7 +55,7 @@ def _delete_jobs(cluster: Cluster, jobs: Iterable[Ref]) -> list[RequestOutcome]:
 
 def _gone_with(case: Case) -> Iterator[Payload]:
     """Its Workload goes with it, and gives back its quota."""
-    yield from deletion_of(case.job)
+    yield from job_deletion_events(case.job)
     if (workload := stored_workload(case)) is not None:
         metadata = workload["metadata"]
         key = f"{case.ref.namespace}/{metadata['name']}"

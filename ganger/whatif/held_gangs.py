@@ -7,8 +7,8 @@ from typing import Final
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.why.trial.dry_run_scheduler import DryRunScheduler
-from ganger.why.trial.unknown_room import why_unknown
-from ganger.why.waiting.observed_queue import held_gangs
+from ganger.why.trial.unknown_room import unknown_room_reason
+from ganger.why.waiting.observed_queue import gated_gangs
 
 _MOST: Final = 100
 """No more of them are judged."""
@@ -38,7 +38,7 @@ def held_outcomes(without: Fork, changed: Fork, judged: Container[str] = ()) -> 
     """The gangs that are held in both forks, by name, but for those whose admission is `judged`."""
     held = (
         gang
-        for gang in held_gangs(changed.cluster, changed.state)
+        for gang in gated_gangs(changed.cluster, changed.state)
         if without.state.group_of(gang.group.subject) is not None and gang.group.subject not in judged
     )
     for gang in islice(held, _MOST):
@@ -60,6 +60,6 @@ def _room(fork: Fork, subject: str) -> tuple[str, str]:
     group = fork.state.group_of(subject)
     assert group is not None
     asked = DryRunScheduler(fork.cluster, subject, fork.clock.now(), admitted=True)
-    opinion = asked.on(fork.state)
-    unknown = why_unknown(fork.cluster, fork.state, group, opinion)
-    return "" if unknown or opinion is None or opinion.refuses else opinion.room, unknown
+    opinion = asked.opinion_on(fork.state)
+    unknown = unknown_room_reason(fork.cluster, fork.state, group, opinion)
+    return "" if unknown or opinion is None or opinion.refuses else opinion.room_text, unknown

@@ -16,7 +16,7 @@ from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL, kueue_read
 from ganger.domain.workloads.queues.kueue.topology import TopologyRoom
 from ganger.whatif.forking.forks import Fork
 from ganger.why.case.case import SCHEDULED_KINDS, Case
-from ganger.why.trial.admitted_gangs import ALL_ROLES, QueuePlacing
+from ganger.why.trial.admitted_gangs import ALL_ROLES, QueueAdditions
 from ganger.worker.object_views import record_of
 
 
@@ -39,12 +39,12 @@ class KueueTurns(NamedTuple):
         granted = got and (got.cluster_queue, got.flavors, got.counts, got.victims, got.checks)
         return granted, lost, self.unknown.get(key)
 
-    def placings(self, key: str) -> dict[str, QueuePlacing]:
+    def placings(self, key: str) -> dict[str, QueueAdditions]:
         """What the flavors of an admitted Workload add to its Pods, by pod set."""
         placings = {}
         for name, chosen in self.admitted[key].flavors.items():
             flavors = [self.objects.flavors[each] for each in sorted(set(chosen.values()))]
-            placings[name] = QueuePlacing(
+            placings[name] = QueueAdditions(
                 {label: value for each in flavors for label, value in each.node_labels.items()},
                 [asdict(one) for each in flavors for one in each.tolerations],
             )

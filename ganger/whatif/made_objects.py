@@ -18,10 +18,10 @@ from ganger.domain.workloads.controllers.gangs import in_queue, with_gang
 from ganger.domain.workloads.foreign.registry import adapter_with_scheduler
 from ganger.domain.workloads.jobs.reader import PodRole
 from ganger.why.case.case import Case
-from ganger.why.case.planned_pods import new_pods, own_gang_of
+from ganger.why.case.planned_pods import own_gang_of, plan_new_pods
 from ganger.why.checks.runner import findings_of
-from ganger.why.trial.admitted_gangs import QueuePlacing
-from ganger.why.trial.as_observed import as_observed
+from ganger.why.trial.admitted_gangs import QueueAdditions
+from ganger.why.trial.as_observed import observed_events_for
 
 
 class MadeObjects(NamedTuple):
@@ -41,10 +41,10 @@ def objects_of_job(
     written: Mapping[str, Any] | None,
     roles: Sequence[PodRole],
     needed: int,
-    placings: Mapping[str, QueuePlacing] | None,
+    placings: Mapping[str, QueueAdditions] | None,
 ) -> MadeObjects:
     """`written` is the job as its user wrote it, with the fields that a log does not keep."""
-    made = new_pods(case, roles, placings)
+    made = plan_new_pods(case, roles, placings)
     top = case.job.parts[0] if case.job.parts else None
     pods = [json.decode(each.object) for each in made.events if isinstance(each, PodAdded)]
     if not pods or made.group is not None or top is None or top.manifest is None:
@@ -73,7 +73,7 @@ def with_pods(
     """The events `before`, and then those of `groups`, of the group that a scheduler adds, and of `pods`."""
     state, known = case.state, [] if case.ref.kind == POD.name else [job]
     if state.observed is None:  # no other scheduler runs in a simulated cluster
-        return MadeObjects([*before, *as_observed(case.trial(), [*groups, *pods], known)])
+        return MadeObjects([*before, *observed_events_for(case.trial(), [*groups, *pods], known)])
     try:
         gang = with_gang(job, pods, needed, state.priority_classes)
     except ValueError as error:
@@ -84,9 +84,9 @@ def with_pods(
     events: list[Payload] = []
     findings: list[Finding] = []
     for objects in steps if is_checked and steps[0] != steps[1] else steps[:1]:
-        events = [*before, *as_observed(case.trial(), [*groups, *objects, *gang.pods], known)]
+        events = [*before, *observed_events_for(case.trial(), [*groups, *objects, *gang.pods], known)]
         if is_checked:
-            after = case.on(case.trial().assume(events))
+            after = case.on_trial(case.trial().assume(events))
             findings = [each for each in findings_of(after) if _is_about_start(each)]
             if any(each.needs_change for each in findings):
                 return MadeObjects((), gang.doubt, findings, after)

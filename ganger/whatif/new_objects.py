@@ -34,8 +34,8 @@ from ganger.whatif.unchecked import unchecked_queues
 from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
 from ganger.why.checks.runner import findings_of
-from ganger.why.trial.as_observed import as_observed
-from ganger.why.trial.editing import read_edit
+from ganger.why.trial.as_observed import observed_events_for
+from ganger.why.trial.editing import read_kind_edit_events
 from ganger.why.trial.planned_claims import PlannedClaims
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
@@ -94,7 +94,9 @@ def _pass_kueue_webhook(fork: Fork, job: RequestOutcome, has_passed: bool) -> No
         state, stored.manifest, written, readers_in(state), has_passed=has_passed
     )
     if labelled is not None:
-        edit = read_edit(state, fork.cluster.manifests_at, declared, PutObject(labelled), stored.uid)
+        edit = read_kind_edit_events(
+            state, fork.cluster.manifests_at, declared, PutObject(labelled), stored.uid
+        )
         fork.cluster.append(edit, actor=USER)
     if has_queues(state) and not has_passed:
         refuse(stored.manifest, reader.kueue_faults(written, kueue.queue_of(labelled or stored.manifest)))
@@ -123,7 +125,9 @@ def _admit_pod(
     made = with_pods(case, pod, [pod], 1)
     findings = made.findings
     if made.blocked is None:
-        planned = PlannedClaims(case.trial(), ref.namespace, pod["spec"]).with_pod(pod["metadata"], {}, None)
+        planned = PlannedClaims(case.trial(), ref.namespace, pod["spec"]).events_for_pod(
+            pod["metadata"], {}, None
+        )
         claims = [each for each in planned if isinstance(each, PersistentVolumeClaimAdded)]
         fork.cluster.append([*claims, *made.events], actor=USER)  # the next Pod finds their quota used
         findings = findings or [each for each in findings_of(case_in(fork, ref)) if _is_lasting(each)]
@@ -150,7 +154,7 @@ def _add_with_workloads(fork: Fork, gated: Sequence[Manifest]) -> Iterator[tuple
             yield from ((_ref_of(pod), str(error)) for pod in pods)
         else:
             trial = Trial(fork.cluster, fork.state, fork.clock.now())
-            fork.cluster.append(as_observed(trial, [workload, *pods]), actor=USER)
+            fork.cluster.append(observed_events_for(trial, [workload, *pods]), actor=USER)
 
 
 @dataclasses.dataclass(frozen=True)

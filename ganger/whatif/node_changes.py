@@ -12,8 +12,8 @@ from ganger.domain.kube.taints import NO_SCHEDULE
 from ganger.domain.log.envelope import USER
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON
 from ganger.whatif.drain import belongs_to_node, made_again, pods_on
-from ganger.why.counterfactuals.more_nodes import all_drivers_copied, become_new_node
-from ganger.why.trial.editing import make
+from ganger.why.counterfactuals.more_nodes import become_new_node, driver_copy_edits
+from ganger.why.trial.editing import apply_edit
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster, random_uid
 
@@ -66,9 +66,9 @@ def _add(cluster: Cluster, wanted: NodesLike) -> list[str]:
     free = (name for n in count(1) if (name := f"{model}-{n}") not in state.node_records)
     names = list(islice(free, wanted.number))
     for name in names:
-        make(batch, ChangeObject(NODE.name, model, partial(become_new_node, name, "")))
-        for edit in all_drivers_copied(state, model, name):
-            make(batch, edit)
+        apply_edit(batch, ChangeObject(NODE.name, model, partial(become_new_node, name, "")))
+        for edit in driver_copy_edits(state, model, name):
+            apply_edit(batch, edit)
     cluster.append(batch.payloads, actor=USER)
     return names
 

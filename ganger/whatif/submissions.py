@@ -34,8 +34,8 @@ from ganger.whatif.unchecked import (
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
 from ganger.why.remedies.judging import doubts_placement
-from ganger.why.trial.admitted_gangs import QueuePlacing
-from ganger.why.trial.editing import declared_for
+from ganger.why.trial.admitted_gangs import QueueAdditions
+from ganger.why.trial.editing import read_kind_for
 from ganger.worker.batch import RequestOutcome
 
 _EARLY: Final = (Stage.CONTROLLER, Stage.QUEUE, Stage.CREATION)
@@ -50,7 +50,7 @@ class QueueAnswer(NamedTuple):
 
     admits: bool
     roles: Sequence[PodRole] = ()
-    placings: Mapping[str, QueuePlacing] | None = None
+    placings: Mapping[str, QueueAdditions] | None = None
     needed: int = 0
     doubt: str = ""
 
@@ -148,7 +148,7 @@ def release(
 ) -> Iterator[Submission]:
     """Let the controllers of other jobs act that were stopped, if `outcomes` have or free a quota."""
     readers = readers_in(changed.state)
-    read = [each for each in outcomes if each.object is not None and declared_for(each.object, readers)]
+    read = [each for each in outcomes if each.object is not None and read_kind_for(each.object, readers)]
     own = jobs_among(read)
     places = {ref.namespace for each in read if (ref := Ref.of(f"{each.kind.name}/{each.key}")) not in own}
     places.update(each.key.partition("/")[0] for each in outcomes if each.object is None and "/" in each.key)

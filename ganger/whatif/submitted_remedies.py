@@ -24,10 +24,10 @@ from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.whatif.unchecked import with_extenders, with_unlisted_capacity
 from ganger.why.answer.shown_remedies import helpful_changes
 from ganger.why.case.case import Case
-from ganger.why.case.job_edits import further_step
+from ganger.why.case.job_edits import follow_up_step_clause
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.question import advised
+from ganger.why.question import findings_with_advice
 
 _CHANGING: Final = frozenset({"annotate", "delete", "label", "patch", "scale", "taint", "uncordon"})
 _KINDS_OF_GROUPS: Final = (POD_GROUP.name, COMPOSITE_POD_GROUP.name, WORKLOAD.name)
@@ -44,7 +44,7 @@ def with_help(
     case = case.for_its_scheduler()
     limits = with_unlisted_capacity(case, findings_of(case))[0]
     case = with_extenders(case)
-    found = advised(case, SearchBudget(None, late))
+    found = findings_with_advice(case, SearchBudget(None, late))
     remedies = [one for each in limits if each.code == Code.SCHEDULING_NO_SCALE_UP for one in each.remedies]
     remedies += [each for each in found.remedies if each not in remedies]
     made = {ref for ref, change in applied.items() if change == "created"}
@@ -68,7 +68,7 @@ def _for_all_pods(case: Case, known: Collection[str], late: Callable[[], bool]) 
     if not case.job.bound:
         return []
     gone = (PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in case.job.pods)
-    found = advised(case.on(case.trial().assume(gone)), SearchBudget(None, late)).remedies
+    found = findings_with_advice(case.on_trial(case.trial().assume(gone)), SearchBudget(None, late)).remedies
     return [
         one for one in found if one.edits and one.kind not in known and one.subjects == (case.ref.subject,)
     ]
@@ -96,7 +96,7 @@ def _before_submission(case: Case, remedy: Remedy, made: Collection[Ref]) -> Rem
     loses = tuple(each for each in remedy.loses if Ref.of(each.subject) not in made)
     if not all(Ref.of(each) in made for each in remedy.subjects):
         return replace(remedy, loses=loses)
-    steps = (*further_step(case, is_template=True), *further_step(case, is_template=False))
+    steps = (*follow_up_step_clause(case, is_template=True), *follow_up_step_clause(case, is_template=False))
     parts = (part for part in remedy.phrase if part not in steps)
     phrase = [_AGAIN.sub("", part) if isinstance(part, str) else part for part in parts]
     if isinstance(phrase[0], str) and phrase[0].startswith("recreate "):

@@ -31,7 +31,7 @@ from ganger.why.answer.headline import remedies_of
 from ganger.why.answer.shown_remedies import helpful_changes
 from ganger.why.counterfactuals.goal import goal_for
 from ganger.why.counterfactuals.would_help import waiting_entity
-from ganger.why.kept_help import FoundHelp, HelpQuestion, KeptAnswers, KeptHelp, change_names
+from ganger.why.help_cache import FoundHelp, HelpCache, HelpQuestion, SearchResultCache, change_names
 from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 
@@ -100,9 +100,9 @@ class TriedHelp(WhatIfPart, frozen=True, kw_only=True):
 class HelpTrials:
     """Tries the changes that `kept_help` finds. Results for the past are kept until the log grows."""
 
-    def __init__(self, kept_help: KeptHelp) -> None:
+    def __init__(self, kept_help: HelpCache) -> None:
         self._help = kept_help
-        self._kept: KeptAnswers[TriedHelp] = KeptAnswers()
+        self._kept: SearchResultCache[TriedHelp] = SearchResultCache()
 
     def tried(
         self,

@@ -23,7 +23,7 @@ from ganger.domain.workloads.validation.manifest_faults import manifest_doubts
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.common.free_room import FreeRoom
-from ganger.why.checks.common.pod_faults import pods_needed
+from ganger.why.checks.common.pod_faults import needed_pod_count
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
 
@@ -98,9 +98,11 @@ def with_unlisted_capacity(case: Case, findings: Sequence[Finding]) -> tuple[Seq
         return findings, ""
     pods = [pod for each in unplaced_pods(case) for pod in each.pods]
     hidden = of_extenders(state, {name for pod in pods for name, _ in pod.spec.shape.requests})
-    spare = len(pods) + len(case.job.bound) - (pods_needed(case.job) or len(pods) + len(case.job.bound))
+    spare = len(pods) + len(case.job.bound) - (needed_pod_count(case.job) or len(pods) + len(case.job.bound))
     room, shapes = FreeRoom(state), Counter(_without(pod.spec.shape, hidden) for pod in pods)
-    lacking = +Counter({one: n - max(spare, 0) - room.places_for({one: n}) for one, n in shapes.items()})
+    lacking = +Counter(
+        {one: n - max(spare, 0) - room.count_fitting_shapes({one: n}) for one, n in shapes.items()}
+    )
     if hidden and not lacking:
         return findings, f"a scheduler extender seems to manage {named(hidden)}, which no node lists"
     if hidden:  # another lack is the cause
@@ -134,7 +136,7 @@ def with_extenders(case: Case) -> Case:
     asked = {name for each in unplaced_pods(case) for pod in each.pods for name, _ in pod.spec.shape.requests}
     if case.state.observed is None or not (hidden := of_extenders(case.state, asked)):
         return case
-    return case.after(plenty_on_nodes(case.state, hidden)) or case
+    return case.after_edits(plenty_on_nodes(case.state, hidden)) or case
 
 
 def _without(shape: PodShape, resources: Container[str]) -> PodShape:

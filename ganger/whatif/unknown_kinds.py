@@ -10,7 +10,7 @@ from ganger.domain.workloads.jobs.registry import READER_OF, Readers
 from ganger.domain.workloads.own_kinds import is_declaration, readers_for
 from ganger.whatif.applied_gangs import is_gang
 from ganger.whatif.submitted_jobs import SubmittedJob
-from ganger.why.trial.editing import declared_for
+from ganger.why.trial.editing import read_kind_for
 
 _WITHOUT_CUSTOM_KINDS: Final = frozenset({"apiextensions.k8s.io", *(kind.group for kind in KINDS)})
 
@@ -53,7 +53,7 @@ def unknown_jobs(manifests: Sequence[dict[str, Any]], state: State) -> list[Subm
 
 
 def _is_known(manifest: dict[str, Any], readers: Readers) -> bool:
-    return declared_for(manifest, readers) is not None or is_gang(manifest) or is_declaration(manifest)
+    return read_kind_for(manifest, readers) is not None or is_gang(manifest) or is_declaration(manifest)
 
 
 def _requests_resources(manifest: Mapping[str, Any]) -> bool:

@@ -9,7 +9,7 @@ Value = TypeVar("Value")
 
 
 class BoundedStore(Generic[Value]):
-    """Keeps the `most` values that were put last. Threads can share it."""
+    """A thread-safe cache of the `most` values that were put last."""
 
     def __init__(self, most: int) -> None:
         self._most = most

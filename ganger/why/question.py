@@ -18,21 +18,21 @@ from ganger.history.lookup.deleted import before_deletion, deletion_of_job
 from ganger.history.observed_preemptions import preemption_of_pod
 from ganger.history.wait import wait_of
 from ganger.why.answer.concluding import conclusions_of
-from ganger.why.answer.conclusions import Conclusions, Status, explanation_of
+from ganger.why.answer.conclusions import Conclusions, SchedulingStatus, build_explanation
 from ganger.why.answer.explanation import AppliedRules, Explanation
 from ganger.why.answer.outlook import with_outlook
-from ganger.why.answer.status import first_of
+from ganger.why.answer.status import first_finding_with_code
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.past_cluster import PastCluster
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.next_steps.adding import with_next_steps, with_waiting_advice
-from ganger.why.remedies.proving import HelpKeeper, Remedied, with_remedies
+from ganger.why.remedies.proving import RemedyCache, RemedyResults, with_remedies
 from ganger.why.trial.dry_run_scheduler import entity_of
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 
-_Budget: TypeAlias = SearchBudget | HelpKeeper | None
+_Budget: TypeAlias = SearchBudget | RemedyCache | None
 
 
 def why(
@@ -46,7 +46,7 @@ def why(
     budget: _Budget = None,
     sees: Callable[[str], bool] = sees_all,
 ) -> Explanation:
-    """Why the object is placed, waits or is deleted, as of `position` (None: the newest).
+    """Explain why the object is placed, waits or is deleted, as of `position` (None: the newest).
 
     `level` is the level of detail; from 2 on the attempt is repeated. With a `budget`, from level 1 on,
     remedies are tested and searched for. Queue states and backoffs are those at `now` in microseconds; the
@@ -62,8 +62,8 @@ def why(
         return level > 1 or (waits and budget is not None)
 
     with _state_and_time(cluster, position, now, takes_long) as (state, at):
-        concluded = _about_object(PastCluster(cluster, state, at), kind, key, level, budget)
-        return _shown(cluster, state, at, concluded, sees)
+        concluded = _object_conclusions(PastCluster(cluster, state, at), kind, key, level, budget)
+        return _build_explanation(cluster, state, at, concluded, sees)
 
 
 def why_job(
@@ -76,15 +76,19 @@ def why_job(
     budget: _Budget = None,
     sees: Callable[[str], bool] = sees_all,
 ) -> Explanation:
-    """Why the job `ref` has not started; if it is deleted, first why it waited until then.
+    """Explain why the job `ref` has not started; if it is deleted, first why it waited until then.
 
     The other arguments are those of `why`.
     """
     with _state_and_time(cluster, position, now, lambda state: True) as (state, at):
-        return _shown(cluster, state, at, _about_job(Case(cluster, state, at, ref, level), budget), sees)
+        return _build_explanation(
+            cluster, state, at, _job_conclusions(Case(cluster, state, at, ref, level), budget), sees
+        )
 
 
-def until(deadline: float | None, unwanted: Callable[[], bool] = lambda: False) -> SearchBudget | None:
+def search_budget(
+    deadline: float | None, unwanted: Callable[[], bool] = lambda: False
+) -> SearchBudget | None:
     """A budget with a `deadline` in seconds, which also ends when it is `unwanted`; None for 0 seconds.
 
     Without a deadline it is a number of tries, so that the answer is the same on every machine.
@@ -125,17 +129,17 @@ def _state_and_time(
         yield state, at
 
 
-def _shown(
+def _build_explanation(
     cluster: Cluster, state: State, now: int, concluded: Conclusions, sees: Callable[[str], bool]
 ) -> Explanation:
     audience = Audience(concluded.analysis.object.namespace or "", sees)
     if state.observed is None:
-        return explanation_of(concluded, audience)
-    gaps, rules = not_watched_at(cluster.log, now), AppliedRules.of(state.observed.version)
-    return explanation_of(concluded, audience, not_watched=gaps, rules=rules)
+        return build_explanation(concluded, audience)
+    gaps, rules = not_watched_at(cluster.log, now), AppliedRules.from_cluster_version(state.observed.version)
+    return build_explanation(concluded, audience, not_watched=gaps, rules=rules)
 
 
-def advised(case: Case, budget: _Budget) -> Remedied:
+def findings_with_advice(case: Case, budget: _Budget) -> RemedyResults:
     """Return the findings of `case` with their outlook, remedies and next steps."""
     found = with_remedies(case, findings_of(case), budget)
     findings = with_waiting_advice(case, with_outlook(case, found.findings, found.waiting))
@@ -144,19 +148,19 @@ def advised(case: Case, budget: _Budget) -> Remedied:
     return found._replace(findings=findings)
 
 
-def _checked(case: Case, budget: _Budget = None) -> Conclusions:
+def _run_checks(case: Case, budget: _Budget = None) -> Conclusions:
     case = case.for_its_scheduler()
-    return conclusions_of(case, advised(case, budget))
+    return conclusions_of(case, findings_with_advice(case, budget))
 
 
-def _about_job(case: Case, budget: _Budget) -> Conclusions:
+def _job_conclusions(case: Case, budget: _Budget) -> Conclusions:
     """The conclusions about a job. If it is deleted, they begin with the findings of its last wait."""
-    cluster, now = case.cluster, _checked(case, budget)
-    deleted = first_of(now.findings, Code.CONTROLLER_DELETED)
+    cluster, now = case.cluster, _run_checks(case, budget)
+    deleted = first_finding_with_code(now.findings, Code.CONTROLLER_DELETED)
     began = None if deleted is None else deletion_of_job(cluster.log, case.ref, case.state.position)
     if deleted is None or began is None or began.position <= cluster.log.begins_after():
         return now
-    before = _checked(Case(cluster, cluster.state_at(began.position - 1), began.at, case.ref, case.level))
+    before = _run_checks(Case(cluster, cluster.state_at(began.position - 1), began.at, case.ref, case.level))
     now = replace(now, findings=(*(each for each in before.findings if each.is_blocking), deleted))
     if case.record is not None:
         return now
@@ -164,43 +168,48 @@ def _about_job(case: Case, budget: _Budget) -> Conclusions:
     return replace(now, status=status, before=before)
 
 
-def _about_object(past: PastCluster, kind: Kind, key: str, level: int, budget: _Budget = None) -> Conclusions:
+def _object_conclusions(
+    past: PastCluster, kind: Kind, key: str, level: int, budget: _Budget = None
+) -> Conclusions:
     kind = _kind_in_log(past.state, kind, key)
     if (record := record_of(past.state, kind.name, key)) is None:
-        return _about_deleted(past, kind, key, level)
+        return _deleted_conclusions(past, kind, key, level)
     if kind.name not in SCHEDULED_KINDS:
-        return Conclusions.of(past.analysis(kind, record))
-    return _checked(Case(past.cluster, past.state, past.now, Ref.of(f"{kind.name}/{key}"), level), budget)
+        return Conclusions.from_analysis(past.analyze_object(kind, record))
+    return _run_checks(Case(past.cluster, past.state, past.now, Ref.of(f"{kind.name}/{key}"), level), budget)
 
 
-def _about_deleted(past: PastCluster, kind: Kind, key: str, level: int) -> Conclusions:
-    """A deleted Pod or group has the findings of its last wait."""
-    analysis, last = past.gone(kind, key)
+def _deleted_conclusions(past: PastCluster, kind: Kind, key: str, level: int) -> Conclusions:
+    """Return the conclusions about a deleted Pod or group, with the findings of its last wait."""
+    analysis, last = past.analyze_absent_object(kind, key)
     if last is None:
-        return Conclusions.of(analysis)
-    before, note = _last_wait(last, kind, key, level), phrase(analysis.note)
+        return Conclusions.from_analysis(analysis)
+    before, note = _last_wait_conclusions(last, kind, key, level), phrase(analysis.note)
     if (evicted := before.analysis.evicted) is not None:
         note = (*note, ", released for " if evicted.released else ", preempted by ", Listed.of(evicted.by))
     lost = None
     if kind is POD and past.state.observed is not None and not (evicted and evicted.released):
         lost = preemption_of_pod(past.cluster, past.state, analysis.object.subject, analysis.object.uid)
-    status = replace(Status.of(analysis), notes=(note, lost.phrase if lost else ()))
+    status = replace(SchedulingStatus.from_analysis(analysis), notes=(note, lost.phrase if lost else ()))
     started = False if kind.name in SCHEDULED_KINDS else None
     return Conclusions(analysis, status, before.findings, started=started, before=before)
 
 
-def _last_wait(last: PastCluster, kind: Kind, key: str, level: int) -> Conclusions:
-    """Why an object waited when its deletion began. If it did not wait then, how it stood at `last`."""
+def _last_wait_conclusions(last: PastCluster, kind: Kind, key: str, level: int) -> Conclusions:
+    """Explain why an object waited when its deletion began; if it did not, its state at `last`."""
     cluster, record = last.cluster, record_of(last.state, kind.name, key)
-    was_never_tried = isinstance(record, Group) and last.attempt(kind, record) is None
+    was_never_tried = isinstance(record, Group) and last.deciding_attempt(kind, record) is None
     if not isinstance(record, Pod | Group) or (last.state.observed is None and not was_never_tried):
-        return _about_object(last, kind, key, level)
+        return _object_conclusions(last, kind, key, level)
     position = before_deletion(cluster.log, kind, key, last.state.position)
     began = PastCluster(cluster, cluster.state_at(position), cluster.event(position + 1).at)
-    then = _about_object(began, kind, key, level)
+    then = _object_conclusions(began, kind, key, level)
     if then.status.verdict is not VerdictKind.SCHEDULED:
         return then
-    stood, wait = Conclusions.of(last.analysis(kind, record)), wait_of(cluster, last.state, record)
+    stood, wait = (
+        Conclusions.from_analysis(last.analyze_object(kind, record)),
+        wait_of(cluster, last.state, record),
+    )
     return replace(stood, findings=then.findings, started=then.started, wait=wait)
 
 

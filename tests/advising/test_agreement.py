@@ -7,7 +7,7 @@ import pytest
 from ganger.domain.kube.kinds import POD, kind_named
 from ganger.domain.log.events import VerdictObserved
 from ganger.store.engine import Store
-from ganger.why.case.same_cause import causes_in
+from ganger.why.case.same_cause import causes_in_messages
 from ganger.why.question import why
 from ganger.worker.cluster import Cluster
 from support.objects.build import group, node, pod
@@ -54,7 +54,7 @@ def test_why_has_both_opinions_of_every_refused_pod(tmp_path: Path) -> None:
             assert told.scheduler is not None
             assert told.scheduler.message == real.message
             assert told.finding, real
-            assert told.agrees or (told.agrees is None and not causes_in([real.message])), real
+            assert told.agrees or (told.agrees is None and not causes_in_messages([real.message])), real
             agreed += bool(told.agrees)
             count += 1
     assert (count, agreed) == (47, 43)
@@ -81,4 +81,8 @@ def test_a_refusal_is_judged_on_what_its_attempt_saw(sqlite_store: Store, second
 
 
 def test_the_words_of_kai_for_a_cordon_are_known():
-    assert causes_in(["3 node is unschedulable."]) == causes_in(["3 node(s) were unschedulable"]) != set()
+    assert (
+        causes_in_messages(["3 node is unschedulable."])
+        == causes_in_messages(["3 node(s) were unschedulable"])
+        != set()
+    )

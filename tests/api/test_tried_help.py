@@ -11,7 +11,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.sources.reading.files import Tally, opened_source
 from ganger.sources.reading.following import follow
 from ganger.whatif import tried_help
-from ganger.why.kept_help import MOST_KEPT, KeptAnswers
+from ganger.why.help_cache import MAX_CACHED, SearchResultCache
 from ganger.why.remedies import job_search
 from ganger.worker.cycle_worker import Worker
 from support.objects.build import group, node, pod
@@ -119,8 +119,8 @@ def test_a_simulation_has_a_limit(api: Api, at: int, monkeypatch: pytest.MonkeyP
 
 
 def test_pages_and_api_share_one_search(api: Api, at: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    search = Mock(wraps=job_search.help_on)
-    monkeypatch.setattr(job_search, "help_on", search)
+    search = Mock(wraps=job_search.search_changes_on)
+    monkeypatch.setattr(job_search, "search_changes_on", search)
     changes = api.get(f"{BOOK}{GANG}/why?at={at}")["wouldHelp"]
     assert search.called
     search.reset_mock()
@@ -132,14 +132,14 @@ def test_pages_and_api_share_one_search(api: Api, at: int, monkeypatch: pytest.M
 @pytest.mark.parametrize(
     ("key", "abandoned", "others", "expected"),
     [
-        pytest.param("past", False, MOST_KEPT - 1, "old", id="kept"),
-        pytest.param("past", False, MOST_KEPT, "new", id="too many others"),
+        pytest.param("past", False, MAX_CACHED - 1, "old", id="kept"),
+        pytest.param("past", False, MAX_CACHED, "new", id="too many others"),
         pytest.param("past", True, 0, "new", id="abandoned"),
         pytest.param(None, False, 0, "new", id="the present"),
     ],
 )
 def test_what_is_kept(key: str | None, abandoned: bool, others: int, expected: str) -> None:
-    kept: KeptAnswers[str] = KeptAnswers()
+    kept: SearchResultCache[str] = SearchResultCache()
     kept.get(key, lambda _: "old", lambda: abandoned)
     for other in range(others):
         kept.get(other, lambda _: "other", lambda: False)

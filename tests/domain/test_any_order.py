@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.why.counterfactuals.rivals import FreeNode, places_left
+from ganger.why.counterfactuals.rivals import FreeNode, min_places_left
 
 
 def amounts(least, most):
@@ -35,7 +35,7 @@ def worst_case(request, nodes, rivals):
 def test_no_placement_of_the_rivals_leaves_fewer_places(asked, rivals, data):
     allowed = st.just(frozenset(rivals)) | st.frozensets(st.sampled_from(rivals))
     nodes = data.draw(st.lists(st.builds(FreeNode, amounts(1, 9), allowed), min_size=1, max_size=3))
-    assert places_left(asked, Counter(nodes), Counter(rivals)) <= worst_case(asked, nodes, rivals)
+    assert min_places_left(asked, Counter(nodes), Counter(rivals)) <= worst_case(asked, nodes, rivals)
 
 
 @pytest.mark.parametrize(
@@ -48,4 +48,4 @@ def test_no_placement_of_the_rivals_leaves_fewer_places(asked, rivals, data):
     ],
 )
 def test_the_bound_is_tight_on_nodes_of_eight_gpus(asked, nodes, rivals, left):
-    assert places_left((asked,), {FreeNode((8,), frozenset(rivals)): nodes}, rivals) == left
+    assert min_places_left((asked,), {FreeNode((8,), frozenset(rivals)): nodes}, rivals) == left

@@ -13,7 +13,7 @@ from ganger.history import wait
 from ganger.store.engine import Store
 from ganger.why.answer.explanation import Explanation
 from ganger.why.waiting import queue as queue_contention
-from ganger.why.waiting.queue import queue_of
+from ganger.why.waiting.queue import queue_listing_of
 from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
 from support.running.live_cluster import Live
 from support.suite.rounds import rounds
@@ -205,10 +205,10 @@ def test_a_wide_queue_says_who_has_the_nodes(live: Live, monkeypatch: pytest.Mon
     live.apply(
         pod("late", gpu=1), *gang("pair", 2, gpu=9), group("few", 2), pod("few-0", group="few")
     ).settle()
-    monkeypatch.setattr(queue_contention, "MOST_ENTITIES", 2)
+    monkeypatch.setattr(queue_contention, "MAX_WIDE_ENTITIES", 2)
     state, now = live.cluster.state, live.cluster.clock.now()
 
-    narrow, wide = (queue_of(live.cluster, state, now, wide=wide).waiters for wide in (False, True))
+    narrow, wide = (queue_listing_of(live.cluster, state, now, wide=wide).waiters for wide in (False, True))
 
     found = {each.entity: (each.held_by, each.overtaken_by) for each in wide}
     assert found == {

@@ -17,7 +17,7 @@ from ganger.domain.scheduling.pod_rules import pod_rules_apply, pods_with_shapes
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
-from ganger.why.explaining.proofs.feasibility import INFEASIBLE, feasibility
+from ganger.why.explaining.proofs.feasibility import INFEASIBLE, check_feasibility
 from support.objects.build import Manifest, MemoryLog, composite, group, node, pod
 from support.objects.trees import leaf, within
 
@@ -118,7 +118,7 @@ def check(objects: list[Manifest]) -> None:
     if entity.gate is not None:
         return
     tree, pods = state.tree_of(entity), list(state.pending_of(entity))
-    shown = feasibility(state, entity, state.at)
+    shown = check_feasibility(state, entity, state.at)
     event(shown.proof)
     if shown.missed:
         event("missed")

@@ -20,8 +20,8 @@ from ganger.domain.log.events import SchedulerConfigured
 from ganger.history.lookup.jobs import all_jobs
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
-from ganger.why.case.equal_jobs import first_equal
-from ganger.why.waiting.many_jobs import ManyJobs, demand_of
+from ganger.why.case.equal_jobs import first_equal_case
+from ganger.why.waiting.many_jobs import ManyJobs, gpu_demand_of
 from support.objects.busy_clusters import BusyCluster
 from support.objects.saved import saved_clusters
 from support.objects.sweeps import as_sweep
@@ -40,11 +40,14 @@ def assert_shared_as_alone(cluster, now):
     brief = ManyJobs(cluster, state, now, for_headlines=True)
     for ref in all_jobs(cluster, state, None):
         alone = ManyJobs(cluster, state, now)
-        case, shared = together.checked(together.case_of(ref))
-        single, own = alone.checked(alone.case_of(ref))
-        assert (without_remedies(shared), demand_of(case)) == (without_remedies(own), demand_of(single)), ref
-        assert without_remedies(brief.checked(brief.case_of(ref))[1][:1]) == without_remedies(own[:1]), ref
-        followers += first_equal(case) is not case
+        case, shared = together.run_checks(together.case_of(ref))
+        single, own = alone.run_checks(alone.case_of(ref))
+        assert (without_remedies(shared), gpu_demand_of(case)) == (
+            without_remedies(own),
+            gpu_demand_of(single),
+        ), ref
+        assert without_remedies(brief.run_checks(brief.case_of(ref))[1][:1]) == without_remedies(own[:1]), ref
+        followers += first_equal_case(case) is not case
     return followers
 
 

@@ -17,9 +17,9 @@ from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import GroupOutcome
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
-from ganger.why.explaining.attempt_again import RepeatedAttempt, lean_could_help
-from ganger.why.explaining.levels import look
+from ganger.why.explaining.levels import node_overview
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
+from ganger.why.explaining.repeated_attempt import RepeatedAttempt, lean_could_help
 from support.objects.build import VIRTUAL_START_US, Manifest, MemoryLog, composite, node, pod
 from support.objects.trees import inner, leaf, within
 
@@ -221,8 +221,8 @@ def test_what_is_seen_again_is_what_was_decided(objects: list[Manifest], sibling
         return
     before = encode_state(story.state)
     messages = {}
-    for turn in again.turns():
-        seen = look(turn, every_node=True)
+    for turn in again.tried_pods():
+        seen = node_overview(turn, every_node=True)
         can = {each.node: each.total for each in seen.nodes if not each.verdict}
         if turn.node is None:
             assert can == {}

@@ -15,7 +15,7 @@ from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.domain.state.state import State
 from ganger.store.engine import open_store
 from ganger.why.counterfactuals.goal import goal_for
-from ganger.why.counterfactuals.search_budget import CutOff, SearchBudget
+from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
 from ganger.why.trial.trial import Trial, interrupted_by
 from support.objects.build import group, node, pod
 from support.objects.strategies import priority_class
@@ -110,6 +110,6 @@ def test_other_waiting_gangs_cost_no_decision(store):
 
 def test_a_deadline_ends_a_decision_before_its_next_selector():
     selector, device = compile_selector('device.driver == "late.example"'), device_view("late.example", {})
-    with pytest.raises(CutOff), interrupted_by(SearchBudget(stop=lambda: True)):
+    with pytest.raises(BudgetExhausted), interrupted_by(SearchBudget(stop=lambda: True)):
         selector.matches(device)
     assert selector.matches(device)

@@ -25,7 +25,7 @@ from ganger.schedule import status_reporter
 from ganger.schedule.figures import SchedulerFigures
 from ganger.schedule.requests import ServerAnswer
 from ganger.store.log import EventLog
-from ganger.why.checks.runner import because
+from ganger.why.checks.runner import headline_text_for
 from support.running.binding_world import BindingWorld
 
 FIXED_SIZES = (
@@ -100,7 +100,9 @@ def test_nothing_stays_of_a_job_that_is_gone(sqlite_store, monkeypatch, request,
     world = BindingWorld(EventLog(sqlite_store, "c"), {"n": 2})
     world.server.edit("Node", "n", "status", allocatable={"cpu": "2", "memory": "1Gi", "pods": "9"})
     world.commit([SchedulerConfigured(gpu=policy, scheduler_names=("ganger",))])
-    world._actuators.append(status_reporter.StatusReporter(SchedulerFigures(world.cluster), because))
+    world._actuators.append(
+        status_reporter.StatusReporter(SchedulerFigures(world.cluster), headline_text_for)
+    )
     answer = world.server._answer
     world.server._answer = lambda asked: ServerAnswer(201, {}) if asked.lane == "Events" else answer(asked)
     metrics = JobMetrics([world.cluster])

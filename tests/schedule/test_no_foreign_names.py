@@ -7,7 +7,7 @@ import pytest
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.testing.manifests import group, node, pod, priority_class, within
-from ganger.why.checks.runner import because
+from ganger.why.checks.runner import headline_text_for
 from ganger.why.question import why_job
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -89,7 +89,7 @@ def test_the_cause_in_an_event_hides_the_other_tenant(sqlite_store, name):
     for step in ([NAMESPACE, N1, priority_class("high", 9), *first], then):
         cluster.apply(step)
         Worker(cluster).advance(clock, clock.now() + 5 * SECOND)
-    cause = because(cluster, "PodGroup/default/g", clock.now())
+    cause = headline_text_for(cluster, "PodGroup/default/g", clock.now())
     headline = why_job(cluster, Ref.of("PodGroup/default/g")).findings[0]
     assert headline.code == f"scheduling.{name.split()[0]}"
     assert cause.partition(":")[0] in headline.summary

@@ -15,7 +15,7 @@ PATIENCE_S = 60
 
 @pytest.fixture
 def way():
-    """A pool of one connection. The server holds `/held` back, and does not answer `/cut`."""
+    """A pool of one connection. The server holds `/gated_by_queue` back, and does not answer `/cut`."""
     way = SimpleNamespace(got=[], holds=Event(), release=Event(), woken=Semaphore(0), leads=True)
 
     class Handler(BaseHTTPRequestHandler):

@@ -38,7 +38,7 @@ from ganger.schedule.status_reporter import (
     StatusReporter,
     with_cause,
 )
-from ganger.why.checks.runner import because
+from ganger.why.checks.runner import headline_text_for
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.api_servers.unreliable_api_server import (
@@ -101,7 +101,7 @@ class _World:
 
     def _because(self, cluster, subject, now):
         self.asked.append(subject)
-        return because(cluster, subject, now)
+        return headline_text_for(cluster, subject, now)
 
     def commit(self, facts):
         self.writer.write((), {}, facts)

@@ -11,7 +11,7 @@ from ganger.domain.workloads.read_kinds.keeping import picked
 from ganger.domain.workloads.validation.manifest_faults import manifest_doubts, manifest_faults
 from ganger.whatif.applying import as_updated
 from ganger.whatif.manifest_checks import check_manifest
-from ganger.why.trial.editing import declared_for
+from ganger.why.trial.editing import read_kind_for
 from support.commands.cli_world import Ganger
 from support.objects.submitted_manifests import (
     CLAIM,
@@ -31,7 +31,7 @@ NODE = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "a"}, "status":
 
 
 def updated(new, old, minor=0):
-    declared = declared_for(new)
+    declared = read_kind_for(new)
     return as_updated(declared, new, json.loads(picked(declared, old).body), minor)
 
 

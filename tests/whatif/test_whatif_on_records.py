@@ -12,7 +12,7 @@ from ganger.store.engine import Store
 from ganger.whatif.forking.forks import advance_together, forks_of
 from ganger.whatif.tried_help import HelpTrials
 from ganger.whatif.whatif import Change, whatif
-from ganger.why.kept_help import HelpQuestion, KeptHelp
+from ganger.why.help_cache import HelpCache, HelpQuestion
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 from support.objects.build import VIRTUAL_START_US, Manifest, composite, group, node, pod
@@ -246,7 +246,7 @@ def test_tried_help_schedules_in_both_forks_and_keeps_the_run_time(sqlite_store:
     night.run(train, 100, 120)
     night.at(500, node("n2"))
     question = HelpQuestion(POD, "default/train", night.begin)
-    tried = HelpTrials(KeptHelp(night.cluster)).tried(question, "raisePriority", lambda: False)
+    tried = HelpTrials(HelpCache(night.cluster)).tried(question, "raisePriority", lambda: False)
     courses = tried.own.without, tried.own.changed
     assert [each.waited_us for each in courses] == [100 * SECOND, 30 * SECOND]
     assert all(each.periods[-1].end for each in courses)

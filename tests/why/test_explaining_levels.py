@@ -67,7 +67,7 @@ def test_level_1_decides_nothing_again_where_nothing_can_come_of_it(
         asked.append(level)
         return told
 
-    monkeypatch.setattr(ganger.why.case.past_cluster, "decided_again", noted)
+    monkeypatch.setattr(ganger.why.case.past_cluster, "add_repeated_details", noted)
     for level in (0, 1):
         for subject in (TREE, "PodGroup/default/a", "Pod/default/b-0", "Node/n"):
             live.why(subject, level=level)

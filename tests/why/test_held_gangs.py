@@ -9,7 +9,7 @@ from ganger.domain.kube.kinds import NODE, POD_GROUP
 from ganger.domain.workloads.foreign.missing_quota import missing_quota
 from ganger.whatif.whatif import whatif
 from ganger.why.question import why
-from ganger.why.waiting.queue import queue_of
+from ganger.why.waiting.queue import queue_listing_of
 from support.objects.build import node
 from support.running.observed import RECORDINGS, observed, read_changes, recorded
 
@@ -41,7 +41,7 @@ def test_the_queue_lists_what_another_system_holds(
     recording: str, lines: int, waits_for: str, tmp_path: Path, *, listed: bool
 ) -> None:
     with observed(tmp_path, recorded(recording)[:lines], listed=listed) as cluster:
-        waiters = queue_of(cluster, cluster.state, cluster.clock.now()).waiters
+        waiters = queue_listing_of(cluster, cluster.state, cluster.clock.now()).waiters
     (gang,) = [each for each in waiters if each.waits_for.startswith(waits_for)]
     assert gang.lane == "gated"
     assert gang.pods == 3
@@ -51,7 +51,7 @@ def test_the_queue_lists_what_another_system_holds(
 @pytest.mark.parametrize("name", ["kueue", "volcano"])
 def test_what_runs_is_not_held(name: str, tmp_path: Path) -> None:
     with observed(tmp_path, recorded(f"{name}/gang-fits")) as cluster:
-        assert not queue_of(cluster, cluster.state, cluster.clock.now()).waiters
+        assert not queue_listing_of(cluster, cluster.state, cluster.clock.now()).waiters
 
 
 def test_whatif_says_that_there_is_room_for_a_held_gang(tmp_path: Path) -> None:
@@ -147,12 +147,12 @@ def test_why_says_which_quota_is_missing(
 
 def test_the_queue_counts_the_attempts_of_a_gang_that_lacks_members(tmp_path: Path) -> None:
     with observed(tmp_path, recorded("volcano/below-minimum")[:22]) as cluster:
-        (waiter,) = queue_of(cluster, cluster.state, cluster.clock.now()).waiters
+        (waiter,) = queue_listing_of(cluster, cluster.state, cluster.clock.now()).waiters
         assert waiter.attempts == why(cluster, POD_GROUP, "default/ring").attempts == 9
 
 
 def test_the_queue_says_that_no_node_helps_a_gang_of_two_priorities(tmp_path: Path) -> None:
     changes = read_changes(RECORDINGS / "priority-mismatch.jsonl")
     with observed(tmp_path, changes) as cluster:
-        (waiter,) = queue_of(cluster, cluster.state, cluster.clock.now()).waiters
+        (waiter,) = queue_listing_of(cluster, cluster.state, cluster.clock.now()).waiters
     assert waiter.waits_for.startswith("when one of its own Pods or groups changes: 2 Pods (hi-0, hi-1) have")

@@ -16,9 +16,9 @@ from ganger.store.files.compression import open_archive
 from ganger.testing.manifests import pod
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.whatif.whatif import whatif
-from ganger.why.disagreements.listing import disagreements
+from ganger.why.disagreements.listing import find_disagreements
 from ganger.why.question import why
-from ganger.why.waiting.queue import queue_of
+from ganger.why.waiting.queue import queue_listing_of
 from support.objects import volumes
 from support.objects.claim_users import GPU_NODE, delayed_class, disk_claim, disk_user, gpu_user
 from support.objects.devices import Manifest, claim, holding
@@ -70,7 +70,7 @@ def test_an_answer_needs_each_of_its_kinds(
     for without in ([], needed, *([each] for each in needed)):
         with observed(tmp_path, dump(files, *without), listed=True) as cluster:
             told = why(cluster, kind_named(kind), key)
-            assert disagreements(cluster, limit=5).items == ()
+            assert find_disagreements(cluster, limit=5).items == ()
         if without:
             assert told.finding.startswith("cannot tell: "), without
             assert f"kubectl get {','.join(kind_named(each).plural for each in without)} -A" in told.finding
@@ -168,7 +168,7 @@ def test_the_manifests_of_a_disagreement_have_the_claims(tmp_path: Path) -> None
         refused(user, "0/1 nodes are available: 1 cannot allocate all claims."),
     )
     with observed(tmp_path, objects) as cluster:
-        (found,) = disagreements(cluster, limit=5).items
+        (found,) = find_disagreements(cluster, limit=5).items
     state = MemoryCluster(*found.manifests).settle().state
     held = {
         key: each.allocation and each.allocation.devices[0].device
@@ -181,7 +181,7 @@ def test_the_manifests_of_a_disagreement_have_the_claims(tmp_path: Path) -> None
 def test_the_manifests_of_a_disagreement_keep_a_gang_at_its_disks(tmp_path: Path) -> None:
     changes = [each for each in dump(CLUSTER) if not each["object"]["metadata"]["name"].startswith("rerank")]
     with observed(tmp_path, changes, listed=True) as cluster:
-        (found,) = disagreements(cluster, limit=5).items
+        (found,) = find_disagreements(cluster, limit=5).items
     state = MemoryCluster(*found.manifests).settle().state
     assert [each.phase for each in state.volumes.claims.values()] == ["Bound", "Bound"]
     assert len(state.members_of("research/finetune").bound) == 2
@@ -200,7 +200,7 @@ def test_a_pod_waits_for_its_volume_once_its_node_is_selected(tmp_path: Path, se
     user = {**disk_user("p", "c"), "status": {"nominatedNodeName": "n1"}}
     with observed(tmp_path, added(GPU_NODE[0], delayed_class("disk"), wanted, user)) as cluster:
         told = why(cluster, POD, "default/p")
-        (queued,) = queue_of(cluster, cluster.state, cluster.state.at).waiters
+        (queued,) = queue_listing_of(cluster, cluster.state, cluster.state.at).waiters
         waiting = whatif(cluster, lambda _: []).still_waiting
     assert (told.verdict, queued.lane) == (
         ("WaitingOnBinding", "binding") if selected else ("Pending", "active")
@@ -244,5 +244,5 @@ def test_a_limit_which_in_tree_disks_reach_is_not_judged(tmp_path: Path) -> None
 
 def test_later_objects_of_a_dump_do_not_make_a_refused_gang_active(tmp_path: Path) -> None:
     with observed(tmp_path, dump(CLUSTER), listed=True) as cluster:
-        waiters = queue_of(cluster, cluster.state, cluster.state.at).waiters
+        waiters = queue_listing_of(cluster, cluster.state, cluster.state.at).waiters
     assert [(each.lane, each.place) for each in waiters] == [("unschedulable", 1), ("unschedulable", 2)]

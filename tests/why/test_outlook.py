@@ -7,7 +7,7 @@ from msgspec import json
 
 from ganger.cli.text.why import render_why
 from ganger.domain.findings.phrase import Audience
-from ganger.why.answer.headline import caveat_of, headline_of, result_of
+from ganger.why.answer.headline import describe_test_result, headline_of, rival_jobs_caveat
 from ganger.why.counterfactuals import more_nodes, search_budget
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
@@ -39,7 +39,9 @@ def told(*objects):
 
 
 def default_advice(answered):
-    return [f"{each.change} ({result_of(each)})" for each in answered.would_help if each.level == 1]
+    return [
+        f"{each.change} ({describe_test_result(each)})" for each in answered.would_help if each.level == 1
+    ]
 
 
 def server(cpu):
@@ -183,7 +185,8 @@ def test_small_later_jobs_can_take_a_new_node_and_nothing_is_stopped_for_that():
         "add a node like n (tested alone)",
     ]
     assert (
-        caveat_of(answered.would_help) == "tested alone: another job can take the room first, such as Job a"
+        rival_jobs_caveat(answered.would_help)
+        == "tested alone: another job can take the room first, such as Job a"
     )
     assert [each.level for each in answered.would_help if each.kind == "delete"] == [2]
 
@@ -214,7 +217,7 @@ def test_where_a_count_cannot_tell_each_job_that_fits_is_a_rival():
 
 def test_a_search_that_fails_costs_only_its_remedy(monkeypatch):
     monkeypatch.setattr(search_budget, "SURVIVED_ERRORS", (Exception,))
-    monkeypatch.setattr(more_nodes, "_models", lambda context: {}["gone"])
+    monkeypatch.setattr(more_nodes, "_model_nodes", lambda context: {}["gone"])
     answered = told(*job("large", 64, nodeName="n"), *job("train", 8, 2))
     assert answered.findings[0].code == "scheduling.resources"
     assert {"waitForJobs", "delete"} <= {each.kind for each in answered.would_help}

@@ -7,7 +7,7 @@ import pytest
 from ganger.advising.unjudged_reasons import kind_of_reason, unjudged_reasons
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.kube.kinds import kind_named
-from ganger.why.question import until, why
+from ganger.why.question import search_budget, why
 from support.objects.build import group, node, pod
 from support.running.observed import added, observed, refused
 
@@ -28,7 +28,7 @@ def test_nearly_suitable_nodes_are_named_and_the_least_harm_comes_first(tmp_path
         *(pod(f"train-{number}", gpu=8, group="train") for number in range(3)),
     )
     with observed(tmp_path, objects) as cluster:
-        told = why(cluster, kind_named("podgroup"), "default/train", budget=until(60))
+        told = why(cluster, kind_named("podgroup"), "default/train", budget=search_budget(60))
     assert told.cause is not None
     assert told.cause.kind is CauseKind.RESOURCES
     assert told.cause.text.split("; ") == [

@@ -18,8 +18,8 @@ from ganger.store.engine import Store
 from ganger.testing.manifests import priority_class
 from ganger.whatif.whatif import whatif
 from ganger.why.question import why
-from ganger.why.trial.unknown_room import shortage_in_all
-from ganger.why.waiting.queue import queue_of
+from ganger.why.trial.unknown_room import describe_total_shortage
+from ganger.why.waiting.queue import queue_listing_of
 from support.commands.odd_input import paths
 from support.objects import devices, volumes
 from support.objects.build import Manifest, node, pod
@@ -156,7 +156,9 @@ def test_a_gang_does_not_lack_what_its_own_pods_use(sqlite_store: Store, group: 
         pod("a", gpu=8, node="n1"), annotations={"scheduling.k8s.io/group-name": group}
     )
     cluster = Advising(sqlite_store, *NODES, _volcano(16), runs).cluster
-    assert bool(shortage_in_all(cluster, cluster.state, cluster.state.groups["default/g"])) is is_short
+    assert (
+        bool(describe_total_shortage(cluster, cluster.state, cluster.state.groups["default/g"])) is is_short
+    )
 
 
 @pytest.mark.parametrize("gang", [_volcano(3, worker=3), _kueue()], ids=["Volcano", "Kueue"])
@@ -182,7 +184,9 @@ def test_a_change_which_may_make_room_affects_the_gang(sqlite_store: Store) -> N
 def test_planned_pods_get_the_default_priority(sqlite_store: Store) -> None:
     default = {**priority_class("usual", 5), "globalDefault": True}
     cluster = Advising(sqlite_store, default, _kueue()).cluster
-    assert [each.priority for each in queue_of(cluster, cluster.state, cluster.clock.now()).waiters] == [5]
+    assert [
+        each.priority for each in queue_listing_of(cluster, cluster.state, cluster.clock.now()).waiters
+    ] == [5]
 
 
 def _full_pod_set() -> Manifest:
@@ -221,6 +225,6 @@ def test_any_template_gets_an_answer(way: tuple[Any, ...], value: Any) -> None:
     ):
         cluster = Advising(store, *NODES, *DEVICES, TEMPLATE, DEFAULT_CLASS, _kueue(**pod_set)).cluster
         held = whatif(cluster, lambda _: []).held
-        assert len(held) == len(queue_of(cluster, cluster.state, cluster.clock.now()).waiters)
+        assert len(held) == len(queue_listing_of(cluster, cluster.state, cluster.clock.now()).waiters)
         if not any(cluster.log.events_of_type("NotUnderstood")):
             assert why(cluster, POD_GROUP, "default/g").finding

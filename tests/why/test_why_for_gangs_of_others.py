@@ -7,7 +7,7 @@ import pytest
 
 from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.kube.kinds import kind_named
-from ganger.why.question import until, why
+from ganger.why.question import search_budget, why
 from support.running.observed import observed, recorded
 
 
@@ -350,7 +350,7 @@ def test_what_runs_is_scheduled_whatever_was_said_before(
 def test_nothing_that_kueue_gates_is_to_be_let_go_by_hand(tmp_path: Path) -> None:
     with observed(tmp_path, recorded("kueue/pod-group-incomplete")[:14]) as cluster:
         for kind, name in (("podgroup", "ring"), ("pod", "ring-0")):
-            told = why(cluster, kind_named(kind), f"default/{name}", budget=until(5))
+            told = why(cluster, kind_named(kind), f"default/{name}", budget=search_budget(5))
             logs = ("kubectl logs deployment/kueue-controller-manager -n kueue-system",)
             assert [(each.kind, each.commands) for each in told.would_help] == [("nextStep", logs)]
             assert told.hold is not None

@@ -16,7 +16,7 @@ from ganger.testing.machine import ClusterMachine
 from ganger.testing.manifests import Manifest, configuration, group, leaf, node, pod
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.whatif.whatif import whatif
-from ganger.why.explaining.proofs.feasibility import NOT_FOUND, feasibility
+from ganger.why.explaining.proofs.feasibility import NOT_FOUND, check_feasibility
 from ganger.worker.object_views import as_api_object
 from support.objects.claiming import CLASSES, OWN_GPU, SLOW_DEVICE, disk_claim, mounting, using, volume_limit
 from support.objects.devices import claim, device, gpus, holding, pool, request
@@ -129,7 +129,7 @@ def test_a_gang_which_other_devices_would_start_is_not_called_infeasible() -> No
     models = [device(f"d{number}", model) for number, model in enumerate("xyzz")]
     claims = claim("a", request("x"), request()), claim("b", request("y"), request())
     state = settled(pool(models), *claims, group("g", 2), *members).state
-    assert feasibility(state, state.queue.entities["PodGroup/default/g"], state.at).proof == NOT_FOUND
+    assert check_feasibility(state, state.queue.entities["PodGroup/default/g"], state.at).proof == NOT_FOUND
 
 
 def test_a_plugin_that_is_switched_off_holds_no_pod() -> None:

@@ -29,7 +29,7 @@ from ganger.report.totals import ALL_GROUPINGS, GroupBy
 from ganger.tables.unsafe_characters import escaped
 from ganger.whatif.deleted_jobs import kind_to_delete
 from ganger.why.quota.listing import QuotaListing
-from ganger.why.quota.tree import part_of
+from ganger.why.quota.tree import filter_listing
 from ganger.why.waiting.overview_items import UnstartedJob
 
 Answer: TypeAlias = dict[str, Any]
@@ -347,11 +347,11 @@ def _queues_called(listing: QuotaListing, name: str | None, namespace: str | Non
     """The queues around the one with `name`, of those that `namespace` uses. Raises CannotDo."""
     if namespace:
         own = f"Namespace/{namespace}"
-        listing = part_of(
+        listing = filter_listing(
             listing, sees=lambda subject: subject == own or not subject.startswith("Namespace/")
         )
     try:
-        return part_of(listing, queue=name or None)
+        return filter_listing(listing, queue=name or None)
     except NotFound as error:
         others = nearest(name or "", [each.name for each in listing.queues])
         hints = [f"There are: {others}"] if others else listing.notes

@@ -15,15 +15,15 @@ from ganger.whatif.start_gate import about_others
 from ganger.whatif.whatif import WhatIf
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.headline import (
+    describe_job_state,
     distinct_remedies,
+    format_pod_counts,
     headline_of,
-    is_in_doubt,
-    pod_counts,
+    needs_explanation,
+    no_remedy_message,
     remedies_of,
-    state_of_job,
-    warnings_beside,
-    what_was_not_tried,
-    why_no_help,
+    unquoted_warnings,
+    untried_remedies_text,
 )
 from ganger.why.quota.listing import QuotaQueue
 from ganger.why.story.items import StoryItem
@@ -39,13 +39,13 @@ _MAY_QUOTE: Final = tuple(
 
 
 def why_view(told: Explanation) -> Fields:
-    counts = f". Pods: {pod_counts(told)}" if told.job is not None and told.started else ""
+    counts = f". Pods: {format_pod_counts(told)}" if told.job is not None and told.started else ""
     return {
         **asdict(told),
         "summary": headline_of(told).line + counts,
         "warnings": [
             {**asdict(each), "quoted": True, "about": about}
-            for about, each in warnings_beside(told, (each.said for each in told.findings if each.said))
+            for about, each in unquoted_warnings(told, (each.said for each in told.findings if each.said))
         ],
         "would_help": remedies_of(told),
         "holders": told.holders[:_HOLDERS],
@@ -54,14 +54,14 @@ def why_view(told: Explanation) -> Fields:
 
 
 def _limits(told: Explanation) -> Iterator[str]:
-    if is_in_doubt(told) and not told.findings:
+    if needs_explanation(told) and not told.findings:
         yield "The server gave no findings. It may be of an earlier release"
-    if is_in_doubt(told) and not told.would_help:
-        yield f"Would help: {why_no_help(told)}"
+    if needs_explanation(told) and not told.would_help:
+        yield f"Would help: {no_remedy_message(told)}"
     elif told.would_help_cut_off:
         yield "The search for more changes that would help reached its limit"
     yield from told.would_help_failures or ()
-    if left := what_was_not_tried(told):
+    if left := untried_remedies_text(told):
         yield f"Changes that were {left}"
 
 
@@ -121,7 +121,7 @@ def _fate(found: WhatIf, about: Explanation) -> str:
     if not parts:
         parts = ["no Pod of it starts, stops or moves"]
         if not about.started:
-            parts.append(f"it {state_of_job(about)}")
+            parts.append(f"it {describe_job_state(about)}")
     return f"{name}: {'; '.join(parts)}"
 
 

@@ -51,7 +51,7 @@ def command(
     """
     from ganger.cli.named_objects import find_object
     from ganger.cli.source.choose import open_for_reading
-    from ganger.why.disagreements.listing import disagreements
+    from ganger.why.disagreements.listing import find_disagreements
 
     with open_for_reading(settings) as cluster:
         first, last = (
@@ -62,7 +62,7 @@ def command(
         if words:
             kind, key = find_object(cluster, words, namespace, None, only=options.is_given("namespace"))
             entity = f"{kind.name}/{key}"
-        found = disagreements(cluster, since=first, until=last, entity=entity, limit=limit)
+        found = find_disagreements(cluster, since=first, until=last, entity=entity, limit=limit)
     if output == "json":
         print_json(found)
     elif output == "yaml":

@@ -86,13 +86,13 @@ def _line(settings: Settings, *, server: str | None, at: str | None, wide: bool)
 
         return Client(server, settings.cluster).queue(at=at, wide=wide)
     from ganger.cli.source.choose import open_for_reading
-    from ganger.why.waiting.queue import queue_of
+    from ganger.why.waiting.queue import queue_listing_of
 
     with open_for_reading(settings) as cluster:
         moment = moment_of(cluster, at)
         if moment is None:
-            return queue_of(cluster, cluster.state, cluster.clock.now(), wide=wide)
-        return queue_of(cluster, cluster.state_at(moment.position), moment.now, wide=wide)
+            return queue_listing_of(cluster, cluster.state, cluster.clock.now(), wide=wide)
+        return queue_listing_of(cluster, cluster.state_at(moment.position), moment.now, wide=wide)
 
 
 def _first(names: tuple[str, ...] | UnsetType) -> str:

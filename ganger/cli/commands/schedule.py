@@ -57,7 +57,7 @@ def command(
     def begin(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "Replica":
         from ganger.record.handover import SchedulerRole
         from ganger.schedule.scheduler import Replica
-        from ganger.why.checks.runner import because
+        from ganger.why.checks.runner import headline_text_for
 
         role = SchedulerRole(name, preempt_others)
         return Replica(
@@ -67,7 +67,7 @@ def command(
             keep=keep,
             declarations=settings.declarations,
             config=config,
-            because=because,
+            because=headline_text_for,
         )
 
     def doing(cluster: "Cluster") -> str:

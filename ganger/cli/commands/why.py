@@ -12,7 +12,7 @@ from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
 from ganger.cli.source.flags import RequestTimeout
 from ganger.cli.targets import AskedName, read_for, split_name
-from ganger.why.answer.explanation import LEVELS, Explanation, at_level
+from ganger.why.answer.explanation import LEVELS, Explanation, explanation_at_level
 
 
 def _check_level(context: click.Context, parameter: click.Parameter, level: int) -> int:
@@ -103,7 +103,7 @@ def command(
     def show(explanation: Explanation) -> None:
         if output:
             print("---\n" if output == "yaml" and wait is not None else "", end="")
-            print_data(at_level(explanation, level), output)
+            print_data(explanation_at_level(explanation, level), output)
         else:
             print_text(render_why(explanation, level=level, searched=deadline != 0, screen=current_screen()))
         sys.stdout.flush()

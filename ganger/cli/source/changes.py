@@ -28,7 +28,7 @@ from ganger.whatif.node_changes import NodeChanges, NodesLike
 from ganger.whatif.submitted_jobs import NOT_ASKED, DryRun, SubmittedJob
 from ganger.whatif.unknown_kinds import is_kept_whole, unknown_jobs
 from ganger.whatif.whatif import DEADLINE_S, as_wanted
-from ganger.why.trial.editing import declared_for
+from ganger.why.trial.editing import read_kind_for
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 
@@ -131,7 +131,7 @@ def read_applied(
 
 
 def _is_cluster_wide(manifest: dict[str, Any]) -> bool:
-    declared = declared_for(manifest)
+    declared = read_kind_for(manifest)
     kind = known_kind(str(manifest.get("kind"))) if declared is None else declared.kind
     return kind is not None and not kind.namespaced
 

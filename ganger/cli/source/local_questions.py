@@ -34,13 +34,13 @@ class LocalQuestions:
     ) -> "tuple[Explanation, bool]":
         """The answer, and whether it is about a job."""
         from ganger.history.gaps import naming_gaps
-        from ganger.why.question import until, why, why_job
+        from ganger.why.question import search_budget, why, why_job
 
         cluster = self.cluster
         position, now = moment_of(cluster, at) or (None, None)
         with naming_gaps(cluster.log, now or cluster.clock.now()):
             asked = find_asked(cluster, target.words, target.namespace, position, only=target.only)
-        budget = until(deadline)
+        budget = search_budget(deadline)
         if isinstance(asked, Ref):
             return why_job(cluster, asked, position=position, now=now, level=level, budget=budget), True
         return why(cluster, *asked, position=position, now=now, level=level, budget=budget), False
@@ -53,14 +53,14 @@ class LocalQuestions:
 
     def quota(self, *, at: str | None, queue: str | None) -> "QuotaListing":
         """The tree of queues, or the part around `queue`."""
-        from ganger.why.quota.tree import part_of, quota_of
+        from ganger.why.quota.tree import build_quota_listing, filter_listing
 
         cluster = self.cluster
         if (moment := moment_of(cluster, at)) is None:
-            found = quota_of(cluster, cluster.state, cluster.clock.now())
+            found = build_quota_listing(cluster, cluster.state, cluster.clock.now())
         else:
-            found = quota_of(cluster, cluster.state_at(moment.position), moment.now)
-        return part_of(found, queue=queue)
+            found = build_quota_listing(cluster, cluster.state_at(moment.position), moment.now)
+        return filter_listing(found, queue=queue)
 
     def report(self, period: AskedPeriod, *, by: "GroupBy", namespace: str | None) -> "Report":
         """GPU-hours and waits of the jobs in `namespace`, or of all jobs."""
@@ -96,10 +96,10 @@ class LocalQuestions:
         before: int | None = None,
     ) -> "StoryPage":
         """At most `limit` items, of those `before` a position."""
-        from ganger.why.story.story import story_of
+        from ganger.why.story.story import build_story_page
 
         excerpt = self._excerpt(target, period)
-        return story_of(excerpt, before=before, limit=limit, types=types, newest_first=newest_first)
+        return build_story_page(excerpt, before=before, limit=limit, types=types, newest_first=newest_first)
 
     def whatif(self, asked: "Simulation") -> "WhatIf":
         """Only `asked.save` writes to the store."""
@@ -121,17 +121,17 @@ class LocalQuestions:
 
     def _excerpt(self, target: AskedName, period: AskedPeriod) -> "Excerpt":
         from ganger.history.lookup.find import missing
-        from ganger.why.story.excerpt import Edge, Excerpt
+        from ganger.why.story.excerpt import Excerpt, ExcerptBound
 
         cluster = self.cluster
         since = moment_of(cluster, period.since, "--since", may_precede=True)
         until = moment_of(cluster, period.until, "--until/--at")
         ref = self._with_history(target, until and until.position)
-        first = Edge.of(period.since, since and since.now)
-        excerpt = Excerpt(cluster, ref, first, Edge.of(period.until, until and until.now), period.uid)
+        first = ExcerptBound.of(period.since, since and since.now)
+        excerpt = Excerpt(cluster, ref, first, ExcerptBound.of(period.until, until and until.now), period.uid)
         if not excerpt.subjects and (kind := known_kind(ref.kind)) is not None:
             raise missing(cluster.state, kind, ref.key)
-        return excerpt.existing()
+        return excerpt.require_existing()
 
     def _with_history(self, target: AskedName, position: int | None) -> Ref:
         job = job_in(target.words)
@@ -142,6 +142,6 @@ class LocalQuestions:
         ref = Ref.of(f"{found[0].name}/{found[1]}")
         if job is None or job.kind is None:
             return ref
-        from ganger.why.story.job_subjects import job_behind
+        from ganger.why.story.job_subjects import find_owning_job
 
-        return job_behind(self.cluster, ref, job.kind, job.name.lower())
+        return find_owning_job(self.cluster, ref, job.kind, job.name.lower())

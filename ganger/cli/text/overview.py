@@ -25,7 +25,7 @@ def render_overview(jobs: UnstartedJobs, screen: Screen = PIPE) -> Text:
         page.line(f"{so_many(count, 'job')}{where} {jobs.verb} started")
     else:
         has_more = where and jobs.has_read_pods and not jobs.is_restricted
-        page.line(jobs.if_empty, " `-A` asks about all namespaces." if has_more else "")
+        page.line(jobs.empty_message, " `-A` asks about all namespaces." if has_more else "")
         if jobs.not_looked_at:
             page.line(jobs.not_looked_at)
     if count:
@@ -39,9 +39,9 @@ def render_overview(jobs: UnstartedJobs, screen: Screen = PIPE) -> Text:
             row.append(words if is_quote and screen.is_pipe else shortened(words, room))
         page.gap()
         add_listing(page, (*heads, "CAUSE"), rows, align="<>><<~")
-    if jobs.guessed:
+    if jobs.guessed_shares_note:
         page.gap()
-        page.line(jobs.guessed)
+        page.line(jobs.guessed_shares_note)
     return page.text()
 
 

@@ -15,17 +15,17 @@ from ganger.domain.findings.shown import ShownFinding
 from ganger.domain.kube.wording import cut_message
 from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange
 from ganger.why.answer.headline import (
-    caveat_of,
+    describe_test_result,
     headline_of,
-    other_findings,
-    quotes_of,
+    no_remedy_message,
+    quotes_with_opinions,
     remedies_of,
-    result_of,
-    warnings_beside,
-    what_was_not_tried,
-    why_no_help,
+    rival_jobs_caveat,
+    secondary_findings,
+    unquoted_warnings,
+    untried_remedies_text,
 )
-from ganger.why.answer.wait_lines import lasting
+from ganger.why.answer.wait_lines import format_time_since
 
 
 class Room(NamedTuple):
@@ -61,7 +61,7 @@ def add_causes(page: TextLines, answer: Explanation, counts: tuple[str, str], ro
 
     What is fine, the counts and the cleared findings, gets only the lines that the causes leave.
     """
-    clauses, others, width = headline_of(answer).clauses, other_findings(answer), page.fact_width
+    clauses, others, width = headline_of(answer).clauses, secondary_findings(answer), page.fact_width
     if room is None:
         passages = [("Because", wrapped(each, width)) for each in clauses]
         passages += [(label, wrapped(each.text, width)) for label, each in others]
@@ -130,15 +130,15 @@ def add_quotes(page: TextLines, answer: Explanation, room: Room | None, *, exact
         longest, most = (_LONGEST_WARNING, room.warning) if is_warning else (_LONGEST_QUOTE, room.quote)
         page.quote(label, lead, " ".join(cut_message(message, longest).splitlines()), page.scaled(most))
 
-    quotes = dict(list(quotes_of(answer).items())[: None if room is None else 1])
+    quotes = dict(list(quotes_with_opinions(answer).items())[: None if room is None else 1])
     for quote, opinion in quotes.items():
-        who = ", ".join(filter(None, (quote.by, lasting(answer, quote.since, exact=exact))))
+        who = ", ".join(filter(None, (quote.by, format_time_since(answer, quote.since, exact=exact))))
         page.labelled("Said by", "; ".join(filter(None, (who, opinion))))
         if quote.message:
             add("", "", quote.message)
     is_unsaid = not (quotes or answer.placed or answer.before is not None)
     has_message = is_unsaid and (not answer.rules or answer.hold is not None or answer.attempt is not None)
-    warnings = warnings_beside(answer, quotes, answer.summary if has_message else "")
+    warnings = unquoted_warnings(answer, quotes, answer.summary if has_message else "")
     has_nodes = any(each.stage is Stage.BINDING and each.is_blocking for each in answer.findings)
     if has_message and answer.summary:
         add("Message", "", answer.summary)
@@ -162,7 +162,7 @@ def add_remedies(
     failures = [line for each in answer.would_help_failures or () for line in wrapped(each, width)]
 
     def notes(remedies: Sequence[HelpfulChange]) -> list[str]:
-        return [*wrapped(caveat_of(remedies), width, None if is_whole else page.scaled(2)), *failures]
+        return [*wrapped(rival_jobs_caveat(remedies), width, None if is_whole else page.scaled(2)), *failures]
 
     shown: list[HelpfulChange] = []
     for remedy in every if is_whole else [each for each in every if each.level == 1][:_MOST_REMEDIES]:
@@ -176,7 +176,7 @@ def add_remedies(
         page.passage("" if shown else "Would help", lines)
         shown.append(remedy)
     if not shown:
-        none = why_no_help(answer) if searched else "not searched for, since --deadline is 0"
+        none = no_remedy_message(answer) if searched else "not searched for, since --deadline is 0"
         page.passage("Would help", wrapped(none, width, None if is_whole else page.scaled(3)))
     page.passage("", limit)
     page.passage("Note", notes(shown))
@@ -186,20 +186,20 @@ def add_remedies(
 def _limit_of_search(answer: Explanation, width: int, *, is_whole: bool) -> list[str]:
     if not answer.would_help_cut_off:
         return []
-    left = what_was_not_tried(answer)
+    left = untried_remedies_text(answer)
     named = wrapped(left, width, None if is_whole else 1) if left else []
     return [*wrapped("the search for more reached its limit; --deadline extends it", width), *named]
 
 
 def remedy_lines(remedy: HelpfulChange, width: int) -> Iterable[str]:
-    yield from wrapped(f"{remedy.change} ({result_of(remedy)})", width, hang=2)
+    yield from wrapped(f"{remedy.change} ({describe_test_result(remedy)})", width, hang=2)
     yield from (Command(f"  {each}") for each in remedy.commands)
 
 
 def _without_commands(remedy: HelpfulChange, width: int, most: int) -> list[str]:
     """The result of its test is never cut off."""
-    lines = wrapped(f"{remedy.change} ({result_of(remedy)})", width, hang=2)
+    lines = wrapped(f"{remedy.change} ({describe_test_result(remedy)})", width, hang=2)
     if len(lines) <= most:
         return lines
     change = wrapped(remedy.change, width, max(most - 1, 1), hang=2)
-    return [*change, shortened(f"  ({result_of(remedy)})", width)]
+    return [*change, shortened(f"  ({describe_test_result(remedy)})", width)]

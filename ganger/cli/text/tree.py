@@ -7,7 +7,7 @@ from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines
 from ganger.cli.text.tables import add_table
 from ganger.domain.describing.figures import TreeNode
 from ganger.domain.kube.wording import so_many
-from ganger.why.answer.detail_lines import needed_members
+from ganger.why.answer.detail_lines import needed_members_text
 
 _OTHERS = 2
 """Below each group, so many kinds of groups are shown that are not on the path to the cause."""
@@ -93,7 +93,7 @@ def _row(node: TreeNode, always: _AlwaysShown, depth: int) -> list[Cell]:
     held = f" ({len(node.children)} below)" if closed else ""
     return [
         (name, LABEL) if node.group == always.target else name,
-        needed_members(node),
+        needed_members_text(node),
         str(node.created),
         str(node.scheduled),
         had,

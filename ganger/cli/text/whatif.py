@@ -30,7 +30,7 @@ from ganger.whatif.held_gangs import HeldOutcome
 from ganger.whatif.start_gate import about_others, admission_of
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.whatif.whatif import ComparedWithLog, WhatIf
-from ganger.why.answer.headline import caveat_of, distinct_remedies
+from ganger.why.answer.headline import distinct_remedies, rival_jobs_caveat
 
 NO_JOB = "Cannot tell whether a job would start: no job was found among the manifests of -f"
 
@@ -433,7 +433,7 @@ def _add_submitted(page: TextLines, job: SubmittedJob, facts: Iterable[tuple[str
     rows += [("Would help", line) for each in shown for line in remedy_lines(each, page.fact_width)]
     if job.would_help_cut_off:
         rows.append(("Would help", f"the search{' for more' if remedies else ''} reached its limit"))
-    rows += [("Note", note) for note in filter(None, [caveat_of(shown)])]
+    rows += [("Note", note) for note in filter(None, [rival_jobs_caveat(shown)])]
     if len(remedies) > len(shown):
         rows.append(("More", f"-o json has all {len(remedies)} changes that would help"))
     for label, lines in groupby(rows, itemgetter(0)):

@@ -33,13 +33,13 @@ from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import so_many
 from ganger.why.answer import detail_lines
 from ganger.why.answer.explanation import Explanation
-from ganger.why.answer.headline import headline_of, is_in_doubt, pod_counts, quotes_of
+from ganger.why.answer.headline import format_pod_counts, headline_of, needs_explanation, quotes_with_opinions
 from ganger.why.answer.wait_lines import (
-    holder_lines,
-    moment_in_words,
-    overtakers_line,
-    tried_when,
-    waiting_line,
+    describe_overtakers,
+    describe_retry_triggers,
+    describe_wait,
+    format_past_time,
+    resource_user_lines,
 )
 
 _MOST_NODES = 10
@@ -55,7 +55,7 @@ def render_why(
     else:
         _add_whole(page, explanation, level, searched=searched)
     usual = page.scaled(USUAL_LINES)
-    if level == 1 and (len(page.lines) > usual or is_in_doubt(explanation)):
+    if level == 1 and (len(page.lines) > usual or needs_explanation(explanation)):
         whole, left_out = page, 0
         for room in ROOMS:
             page = TextLines(screen)
@@ -73,7 +73,7 @@ def render_why(
 def _add_one_line(page: TextLines, answer: Explanation) -> None:
     """The headline. For a Pod or a group, also what its scheduler says, or why it does not run."""
     add_headline(page, answer)
-    if answer.job is None and answer.placed and is_in_doubt(answer):
+    if answer.job is None and answer.placed and needs_explanation(answer):
         page.fact("Because", answer.findings[0].details)
     elif answer.job is None:
         _add_summary(page, answer)
@@ -92,11 +92,11 @@ def _add_answer(
 ) -> int:
     """Add what comes before the details; without a `room`, uncut. Returns how many remedies are left out."""
     is_whole = room is None
-    in_doubt, most = is_in_doubt(answer), None if is_whole else page.scaled(2)
+    in_doubt, most = needs_explanation(answer), None if is_whole else page.scaled(2)
     add_headline(page, answer)
     if answer.job is None and not in_doubt:
         _add_summary(page, answer)
-    counts = "Pods", pod_counts(answer)
+    counts = "Pods", format_pod_counts(answer)
     if answer.job is None and answer.quorum is not None and not (is_whole or answer.placed):
         counts = _members(answer.quorum)
     add_causes(page, answer, counts, room)
@@ -115,12 +115,12 @@ def _add_answer(
 def _add_whole(page: TextLines, answer: Explanation, level: int, *, searched: bool) -> None:
     _add_answer(page, answer, None, searched=searched, exact=level > 1)
     page.gap()
-    if level > 1 or answer.job is None or is_in_doubt(answer):
+    if level > 1 or answer.job is None or needs_explanation(answer):
         _details(page, answer, past=False, exact=level > 1)
     if (before := answer.before) is not None:
         then = TextLines(page.screen, indent=2)
         then.line((before.object.title, LABEL), f" was {before.verdict} at position {before.at.position}")
-        if is_in_doubt(before):
+        if needs_explanation(before):
             add_quotes(then, before, None, exact=level > 1)
         else:
             _add_summary(then, before)
@@ -132,7 +132,7 @@ def _add_whole(page: TextLines, answer: Explanation, level: int, *, searched: bo
 
 def _details(page: TextLines, answer: Explanation, *, past: bool, exact: bool) -> None:
     """Add the details, with `exact` times or with ages."""
-    if answer.job is None and not is_in_doubt(answer):
+    if answer.job is None and not needs_explanation(answer):
         page.fact("Then" if past else "Now", answer.note if answer.summary else "")
     _status(page, answer, past=past, exact=exact)
     _refusal(page, answer)
@@ -144,7 +144,7 @@ def _details(page: TextLines, answer: Explanation, *, past: bool, exact: bool) -
 
 
 def _status(page: TextLines, explanation: Explanation, *, past: bool, exact: bool) -> None:
-    in_doubt = is_in_doubt(explanation)
+    in_doubt = needs_explanation(explanation)
     if (cause := explanation.cause) is not None and (explanation.tree is not None or len(cause.path) > 1):
         names = " > ".join(subject.rpartition("/")[2] for subject in cause.path)
         page.fact("Decided by" if explanation.hold is None else "Gated by", names)
@@ -155,19 +155,19 @@ def _status(page: TextLines, explanation: Explanation, *, past: bool, exact: boo
     ):
         page.fact("Then" if past else "Now", explanation.note)
     if explanation.entity is not None and explanation.entity != explanation.object.subject:
-        queued = title(explanation.entity), waiting_line(explanation, exact=exact)
+        queued = title(explanation.entity), describe_wait(explanation, exact=exact)
         page.fact("Queued as", ", ".join(filter(None, queued)))
     else:
-        page.fact("Waits", waiting_line(explanation, exact=exact))
-    page.passage("Used by", holder_lines(explanation, exact=exact))
-    page.fact("Overtaken by", overtakers_line(explanation, exact=exact))
+        page.fact("Waits", describe_wait(explanation, exact=exact))
+    page.passage("Used by", resource_user_lines(explanation, exact=exact))
+    page.fact("Overtaken by", describe_overtakers(explanation, exact=exact))
     if explanation.quorum is not None and not explanation.all_ended and not (in_doubt and explanation.placed):
         page.fact("Missing", listed(explanation.quorum.missing))
         page.fact(*_members(explanation.quorum))
     if explanation.line is not None:
         _ahead(page, explanation.line)
     if explanation.lane != "unschedulable":  # there the note is more precise
-        page.fact("Tried when", tried_when(explanation.woken_by))
+        page.fact("Tried when", describe_retry_triggers(explanation.woken_by))
     if explanation.attempt is not None and explanation.before is None:
         page.fact("Attempt", *_attempt(explanation, explanation.attempt, exact=exact))
     page.fact("No details", explanation.not_repeated or "")
@@ -180,12 +180,12 @@ def _status(page: TextLines, explanation: Explanation, *, past: bool, exact: boo
         scheduled = explanation.object.kind in ("Pod", "PodGroup", "CompositePodGroup")
         page.fact(
             "Since" if scheduled else "Created",
-            moment_in_words(explanation, explanation.since, exact=exact).removeprefix("at "),
+            format_past_time(explanation, explanation.since, exact=exact).removeprefix("at "),
         )
 
 
 def _evicted(answer: Explanation, evicted: Eviction, *, exact: bool) -> tuple[str, str]:
-    by, at = title(evicted.by), moment_in_words(answer, evicted.time, exact=exact)
+    by, at = title(evicted.by), format_past_time(answer, evicted.time, exact=exact)
     if evicted.released:
         return "Released", f"for {by} {at}: its gang stayed below its minimum"
     pod = f"Pod {evicted.pod.rpartition('/')[2]} " if evicted.pod else ""
@@ -197,7 +197,7 @@ def _members(quorum: Quorum) -> tuple[str, str]:
     created = _created(quorum)
     if quorum.ready is not UNSET:
         return "Groups", f"{created}, {quorum.ready} ready, {quorum.on_nodes}"
-    return "Members", f"{created}, {quorum.on_nodes}{detail_lines.fitting_members(quorum)}"
+    return "Members", f"{created}, {quorum.on_nodes}{detail_lines.fitting_members_clause(quorum)}"
 
 
 def _created(quorum: Quorum) -> str:
@@ -211,7 +211,7 @@ def _created(quorum: Quorum) -> str:
 def _ahead(page: TextLines, line: QueuePlace) -> None:
     if not line.ahead:
         return
-    page.fact("Ahead", detail_lines.ahead_line(line))
+    page.fact("Ahead", detail_lines.queue_position_text(line))
     rows: list[list[Cell]] = [[title(each.entity), (each.because, FAINT)] for each in line.ahead]
     add_table(page, (), rows, align="<~", indent=4)
     if line.place - 1 > len(rows):
@@ -219,10 +219,10 @@ def _ahead(page: TextLines, line: QueuePlace) -> None:
 
 
 def _attempt(answer: Explanation, attempt: Attempt, *, exact: bool) -> tuple[Cell, ...]:
-    when = moment_in_words(answer, attempt.time, exact=exact).removeprefix("at ")
+    when = format_past_time(answer, attempt.time, exact=exact).removeprefix("at ")
     return (
         f"{attempt.number} at position {attempt.position}, {when}",
-        (f" ({detail_lines.attempt_basis(attempt)})", FAINT),
+        (f" ({detail_lines.describe_attempt_basis(attempt)})", FAINT),
     )
 
 
@@ -237,7 +237,7 @@ def _refusal(page: TextLines, explanation: Explanation) -> None:
         page.fact("Victims", listed(explanation.preemption.victims))
     if explanation.lean and not any(change.kind == "configure" for change in explanation.would_help):
         page.fact("Would start", detail_lines.LEAN)
-    page.fact("Proof", detail_lines.proof_line(explanation))
+    page.fact("Proof", detail_lines.describe_infeasibility(explanation))
     if explanation.missed:
         spots = listed(tuple(f"{spot.pod} on {spot.node}" for spot in explanation.missed))
         page.fact("Missed", detail_lines.MISSED)
@@ -251,7 +251,7 @@ def _refusal(page: TextLines, explanation: Explanation) -> None:
             path=() if explanation.cause is None else explanation.cause.path,
             target=target,
         )
-    said = "\n".join((explanation.summary, *(each.message for each in quotes_of(explanation))))
+    said = "\n".join((explanation.summary, *(each.message for each in quotes_with_opinions(explanation))))
     for shape in _decisive(explanation):
         page.gap()
         _shape(page, shape, said=said, fitted=len(explanation.fitted))
@@ -337,7 +337,7 @@ def _places(page: TextLines, explanation: Explanation) -> None:
         shown = explanation.bound[:_MOST_NODES]
         rows: list[list[Cell]] = [
             [
-                place.node + detail_lines.gone_note(place),
+                place.node + detail_lines.deleted_node_suffix(place),
                 str(len(place.pods)),
                 (listed(place.pods), FAINT),
             ]

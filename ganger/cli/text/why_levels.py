@@ -15,7 +15,13 @@ from ganger.domain.describing.figures import (
     title,
 )
 from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.why.answer.detail_lines import fate_line, filter_verdict, free_range, requests_line, second_best
+from ganger.why.answer.detail_lines import (
+    describe_victim_fate,
+    format_filter_verdict,
+    format_free_range,
+    requests_line,
+    second_best_node_text,
+)
 
 
 def add_placements(page: TextLines, placements: Sequence[Placement]) -> None:
@@ -61,15 +67,15 @@ def _choice(look: NodeOverview) -> str:
         choice = f"chosen: {look.chosen.node} (nominated before, score {look.chosen.total})"
     if look.second_best is None:
         return f"{choice}; it fits on no other node"
-    return f"{choice}; {second_best(look.second_best)}"
+    return f"{choice}; {second_best_node_text(look.second_best)}"
 
 
 def _equal(group: AlikeNodes) -> list[Cell]:
     return [
         str(group.count),
         listed(group.nodes, most=3),
-        *map(free_range, group.free),
-        filter_verdict(group.verdict),
+        *map(format_free_range, group.free),
+        format_filter_verdict(group.verdict),
     ]
 
 
@@ -91,7 +97,7 @@ def _node(each: NodeVerdict, plugins: Sequence[str]) -> list[Cell]:
         points.append("" if each.total is None else str(each.total))
         points += ["" if each.scores is None else str(each.scores[plugin]) for plugin in plugins]
     free = [readable_quantity(name, amount) for name, amount in each.free.items()]
-    return [each.node, *free, *points, filter_verdict(each.verdict)]
+    return [each.node, *free, *points, format_filter_verdict(each.verdict)]
 
 
 def add_preemption(page: TextLines, preemption: Preemption) -> None:
@@ -115,7 +121,7 @@ def _unit(unit: EvictedUnit) -> list[Cell]:
         str(unit.priority),
         str(len(unit.pods)),
         listed(unit.nodes, most=3),
-        fate_line(unit),
+        describe_victim_fate(unit),
     ]
 
 

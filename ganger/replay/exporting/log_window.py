@@ -23,7 +23,7 @@ from ganger.record.logged_gaps import gaps_by_kind
 from ganger.store.beginnings import Beginning, Start, StateLine
 from ganger.store.chain import LogHead
 from ganger.store.log import ATTEMPT, PAGE, EventLog, before_log_start_error
-from ganger.why.explaining.explain import attempt_at
+from ganger.why.explaining.explain import last_attempt_position
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import records_of
 
@@ -160,7 +160,7 @@ def _bindings(log: EventLog, state: State) -> Iterator[int]:
 def _last_attempts(log: EventLog, state: State) -> Iterator[int]:
     """The last attempt of each pending Pod and each group."""
     for pod in state.pods.values():
-        if pod.node is None and (position := attempt_at(state, "Pod", pod.key)):
+        if pod.node is None and (position := last_attempt_position(state, "Pod", pod.key)):
             yield position
     for group in (*state.groups.values(), *state.composites.values()):
         if attempt := newest_of(log, ATTEMPT, group.subject, after=group.arrival, until=state.position):

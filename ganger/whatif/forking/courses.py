@@ -12,7 +12,7 @@ from ganger.domain.state.totals import Totals, totals_of
 from ganger.history.timeline import ResourceInTime, resources_in
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
-from ganger.why.counterfactuals.goal import Goal
+from ganger.why.counterfactuals.goal import StartGoal
 
 Activity: TypeAlias = Literal["waits", "runs"]
 
@@ -49,7 +49,7 @@ class CourseRecorder:
     job the times at which that changed.
     """
 
-    def __init__(self, fork: Fork, goal: Goal) -> None:
+    def __init__(self, fork: Fork, goal: StartGoal) -> None:
         self._fork = fork
         self._goal = goal
         self._begin = fork.clock.now()
@@ -69,7 +69,7 @@ class CourseRecorder:
             if active.get(job) != self.active.get(job):
                 self.turns.setdefault(job, []).append((now, active.get(job)))
         self.active = active
-        if self.start is None and self._goal.reached(state):
+        if self.start is None and self._goal.is_reached(state):
             pods, pending = _pods_of(state, self._goal)
             self.start = StartInFork(after_us=now - self._begin, pods=pods, pending_pods=pending)
 
@@ -113,7 +113,7 @@ def _activities(state: State) -> dict[str, Activity]:
     return found
 
 
-def _pods_of(state: State, goal: Goal) -> tuple[int, int]:
+def _pods_of(state: State, goal: StartGoal) -> tuple[int, int]:
     """How many Pods of an object that has started are on nodes, and how many are pending."""
     if goal.kind == "Pod":
         return 1, 0

@@ -14,58 +14,59 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.quota.answers import Admission
 from ganger.history.wait import Wait, wait_of
 from ganger.why.answer.conclusions import Comparison, Conclusions
-from ganger.why.answer.outlook import wait_in
-from ganger.why.answer.status import OF_GANG_QUEUES, first_of, status_of
+from ganger.why.answer.outlook import wait_history_of_case
+from ganger.why.answer.status import GANG_QUEUE_CODES, first_finding_with_code, status_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
-from ganger.why.case.group_names import titles_in_cluster
+from ganger.why.case.group_names import group_titles_in_cluster
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.case.kueue.stored import needs_no_room
-from ganger.why.case.scheduling_unit import Standing
-from ganger.why.case.warnings import warnings_about
+from ganger.why.case.kueue.stored import is_finished_or_remote
+from ganger.why.case.scheduling_unit import SchedulingState
+from ganger.why.case.warnings import current_warnings
 from ganger.why.checks.outlook import outlook_of
-from ganger.why.checks.started import counts_of, has_started
-from ganger.why.checks.told_cause import with_told_cause
+from ganger.why.checks.reported_cause import with_reported_cause
+from ganger.why.checks.started import has_started, job_pod_counts
 from ganger.why.explaining.analysis import Analysis
-from ganger.why.remedies.proving import Remedied
+from ganger.why.remedies.proving import RemedyResults
 
 _NO_ROOM: Final = "there is no room for it: "
-_LEADS: Final = {Effect.CLEARED: "there is room for it: ", Effect.UNKNOWN: "cannot tell: "}
-"""The field `finding` has no status beside it, so it says that in words."""
+_PREFIX_BY_EFFECT: Final = {Effect.CLEARED: "there is room for it: ", Effect.UNKNOWN: "cannot tell: "}
+"""Prefixes that put the status into words, since the field `finding` has no status beside it."""
 
 
-def conclusions_of(case: Case, found: Remedied) -> Conclusions:
-    """At level 0 they lack the wait and Kueue's admission."""
-    findings, started = found.findings, has_started(case, found.findings)
-    analysis = _without_pods(case) if case.unit is None else case.unit.analysis
-    status, admission, wait = status_of(case, analysis, findings), _admission(case), Wait()
-    if case.level and case.record is not None and not needs_no_room(case):
+def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
+    """Build the Conclusions for a case. At level 0 they lack the wait and Kueue's admission."""
+    findings, started = remedied.findings, has_started(case, remedied.findings)
+    analysis = _analysis_without_pods(case) if case.unit is None else case.unit.analysis
+    status, admission, wait = status_of(case, analysis, findings), _kueue_admission(case), Wait()
+    if case.level and case.record is not None and not is_finished_or_remote(case):
         has_nodes = status.verdict is VerdictKind.WAITING_ON_BINDING
         wait = (
             wait_of(case.cluster, case.state, case.record, has_nodes=True)
             if has_nodes
-            else case.once(wait_in)
+            else case.cached(wait_history_of_case)
         )
-    told = with_told_cause(case, findings)
+    with_reported = with_reported_cause(case, findings)
     return Conclusions(
         analysis=analysis,
         status=status,
-        findings=told,
-        warnings=() if started or not case.level else case.once(warnings_about),
-        remedies=found.remedies or (told[0].remedies if told[:1] != list(findings[:1]) else ()),
-        not_tried=found.not_tried,
-        plugin_error=found.plugin_error,
-        failures=found.failures,
-        job=None if case.ref.kind in SCHEDULED_KINDS else counts_of(case),
+        findings=with_reported,
+        warnings=() if started or not case.level else case.cached(current_warnings),
+        remedies=remedied.remedies
+        or (with_reported[0].remedies if with_reported[:1] != list(findings[:1]) else ()),
+        not_tried=remedied.not_tried,
+        plugin_error=remedied.plugin_error,
+        failures=remedied.failures,
+        job=None if case.ref.kind in SCHEDULED_KINDS else job_pod_counts(case),
         started=started,
         outlook=UNSET if started or not findings else outlook_of(case, findings),
-        comparison=_comparison(case, findings, is_quota_judged=admission is not None),
+        comparison=_compare_with_cluster(case, findings, is_quota_judged=admission is not None),
         admission=admission,
         wait=wait,
-        titles=titles_in_cluster(case),
+        titles=group_titles_in_cluster(case),
     )
 
 
-def _without_pods(case: Case) -> Analysis:
+def _analysis_without_pods(case: Case) -> Analysis:
     ref, parts = case.ref, case.job.parts
     uid = parts[0].uid if parts else ""
     return Analysis(
@@ -76,29 +77,32 @@ def _without_pods(case: Case) -> Analysis:
     )
 
 
-def _admission(case: Case) -> Admission | None:
+def _kueue_admission(case: Case) -> Admission | None:
     queued = queued_workload(case) if case.level else None
     return None if queued is None or queued.admission.outcome == "unknown" else queued.admission
 
 
-def _comparison(case: Case, findings: Sequence[Finding], *, is_quota_judged: bool) -> Comparison:
-    """Of Pods before another scheduler, `agrees` is about their placement. Else it is about the headline."""
+def _compare_with_cluster(case: Case, findings: Sequence[Finding], *, is_quota_judged: bool) -> Comparison:
+    """Compare ganger's view with the cluster's: on placement for unscheduled Pods, else on the headline."""
     unit = case.unit
-    if unit is None or unit.standing is Standing.DONE:
+    if unit is None or unit.standing is SchedulingState.DONE:
         headline = next((each for each in findings if each.is_blocking), None)
         if headline is None or headline.stage in (Stage.SCHEDULING, Stage.BINDING):
             return Comparison()
         return Comparison(headline.sentence, headline.agrees)
-    if unit.is_logged:
+    if unit.is_scheduled_by_ganger:
         return Comparison()
     placing = [each for each in findings if each.stage is Stage.SCHEDULING and not each.is_about_unread]
-    doubt, over = first_of(findings, Code.SCHEDULING_NOT_JUDGED), first_of(findings, *OF_GANG_QUEUES)
+    doubt, over = (
+        first_finding_with_code(findings, Code.SCHEDULING_NOT_JUDGED),
+        first_finding_with_code(findings, *GANG_QUEUE_CODES),
+    )
     judged = over or doubt or next((each for each in placing if each.agrees is not None), None)
     agrees = None if judged is None else judged.agrees
     not_judged = [name for each in placing for name in each.not_judged]
-    if unit.standing is Standing.NOT_ADMITTED and not (agrees or over or is_quota_judged):
+    if unit.standing is SchedulingState.NOT_ADMITTED and not (agrees or over or is_quota_judged):
         not_judged.append(QUOTA)
     main = over or doubt or next(iter(placing), findings[0])
     needs_lead = main.code == Code.SCHEDULING_ROOM or main.status is Effect.UNKNOWN
-    finds = (_LEADS.get(main.status, _NO_ROOM) if needs_lead else "", *joined(main.clauses, "; "))
+    finds = (_PREFIX_BY_EFFECT.get(main.status, _NO_ROOM) if needs_lead else "", *joined(main.clauses, "; "))
     return Comparison(finds, agrees, tuple(dict.fromkeys(not_judged)), voids_proof=doubt is not None)

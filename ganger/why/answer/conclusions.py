@@ -26,17 +26,17 @@ from ganger.domain.quota.answers import Admission
 from ganger.history.wait import Wait
 from ganger.why.answer.explanation import AppliedRules, Explanation, SchedulerVerdict
 from ganger.why.answer.shown_remedies import helpful_changes
-from ganger.why.case.warnings import Warned
+from ganger.why.case.warnings import ObjectWarning
 from ganger.why.explaining.analysis import Analysis, RootCause
 
 _Job = TypeVar("_Job", Holder, Overtaker)
 
 
 @dataclass(frozen=True)
-class Status:
-    """Where the object stands. In an observed cluster, its scheduler has the say, and not ganger's analysis.
+class SchedulingStatus:
+    """The scheduling status of the object. In an observed cluster, it is that of the cluster's scheduler.
 
-    `notes` are the parts of one sentence. The queue is not `known` where another scheduler keeps it.
+    `notes` are the parts of one sentence. The queue is not `known` where another scheduler owns it.
     """
 
     at: LogMoment
@@ -54,25 +54,25 @@ class Status:
     scheduler: SchedulerVerdict | None = None
 
     @classmethod
-    def of(cls, found: Analysis) -> "Status":
+    def from_analysis(cls, analysis: Analysis) -> "SchedulingStatus":
         return cls(
-            at=found.at,
-            verdict=found.verdict,
-            summary=(found.summary,),
-            notes=(found.awaited, (found.note,)),
-            cause=found.cause,
-            hold=found.hold,
-            quorum=found.quorum,
-            attempts=found.attempts,
-            attempt=found.attempt,
-            since=found.since,
-            woken_by=found.woken_by,
+            at=analysis.at,
+            verdict=analysis.verdict,
+            summary=(analysis.summary,),
+            notes=(analysis.awaited, (analysis.note,)),
+            cause=analysis.cause,
+            hold=analysis.hold,
+            quorum=analysis.quorum,
+            attempts=analysis.attempts,
+            attempt=analysis.attempt,
+            since=analysis.since,
+            woken_by=analysis.woken_by,
         )
 
 
 @dataclass(frozen=True)
 class Comparison:
-    """What ganger `finds` where others decide, whether it `agrees` with them, and what is `not_judged`."""
+    """ganger's own result where others decide (`finds`), whether it `agrees`, and what is `not_judged`."""
 
     finds: Phrase = ()
     agrees: bool | None = None
@@ -88,9 +88,9 @@ class Conclusions:
     """
 
     analysis: Analysis
-    status: Status
+    status: SchedulingStatus
     findings: Sequence[Finding] = ()
-    warnings: Sequence[Warned] = ()
+    warnings: Sequence[ObjectWarning] = ()
     remedies: Sequence[Remedy] = ()
     not_tried: tuple[str, ...] = ()
     plugin_error: str = ""
@@ -105,12 +105,12 @@ class Conclusions:
     titles: dict[str, str] = field(default_factory=dict)
 
     @classmethod
-    def of(cls, analysis: Analysis) -> "Conclusions":
-        """For what no check looks at, such as a node."""
-        return cls(analysis, Status.of(analysis))
+    def from_analysis(cls, analysis: Analysis) -> "Conclusions":
+        """Return the Conclusions for an object that no check looks at, such as a node."""
+        return cls(analysis, SchedulingStatus.from_analysis(analysis))
 
 
-def explanation_of(
+def build_explanation(
     concluded: Conclusions,
     audience: Audience,
     *,
@@ -118,10 +118,15 @@ def explanation_of(
     rules: AppliedRules | UnsetType = UNSET,
 ) -> Explanation:
     """`concluded` in words for `audience`, with the gaps of a record, and the rules that it was judged by."""
-    found, status, wait, compared = concluded.analysis, concluded.status, concluded.wait, concluded.comparison
+    analysis, status, wait, compared = (
+        concluded.analysis,
+        concluded.status,
+        concluded.wait,
+        concluded.comparison,
+    )
     notes = (each for each in ((wait.siblings,), *status.notes) if any(each))
-    told = Explanation(
-        object=found.object,
+    explanation = Explanation(
+        object=analysis.object,
         at=status.at,
         not_watched=not_watched or UNSET,
         rules=rules,
@@ -136,14 +141,14 @@ def explanation_of(
         would_help_cut_off=bool(concluded.not_tried),
         would_help_not_tried=concluded.not_tried or UNSET,
         would_help_failures=concluded.failures or UNSET,
-        plugin_error=concluded.plugin_error or found.plugin_error or UNSET,
+        plugin_error=concluded.plugin_error or analysis.plugin_error or UNSET,
         admission=_shown_admission(concluded.admission, audience),
-        before=None if concluded.before is None else explanation_of(concluded.before, audience),
+        before=None if concluded.before is None else build_explanation(concluded.before, audience),
         # Its status
         verdict=status.verdict,
         summary=audience.text(status.summary),
         note=audience.text(joined(notes, "; ")),
-        cause=None if status.cause is None else status.cause.shown(audience),
+        cause=None if status.cause is None else status.cause.render_for(audience),
         hold=status.hold,
         quorum=status.quorum,
         since=status.since,
@@ -152,12 +157,12 @@ def explanation_of(
         agrees=compared.agrees,
         not_judged=compared.not_judged,
         # Its wait
-        entity=found.entity,
+        entity=analysis.entity,
         attempts=status.attempts,
         attempt=status.attempt,
-        lane=found.lane if status.is_queue_known else None,
-        line=found.line if status.is_queue_known else None,
-        next_try=found.next_try if status.is_queue_known else None,
+        lane=analysis.lane if status.is_queue_known else None,
+        line=analysis.line if status.is_queue_known else None,
+        next_try=analysis.next_try if status.is_queue_known else None,
         woken_by=status.woken_by if status.is_queue_known else (),
         waiting_since=wait.since,
         holders=wait.holders,
@@ -166,82 +171,84 @@ def explanation_of(
         more_overtakers=wait.more_overtakers,
         overtakers_cut_off=wait.overtakers_cut_off,
         # The figures of the analysis
-        shapes=tuple(each.shown(audience) for each in found.refused),
-        fitted=found.fitted,
-        untried=found.untried,
-        group=found.group,
-        tree=found.tree,
-        placements=found.placements,
-        lean=found.lean,
-        preemption=found.preemption,
-        evicted=found.evicted,
-        looks=found.looks,
-        proof=None if compared.voids_proof else found.proof,
-        proof_by=found.proof_by,
-        missed=found.missed,
-        not_repeated=found.not_repeated or UNSET,
-        bound=found.bound,
-        phase=found.phase,
-        capacity=found.capacity,
+        shapes=tuple(each.render_for(audience) for each in analysis.refused),
+        fitted=analysis.fitted,
+        untried=analysis.untried,
+        group=analysis.group,
+        tree=analysis.tree,
+        placements=analysis.placements,
+        lean=analysis.lean,
+        preemption=analysis.preemption,
+        evicted=analysis.evicted,
+        looks=analysis.looks,
+        proof=None if compared.voids_proof else analysis.proof,
+        proof_by=analysis.proof_by,
+        missed=analysis.missed,
+        not_repeated=analysis.not_repeated or UNSET,
+        bound=analysis.bound,
+        phase=analysis.phase,
+        capacity=analysis.capacity,
     )
-    return _as_seen(told, audience)
+    return _redact_explanation(explanation, audience)
 
 
-def _shown_admission(found: Admission | None, audience: Audience) -> ShownAdmission | None:
-    if found is None:
+def _shown_admission(admission: Admission | None, audience: Audience) -> ShownAdmission | None:
+    if admission is None:
         return None
     return ShownAdmission(
-        outcome=found.outcome,
-        flavors={name: dict(each) for name, each in found.flavors.items()},
-        counts=dict(found.counts),
-        victims=tuple(filter(audience.sees, (f"Workload/{each.workload}" for each in found.victims))),
+        outcome=admission.outcome,
+        flavors={name: dict(each) for name, each in admission.flavors.items()},
+        counts=dict(admission.counts),
+        victims=tuple(filter(audience.sees, (f"Workload/{each.workload}" for each in admission.victims))),
     )
 
 
-def _as_seen(told: Explanation, audience: Audience) -> Explanation:
-    """`told` with `Pod/(hidden)/(hidden)` for each subject that `audience` may not see."""
-    line, evicted = told.line, told.evicted
+def _redact_explanation(explanation: Explanation, audience: Audience) -> Explanation:
+    """`explanation` with `Pod/(hidden)/(hidden)` for each subject that `audience` may not see."""
+    line, evicted = explanation.line, explanation.evicted
     if line is not None:
         ahead = (replace(each, entity=audience.subject(each.entity)) for each in line.ahead)
         line = replace(line, ahead=tuple(ahead))
     if evicted is not None:
         by = audience.subject(evicted.by)
-        evicted = replace(evicted, by=by, preemption=_preemption(evicted.preemption, audience))
-    bound = told.bound
-    if told.object.kind == "Node":
-        bound = tuple(replace(each, pods=_keys(each.pods, audience)) for each in bound)
+        evicted = replace(evicted, by=by, preemption=_redact_preemption(evicted.preemption, audience))
+    bound = explanation.bound
+    if explanation.object.kind == "Node":
+        bound = tuple(replace(each, pods=_redact_pod_keys(each.pods, audience)) for each in bound)
     return replace(
-        told,
-        holders=tuple(_job(each, audience) for each in told.holders),
-        overtaken_by=tuple(_job(each, audience) for each in told.overtaken_by),
-        preemption=_preemption(told.preemption, audience),
+        explanation,
+        holders=tuple(_redact_job(each, audience) for each in explanation.holders),
+        overtaken_by=tuple(_redact_job(each, audience) for each in explanation.overtaken_by),
+        preemption=_redact_preemption(explanation.preemption, audience),
         line=line,
         evicted=evicted,
         bound=bound,
     )
 
 
-def _job(job: _Job, audience: Audience) -> _Job:
+def _redact_job(job: _Job, audience: Audience) -> _Job:
     workload = job.workload and audience.subject(job.workload)
     return replace(job, object=audience.subject(job.object), workload=workload)
 
 
-def _keys(pods: tuple[str, ...], audience: Audience) -> tuple[str, ...]:
+def _redact_pod_keys(pods: tuple[str, ...], audience: Audience) -> tuple[str, ...]:
     return tuple(audience.subject(f"Pod/{key}").removeprefix("Pod/") for key in pods)
 
 
-def _preemption(found: Preemption | None, audience: Audience) -> Preemption | None:
-    if found is None:
+def _redact_preemption(preemption: Preemption | None, audience: Audience) -> Preemption | None:
+    if preemption is None:
         return None
     return replace(
-        found,
-        victims=_keys(found.victims, audience),
-        units=tuple(_unit(each, audience) for each in found.units),
-        candidates=tuple(replace(each, victims=_keys(each.victims, audience)) for each in found.candidates),
+        preemption,
+        victims=_redact_pod_keys(preemption.victims, audience),
+        units=tuple(_redact_evicted_unit(each, audience) for each in preemption.units),
+        candidates=tuple(
+            replace(each, victims=_redact_pod_keys(each.victims, audience)) for each in preemption.candidates
+        ),
     )
 
 
-def _unit(unit: EvictedUnit, audience: Audience) -> EvictedUnit:
+def _redact_evicted_unit(unit: EvictedUnit, audience: Audience) -> EvictedUnit:
     if audience.sees(unit.unit):
         return unit
     return replace(unit, unit=audience.subject(unit.unit), pods=(HIDDEN,) * len(unit.pods))

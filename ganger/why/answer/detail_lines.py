@@ -26,13 +26,13 @@ MISSED: Final = "a placement exists; the scheduler places Pods one by one and do
 HIDDEN_JOB: Final = "a job in another namespace"
 
 
-def proof_line(answer: Explanation) -> str:
-    """Say why no placement exists. Empty without a proof."""
+def describe_infeasibility(answer: Explanation) -> str:
+    """Return the sentence on why no placement exists; empty without a proof."""
     until = " until its victims have ended" if answer.waits_for_victims else ""
     return f"no placement exists{until}: {answer.proof_by}" if answer.proof_by else ""
 
 
-def fitting_members(quorum: Quorum) -> str:
+def fitting_members_clause(quorum: Quorum) -> str:
     """Return `, 3 more fit`, to follow the other counts of a group. Empty if that is not known."""
     if quorum.placeable is None:
         return ""
@@ -40,15 +40,15 @@ def fitting_members(quorum: Quorum) -> str:
     return f", {quorum.placeable}{more} {number_of(quorum.placeable, 'fits', 'fit')}"
 
 
-def needed_members(tree: TreeNode) -> str:
+def needed_members_text(tree: TreeNode) -> str:
     return so_many(tree.min_count, "Pod" if tree.group.startswith(f"{POD_GROUP}/") else "group")
 
 
-def ahead_line(line: QueuePlace) -> str:
+def queue_position_text(line: QueuePlace) -> str:
     return f"{line.place - 1} of {line.length} in the active queue"
 
 
-def attempt_basis(attempt: Attempt) -> str:
+def describe_attempt_basis(attempt: Attempt) -> str:
     is_repeated = attempt.findings_position != attempt.position
     same = f", same result as at position {attempt.findings_position}" if is_repeated else ""
     return f"based on position {attempt.snapshot_position}, {attempt.scheduler}{same}"
@@ -65,25 +65,25 @@ def requests_line(look: NodeOverview) -> str:
     return f"requests {', '.join(amounts) or 'nothing'}"
 
 
-def second_best(node: ScoredNode) -> str:
+def second_best_node_text(node: ScoredNode) -> str:
     return f"second best: {node.node} (score {node.total})"
 
 
-def free_range(free: FreeRange) -> str:
+def format_free_range(free: FreeRange) -> str:
     least, most = (readable_quantity(free.name, amount) for amount in (free.least, free.most))
     return least if least == most else f"{least} to {most}"
 
 
-def filter_verdict(rulings: Sequence[Ruling]) -> str:
+def format_filter_verdict(rulings: Sequence[Ruling]) -> str:
     if not rulings:
         return "fits"
     unresolvable = "" if rulings[0].preemption_may_help else " (preemption cannot help)"
     return f"{rulings[0].filter}: {', '.join(each.reason for each in rulings)}{unresolvable}"
 
 
-def fate_line(unit: EvictedUnit) -> str:
+def describe_victim_fate(unit: EvictedUnit) -> str:
     return f"{unit.fate}, would violate a budget" if unit.breaks_budget else unit.fate
 
 
-def gone_note(place: OnNode) -> str:
+def deleted_node_suffix(place: OnNode) -> str:
     return " (no longer in the cluster)" if place.gone else ""

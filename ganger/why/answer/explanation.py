@@ -107,7 +107,7 @@ class AppliedRules(ExplanationPart, frozen=True, kw_only=True):
     `none`. With `notRecorded`, the log names no version."""
 
     @classmethod
-    def of(cls, version: ClusterVersion) -> "AppliedRules":
+    def from_cluster_version(cls, version: ClusterVersion) -> "AppliedRules":
         cluster = f"1.{version.minor}" if version.minor else None
         return cls(kubernetes=f"1.{version.rules}", cluster=cluster, evidence=version.evidence)
 
@@ -144,7 +144,7 @@ class Brief(ExplanationPart, frozen=True, kw_only=True):
 
     @property
     def placed(self) -> bool:
-        """Whether it is on a node, or exists if it is not something to be placed."""
+        """Return True if the object is on a node, or exists and is of a kind that is not scheduled."""
         if self.verdict is VerdictKind.PRESENT:
             return self.object.kind not in ("Pod", "PodGroup", "CompositePodGroup")
         return self.verdict is VerdictKind.SCHEDULED
@@ -259,17 +259,17 @@ class Explanation(Brief, frozen=True, kw_only=True):
 
     @property
     def waits_for_victims(self) -> bool:
-        """Whether it waits on a preemption which has victims. That for a ReadWriteOncePod claim has none."""
+        """Return True if the object waits on a preemption with victims (ReadWriteOncePod ones have none)."""
         has_none = self.preemption is not None and not self.preemption.victims
         return self.verdict is VerdictKind.WAITING_ON_PREEMPTION and not has_none
 
     @property
     def all_ended(self) -> bool:
-        """Whether it is a group, or a Pod of one, of which all members have ended."""
+        """Return True for a group, or a Pod of a group, whose members have all ended."""
         return self.placed and self.quorum is not None and not self.quorum.created
 
 
-def at_level(explanation: Explanation, level: int) -> Brief:
+def explanation_at_level(explanation: Explanation, level: int) -> Brief:
     """The part of `explanation` for `level`. Raises ValueError for a level that does not exist."""
     if level not in LEVELS:
         raise ValueError(f"level: Invalid value: {level}: must be one of {', '.join(map(str, LEVELS))}")

@@ -43,25 +43,25 @@ class Headline(NamedTuple):
 
 
 def headline_of(answer: Brief) -> Headline:
-    job, findings = answer.job, findings_to_tell(answer)
+    job, findings = answer.job, findings_to_show(answer)
     title = answer.title_of(answer.object.subject, answer.object.title)
     name = title if job is None else f"{job.kind} {job.namespace}/{job.name}"
-    state = _state_of_object(answer) if job is None else state_of_job(answer)
+    state = _describe_object_state(answer) if job is None else describe_job_state(answer)
     if findings:
         main = findings[0]
         summary = "" if main.summary == f"it {state}" else main.summary
         if answer.outlook is Outlook.STUCK and main.is_blocking and answer.verdict is not VerdictKind.DELETED:
             state = "cannot start" if job else state if answer.placed else f"{state}, and cannot start"
-        return Headline(name, state, summary, _clauses(answer, main), main.status)
-    if is_in_doubt(answer):  # as from an older server
+        return Headline(name, state, summary, _headline_clauses(answer, main), main.status)
+    if needs_explanation(answer):  # as from an older server
         return Headline(name, state, "", (_reason_without_findings(answer),), Effect.WAITS)
     has_started = answer.started if job else answer.verdict is VerdictKind.SCHEDULED
     has_ended = isinstance(answer, Explanation) and job is None and answer.all_ended  # well or not
     return Headline(name, state, "", (), Effect.CLEARED if has_started and not has_ended else None)
 
 
-def _clauses(answer: Brief, main: ShownFinding) -> tuple[str, ...]:
-    """Those of `main`. In a tree, they begin with the group that has decided."""
+def _headline_clauses(answer: Brief, main: ShownFinding) -> tuple[str, ...]:
+    """Return the clauses of `main`. In a tree, they begin with the group that has decided."""
     if not (isinstance(answer, Explanation) and main.clauses):
         return main.clauses
     if answer.waits_for_victims and answer.note not in main.clauses:  # it says until when they may stay
@@ -76,19 +76,19 @@ def _clauses(answer: Brief, main: ShownFinding) -> tuple[str, ...]:
     return main.clauses
 
 
-def findings_to_tell(answer: Brief) -> tuple[ShownFinding, ...]:
+def findings_to_show(answer: Brief) -> tuple[ShownFinding, ...]:
     """The findings, the headline first; none if nothing is in the way of what was asked about."""
     if answer.job is not None:
         return () if answer.started else answer.findings
     is_held = any(each.is_blocking or each.doubts_start for each in answer.findings)
-    return answer.findings if is_held or _waits(answer) else ()
+    return answer.findings if is_held or _is_object_waiting(answer) else ()
 
 
-def other_findings(answer: Brief) -> list[tuple[str, ShownFinding]]:
+def secondary_findings(answer: Brief) -> list[tuple[str, ShownFinding]]:
     """The findings below the headline, each with its label, without those that repeat another."""
     if answer.job is not None and answer.started:
         return [(_label_after_start(each), each) for each in answer.findings if each.topic in _AFTER_START]
-    return [(_LABELS[each.status], each) for each in findings_to_tell(answer)[1:] if not each.repeats]
+    return [(_LABELS[each.status], each) for each in findings_to_show(answer)[1:] if not each.repeats]
 
 
 def _label_after_start(finding: ShownFinding) -> str:
@@ -105,20 +105,20 @@ def _reason_without_findings(answer: Brief) -> str:
     return answer.finding or answer.note or answer.summary or "ganger finds no cause"
 
 
-def is_in_doubt(answer: Brief) -> bool:
+def needs_explanation(answer: Brief) -> bool:
     """Whether there is something to explain: what was asked about waits, or may not run."""
     if answer.job is not None:
         return not answer.started
-    return bool(findings_to_tell(answer)) or _waits(answer)
+    return bool(findings_to_show(answer)) or _is_object_waiting(answer)
 
 
-def _waits(answer: Brief) -> bool:
+def _is_object_waiting(answer: Brief) -> bool:
     has_no_wait = answer.placed or answer.verdict in (VerdictKind.DELETED, VerdictKind.PRESENT)
     return not (has_no_wait or answer.object.kind == "Node")
 
 
-def state_of_job(answer: Brief) -> str:
-    """What follows the name of a job: `has not started`."""
+def describe_job_state(answer: Brief) -> str:
+    """Return the words that follow the name of a job, such as `has not started`."""
     if answer.verdict is VerdictKind.DELETED and not answer.started:
         return "is deleted"
     if answer.started and any(each.topic is Topic.FINISHED for each in answer.findings):
@@ -126,10 +126,10 @@ def state_of_job(answer: Brief) -> str:
     return {True: "has started", False: "has not started", None: "may not have started"}[answer.started]
 
 
-def _state_of_object(answer: Brief) -> str:
+def _describe_object_state(answer: Brief) -> str:
     """The verdict of a Pod or group, and what it leaves open: `is Scheduled, but does not run`."""
     state = f"is {answer.verdict.value}"
-    if answer.verdict is VerdictKind.DELETED and findings_to_tell(answer):
+    if answer.verdict is VerdictKind.DELETED and findings_to_show(answer):
         return f"{state}, and could not start"
     is_on_node = any(each.stage is Stage.STARTUP or each.topic is Topic.NO_CAUSE for each in answer.findings)
     if not answer.placed or answer.started or not is_on_node:
@@ -137,7 +137,7 @@ def _state_of_object(answer: Brief) -> str:
     return state + ("; cannot tell whether it runs" if answer.started is None else ", but does not run")
 
 
-def pod_counts(answer: Brief) -> str:
+def format_pod_counts(answer: Brief) -> str:
     """`4 wanted, 2 created, 2 bound, 2 running`; empty if it is no job, or if no Pod was read."""
     job = answer.job
     if job is None or any(each.topic is Topic.PODS_NOT_READ for each in answer.findings):
@@ -159,8 +159,8 @@ def distinct_remedies(changes: Iterable[HelpfulChange]) -> list[HelpfulChange]:
     return list(first.values())
 
 
-def result_of(change: HelpfulChange) -> str:
-    """What the test of a change has shown, and what it means for other jobs."""
+def describe_test_result(change: HelpfulChange) -> str:
+    """Describe what the test of a change has shown, and what it means for other jobs."""
     if change.is_not_enough:
         return f"not enough: {change.remains}"
     result = (
@@ -171,14 +171,13 @@ def result_of(change: HelpfulChange) -> str:
     )
 
 
-def caveat_of(changes: Iterable[HelpfulChange]) -> str:
+def rival_jobs_caveat(changes: Iterable[HelpfulChange]) -> str:
     """Return the one note on the rivals of `changes`, which explains `tested alone`; empty without rivals."""
     first = next((each for each in changes if each.caveat), None)
     return "" if first is None else f"{'tested alone: ' if first.proved else ''}{first.caveat}"
 
 
-def why_no_help(answer: Explanation) -> str:
-    """What stands in place of the changes that would help, if there are none."""
+def no_remedy_message(answer: Explanation) -> str:
     if isinstance(answer.plugin_error, str):
         return f"not known: {answer.plugin_error}"
     if answer.would_help:
@@ -190,55 +189,57 @@ def why_no_help(answer: Explanation) -> str:
     return "nothing was found"
 
 
-def what_was_not_tried(answer: Explanation) -> str:
+def untried_remedies_text(answer: Explanation) -> str:
     """The changes that the search had left at its limit; empty if it tried all."""
     return f"not tried: {', '.join(names)}" if (names := answer.would_help_not_tried) else ""
 
 
-def quotes_of(answer: Explanation) -> dict[ShownQuote, str]:
-    """What other programs said, each message once, with ganger's opinion of it, which may be empty."""
-    said = [(each.said, each.agrees, each.status) for each in findings_to_tell(answer) if each.said]
+def quotes_with_opinions(answer: Explanation) -> dict[ShownQuote, str]:
+    """Return the messages of other components, each once, with ganger's opinion, which may be empty."""
+    quoted = [(each.said, each.agrees, each.status) for each in findings_to_show(answer) if each.said]
     if (own := answer.scheduler) is not None and not answer.placed:
         message = cut_message(own.message, LONGEST_TEXT)
         quote = ShownQuote(by=own.name, reason=own.reason, message=message, since=own.since)
-        said.append((quote, answer.agrees, answer.findings[0].status if answer.findings else Effect.BLOCKS))
+        quoted.append((quote, answer.agrees, answer.findings[0].status if answer.findings else Effect.BLOCKS))
     first: dict[ShownQuote, str] = {}
-    for quote, agrees, status in said:
+    for quote, agrees, status in quoted:
         if not any(quote.message in each.message for each in first):
-            is_own = agrees and quote.by == "ganger"  # that ganger agrees with itself tells nothing
-            first[quote] = "" if is_own else _opinion(agrees, status)
+            is_own = agrees and quote.by == "ganger"  # that ganger agrees with itself means nothing
+            first[quote] = "" if is_own else _agreement_text(agrees, status)
     return first
 
 
-def warnings_beside(
+def unquoted_warnings(
     answer: Explanation, quotes: Iterable[ShownQuote], message: str = ""
 ) -> list[tuple[str, ShownWarning]]:
-    """The newest warning of each reason that `quotes` and `message` do not tell, after `Pod a and 2 more`.
+    """Return the newest warning of each reason that `quotes` and `message` lack, with `Pod a and 2 more`.
 
-    An eviction that a finding tells is left out, too.
+    An eviction that a finding quotes is left out, too.
     """
-    said = (each.said for each in findings_to_tell(answer) if each.said)
+    said = (each.said for each in findings_to_show(answer) if each.said)
     quotes = (*quotes, *(each for each in said if is_eviction(each.reason, each.message)))
-    told = [text for each in (message, *(quote.message for quote in quotes)) if (text := _bare(each))]
+    shown_texts = [
+        text for each in (message, *(quote.message for quote in quotes)) if (text := _normalize_message(each))
+    ]
     by_reason: dict[str, list[ShownWarning]] = {}
     for each in answer.warnings or ():
         by_reason.setdefault(each.reason, []).append(each)
-    found = []
+    warnings = []
     for same in by_reason.values():
-        newest, text = same[0], _bare(same[0].message)
-        if not any(text and (text in each or text.endswith(each)) for each in told):
+        newest, text = same[0], _normalize_message(same[0].message)
+        if not any(text and (text in each or text.endswith(each)) for each in shown_texts):
             first, more = Ref.of(newest.objects[0]), len({ref for each in same for ref in each.objects}) - 1
-            found.append((f"{first.kind} {first.name}" + (f" and {more} more" if more else ""), newest))
-            told.append(text or newest.reason)
-    return found
+            warnings.append((f"{first.kind} {first.name}" + (f" and {more} more" if more else ""), newest))
+            shown_texts.append(text or newest.reason)
+    return warnings
 
 
-def _bare(message: str) -> str:
-    """Programs repeat a message with other spaces and full stops."""
+def _normalize_message(message: str) -> str:
+    """Strip extra spaces and full stops, in which repeats of a message differ."""
     return " ".join(word for each in message.split() if (word := each.rstrip(".")))
 
 
-def _opinion(agrees: bool | None, status: Effect) -> str:
+def _agreement_text(agrees: bool | None, status: Effect) -> str:
     if agrees is None:
         return ""
     if not agrees:

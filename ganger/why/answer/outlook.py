@@ -28,36 +28,41 @@ from ganger.history.wait import Wait, wait_of
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.ending_jobs import (
-    Waiting,
+    WaitOutcome,
     fits_when_jobs_end,
-    lasting_cause,
-    may_only_wait,
-    pod_ends,
+    persistent_cause,
+    pod_will_end,
     running_job_of,
+    waits_only_for_other_jobs,
 )
 from ganger.why.checks.common.free_room import FreeRoom
-from ganger.why.checks.line import Line, line_of, own_job, scarcest_resource
-from ganger.why.counterfactuals.protected_pods import is_of_system
+from ganger.why.checks.competing_jobs import (
+    CompetingJobs,
+    competing_jobs_for,
+    job_in_question,
+    scarcest_resource,
+)
+from ganger.why.counterfactuals.protected_pods import is_system_pod
 
 
 def with_outlook(
-    case: Case, findings: Sequence[Finding], waiting: Waiting = Waiting.NOT_TESTED
+    case: Case, findings: Sequence[Finding], waiting: WaitOutcome = WaitOutcome.NOT_TESTED
 ) -> list[Finding]:
     """Return `findings`, whose headline gives the outlook."""
-    found = [_with_never(case, each, findings) for each in findings]
-    if may_only_wait(found):
-        found = _with_turn(case, found, waiting)
+    found = [_with_never_clause(case, each, findings) for each in findings]
+    if waits_only_for_other_jobs(found):
+        found = _with_wait_outlook(case, found, waiting)
     if (
         found
         and found[0].is_used_by_others is False
-        and _is_open(found)
-        and not _is_never(case, found[0], found)
+        and _is_headline_uncertain(found)
+        and not _can_never_start(case, found[0], found)
     ):
         found[0] = replace(found[0], is_used_by_others=None)
     return found
 
 
-def _is_open(findings: Sequence[Finding]) -> bool:
+def _is_headline_uncertain(findings: Sequence[Finding]) -> bool:
     """Return True if the headline is disputed, or if at its stage something is unknown or under way."""
     beside = (each for each in findings if each.stage is findings[0].stage and not each.is_about_unread)
     return findings[0].agrees is False or any(
@@ -66,43 +71,48 @@ def _is_open(findings: Sequence[Finding]) -> bool:
     )
 
 
-def _with_turn(case: Case, found: list[Finding], waiting: Waiting) -> list[Finding]:
-    main, is_single = found[0], case.level > 0 and case.shared is None
-    if waiting is not Waiting.HELPS and (lasting := lasting_cause(found)) is not None:
-        if _may_get_room(case, lasting, found):
-            return found
+def _with_wait_outlook(case: Case, findings: list[Finding], waiting: WaitOutcome) -> list[Finding]:
+    """Return `findings` with a headline on whether the job waits its turn, or waits in vain."""
+    main, is_single = findings[0], case.level > 0 and case.shared is None
+    if waiting is not WaitOutcome.HELPS and (lasting := persistent_cause(findings)) is not None:
+        if _may_have_more_capacity(case, lasting, findings):
+            return findings
         summary = (*main.summary, "; after that, ", *lasting.summary)
-        return _without_waiting(replace(main, summary=summary), found)
-    can_wait = {Waiting.HELPS: True, Waiting.IN_VAIN: False}.get(waiting)
-    if waiting is Waiting.NOT_TESTED and (can_wait := case.once(fits_when_jobs_end)) is not False:
-        can_wait = (all(map(_passes_in_time, found)) and (can_wait or _is_proposed(found))) or None
+        return _mark_waiting_futile(replace(main, summary=summary), findings)
+    can_wait = {WaitOutcome.HELPS: True, WaitOutcome.IN_VAIN: False}.get(waiting)
+    if waiting is WaitOutcome.NOT_TESTED and (can_wait := case.cached(fits_when_jobs_end)) is not False:
+        can_wait = (
+            all(map(_may_clear_by_waiting, findings)) and (can_wait or _has_wait_remedy(findings))
+        ) or None
     if is_single:
-        main = main.with_early_clauses(_users(case, main, only_lasting=can_wait is False))
-    if can_wait is False and not _may_get_room(case, main, found):
-        later = (each for each in found if each.stage is Stage.SCHEDULING and each.needs_change)
-        lasting = next(later, main) if waiting is Waiting.IN_VAIN else main
+        main = main.with_early_clauses(_resource_users_clauses(case, main, only_lasting=can_wait is False))
+    if can_wait is False and not _may_have_more_capacity(case, main, findings):
+        later = (each for each in findings if each.stage is Stage.SCHEDULING and each.needs_change)
+        lasting = next(later, main) if waiting is WaitOutcome.IN_VAIN else main
         then = () if lasting.stage is main.stage else ("; after that, ", *lasting.summary)
         summary = (*main.summary, *then, ", even after all jobs that can end have ended")
-        return _without_waiting(replace(main, summary=summary), found)
+        return _mark_waiting_futile(replace(main, summary=summary), findings)
     if not can_wait:
-        return [main, *found[1:]]
+        return [main, *findings[1:]]
     if not is_single:
-        return [replace(main, summary=("it waits its turn; ", *main.summary)), *found[1:]]
-    return [_in_line(case, main), *found[1:]]
+        return [replace(main, summary=("it waits its turn; ", *main.summary)), *findings[1:]]
+    return [_with_queue_position(case, main), *findings[1:]]
 
 
-def _is_never(case: Case, finding: Finding, findings: Sequence[Finding]) -> bool:
-    return finding.never and finding.agrees is not False and not _may_get_room(case, finding, findings)
+def _can_never_start(case: Case, finding: Finding, findings: Sequence[Finding]) -> bool:
+    return (
+        finding.never and finding.agrees is not False and not _may_have_more_capacity(case, finding, findings)
+    )
 
 
-def _with_never(case: Case, finding: Finding, findings: Sequence[Finding]) -> Finding:
-    if _is_never(case, finding, findings):
+def _with_never_clause(case: Case, finding: Finding, findings: Sequence[Finding]) -> Finding:
+    if _can_never_start(case, finding, findings):
         return replace(finding, summary=(*finding.summary, ", even if all other jobs end"))
     return finding
 
 
-def _may_get_room(case: Case, finding: Finding, findings: Sequence[Finding]) -> bool:
-    """Whether there may be more room than on the nodes that were read."""
+def _may_have_more_capacity(case: Case, finding: Finding, findings: Sequence[Finding]) -> bool:
+    """Return True if there may be more room than on the nodes that were read."""
     if finding.stage is not Stage.SCHEDULING or case.state.observed is None:
         return False
     from ganger.why.checks.common.scale_up import scale_up_answers
@@ -115,28 +125,28 @@ def _may_get_room(case: Case, finding: Finding, findings: Sequence[Finding]) -> 
     return lacks_nodes or bool(scale_up_answers(case))
 
 
-def _passes_in_time(finding: Finding) -> bool:
+def _may_clear_by_waiting(finding: Finding) -> bool:
     if finding.needs_change:
         return finding.is_shortage or bool(finding.results_from)
     return finding.status is not Effect.UNKNOWN or finding.is_about_unread
 
 
-def _is_proposed(findings: Sequence[Finding]) -> bool:
+def _has_wait_remedy(findings: Sequence[Finding]) -> bool:
     return any(each.kind == WAIT_FOR_JOBS for each in findings[0].remedies)
 
 
-def _without_waiting(main: Finding, findings: Sequence[Finding]) -> list[Finding]:
+def _mark_waiting_futile(main: Finding, findings: Sequence[Finding]) -> list[Finding]:
     """Return `findings` with `main` as the headline of a job for which waiting is in vain."""
     every = (replace(main, is_used_by_others=False), *findings[1:])
     return [each.without_wait() for each in every]
 
 
-# The line
+# The queue position
 
 
-def _in_line(case: Case, main: Finding) -> Finding:
-    """Return `main` with the job's place in line, and with the remedy to wait."""
-    line, overtakers = line_of(case, main), _overtakers(case, main)
+def _with_queue_position(case: Case, main: Finding) -> Finding:
+    """Return `main` with the job's queue position, and with the remedy to wait."""
+    line, overtakers = competing_jobs_for(case, main), _describe_overtakers(case, main)
     ahead = () if line is None else line.ahead
     if len(ahead) > (
         main.code in (*BEHIND_CODES, Code.SCHEDULING_HELD_FOR_ANOTHER)
@@ -145,15 +155,17 @@ def _in_line(case: Case, main: Finding) -> Finding:
         main = main.with_early_clauses([(count, *few_of((job,) for job in ahead))])
     others = [each for each in main.remedies if each.kind != WAIT_FOR_JOBS]
     wait = next((each for each in main.remedies if each.kind == WAIT_FOR_JOBS), None)
-    wait = _with_place(case, wait or Remedy(kind=WAIT_FOR_JOBS, phrase=()), line)
-    remedies = [_with_own_deadline(case, wait), *others]
-    if overtakers and (stop := _against_overtaking(case, main)) is not None:
+    wait = _with_position_or_wait_time(case, wait or Remedy(kind=WAIT_FOR_JOBS, phrase=()), line)
+    remedies = [_with_deadline_warning(case, wait), *others]
+    if overtakers and (stop := _anti_overtaking_remedy(case, main)) is not None:
         remedies = [stop, *(each for each in remedies if each.kind != USE_POLICY)]
     cause = () if ahead and main.code == Code.QUEUE_BEHIND_ANOTHER else ("; ", *main.summary)
-    return replace(main, summary=(_turn(line, overtakers), *cause), remedies=tuple(remedies))
+    return replace(
+        main, summary=(_describe_queue_position(line, overtakers), *cause), remedies=tuple(remedies)
+    )
 
 
-def _turn(line: Line | None, overtakers: str) -> str:
+def _describe_queue_position(line: CompetingJobs | None, overtakers: str) -> str:
     behind = f"behind {so_many(len(line.ahead), 'job')}" if line and line.ahead else ""
     if overtakers:
         return f"it waits{behind and f' {behind}'}, and {overtakers} overtook it"
@@ -162,8 +174,8 @@ def _turn(line: Line | None, overtakers: str) -> str:
     return f"it waits its turn, first {f'of {len(line.behind) + 1} jobs' if line.behind else 'in line'}"
 
 
-def _with_place(case: Case, wait: Remedy, line: Line | None) -> Remedy:
-    """The time is certain only if no other job is ahead, and each job to wait for has a time limit."""
+def _with_position_or_wait_time(case: Case, wait: Remedy, line: CompetingJobs | None) -> Remedy:
+    """Add the queue position to `wait`; if no job is ahead, the time by which time limits free room."""
     if line is not None and line.ahead:
         words = wait.phrase or ("wait for the jobs ahead",)
         return replace(wait, phrase=(*words, f"; it is {ordinal(len(line.ahead) + 1)} in line"))
@@ -182,7 +194,7 @@ def _with_place(case: Case, wait: Remedy, line: Line | None) -> Remedy:
     return replace(wait, phrase=(*words, limit), free_by=end)
 
 
-def _with_own_deadline(case: Case, wait: Remedy) -> Remedy:
+def _with_deadline_warning(case: Case, wait: Remedy) -> Remedy:
     """Return `wait` with a warning if the waiting job can fail by its own deadline before its turn comes."""
     end = min(
         (part.facts.deadline for part in case.job.parts if part.facts and part.facts.deadline), default=0
@@ -194,12 +206,12 @@ def _with_own_deadline(case: Case, wait: Remedy) -> Remedy:
     )
 
 
-def wait_in(case: Case) -> Wait:
+def wait_history_of_case(case: Case) -> Wait:
     """Return the wait of the job's Pod or group, with those that have overtaken it."""
     return Wait() if case.record is None else wait_of(case.cluster, case.state, case.record)
 
 
-def _overtakers(case: Case, main: Finding) -> str:
+def _describe_overtakers(case: Case, main: Finding) -> str:
     """Return `3 later jobs` for the jobs that started first without a higher priority, or an empty text."""
     queued, least = queued_workload(case), ""
     if queued is not None and main.stage is Stage.QUEUE:
@@ -215,28 +227,28 @@ def _overtakers(case: Case, main: Finding) -> str:
             if not flavors or any(pair.flavor in flavors for pair in each.reservation.usage)
         )
     else:
-        wait, entity = case.once(wait_in), None if case.unit is None else case.unit.entity
+        wait, entity = case.cached(wait_history_of_case), None if case.unit is None else case.unit.entity
         count = sum(entity is not None and each.priority <= entity.priority for each in wait.overtaken_by)
         count += wait.more_overtakers
         least = "at least " if wait.overtakers_cut_off else ""
     return f"{least}{so_many(count, 'later job')}" if count else ""
 
 
-def _against_overtaking(case: Case, main: Finding) -> Remedy | None:
+def _anti_overtaking_remedy(case: Case, main: Finding) -> Remedy | None:
     """Return what would stop later jobs from starting first. Only a log shows that this goes on."""
     state, queued = case.state, queued_workload(case)
     if state.observed is not None and {"watch", "audit"}.isdisjoint(state.observed.source.split()):
         return None
     if queued is not None and main.stage is Stage.QUEUE:
-        from ganger.why.checks.queue.kueue.changes import policy
+        from ganger.why.checks.queue.kueue.remedies import queue_policy_remedy
 
         if queued.queue is None or queued.queue.queueing_strategy == "StrictFIFO":
             return None
-        strict = policy(queued.queue.name, "queueingStrategy", "StrictFIFO")
+        strict = queue_policy_remedy(queued.queue.name, "queueingStrategy", "StrictFIFO")
         words = (*strict.phrase, ", so that no later job is admitted first")
         return replace(strict, phrase=words, edits=(), stops_overtaking=True)
     schedulers = {pod.spec.scheduler for pod in case.job.pending}
-    is_own = case.unit is not None and case.unit.is_logged
+    is_own = case.unit is not None and case.unit.is_scheduled_by_ganger
     if (is_own and state.policy is not None) or not (is_own or schedulers == {DEFAULT_SCHEDULER}):
         return None
     how = "use --policy gpu" if is_own else "use ganger schedule --policy gpu"
@@ -247,42 +259,42 @@ def _against_overtaking(case: Case, main: Finding) -> Remedy | None:
 # The users
 
 
-def _users(case: Case, main: Finding, *, only_lasting: bool) -> Iterator[Phrase]:
+def _resource_users_clauses(case: Case, main: Finding, *, only_lasting: bool) -> Iterator[Phrase]:
     """Yield the clause on the jobs that use what this job lacks on its nodes, the largest first."""
-    resource, nodes = _lacking_on_nodes(case, main)
-    own, used = {pod.key for pod in case.job.pods}, dict[Ref, list[Pod]]()
+    resource, nodes = _lacking_resource_and_nodes(case, main)
+    job_pods, used = {pod.key for pod in case.job.pods}, dict[Ref, list[Pod]]()
     for pod in case.state.pods.values() if resource else ():
         is_user = pod.node in nodes and not pod.terminal and pod.spec.shape.requested(resource)
         if (
             is_user
-            and pod.key not in own
-            and not is_of_system(pod)
-            and not (only_lasting and pod_ends(case, pod))
+            and pod.key not in job_pods
+            and not is_system_pod(pod)
+            and not (only_lasting and pod_will_end(case, pod))
         ):
             used.setdefault(running_job_of(case, pod), []).append(pod)
-    used.pop(own_job(case), None)
+    used.pop(job_in_question(case), None)
     amounts = Counter(
         {job: sum(pod.spec.shape.requested(resource) for pod in pods) for job, pods in used.items()}
     )
     largest = sorted(amounts, key=lambda job: (-amounts[job], job))
 
-    def user(job: Ref) -> Phrase:
+    def describe_user(job: Ref) -> Phrase:
         age = "" if only_lasting else for_so_long(min(map(started, used[job])), case.now)
         return job, Private(job, f" ({readable(resource, amounts[job])}{age})", "")
 
     if largest:
-        who = few_of(user(job) if place < MOST_SHOWN else () for place, job in enumerate(largest))
+        who = few_of(describe_user(job) if place < MOST_SHOWN else () for place, job in enumerate(largest))
         end = number_of(len(largest), ", which does not end", ", which do not end") if only_lasting else ""
         yield f"{resource} is used by ", *who, end
 
 
-def _lacking_on_nodes(case: Case, main: Finding) -> tuple[str, set[str]]:
+def _lacking_resource_and_nodes(case: Case, main: Finding) -> tuple[str, set[str]]:
     """Return the resource that the job lacks, and the nodes that count. The users of a quota are known."""
     if main.code == Code.QUEUE_TOPOLOGY and (queued := queued_workload(case)) is not None:
         chosen = (each.flavor for each in queued.admission.grades if each.chosen)
-        nodes = {node.name for flavor in chosen for node in queued.queues.nodes_of(flavor)}
+        nodes = {node.name for flavor in chosen for node in queued.queues.nodes_of_flavor(flavor)}
         return scarcest_resource(queued) or "", nodes
     asking = (pod for pod in case.job.pending if main.resource and pod.spec.shape.requested(main.resource))
     if main.stage is not Stage.SCHEDULING or (pod := next(asking, None)) is None:
         return "", set()
-    return main.resource or "", set(FreeRoom(case.state).nodes_for(pod))
+    return main.resource or "", set(FreeRoom(case.state).eligible_nodes(pod))

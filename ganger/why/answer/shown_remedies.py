@@ -1,4 +1,4 @@
-"""Remedies as a reader gets them."""
+"""Converts remedies to the form that a reader gets."""
 
 from collections.abc import Iterable
 
@@ -17,10 +17,10 @@ from ganger.why.answer.explanation import HelpfulChange
 
 def helpful_changes(remedies: Iterable[Remedy], audience: Audience) -> tuple[HelpfulChange, ...]:
     """`remedies` as `wouldHelp` has them, without what `audience` may not see."""
-    return tuple(_shown(remedy, audience) for remedy in remedies)
+    return tuple(_to_helpful_change(remedy, audience) for remedy in remedies)
 
 
-def _shown(remedy: Remedy, audience: Audience) -> HelpfulChange:
+def _to_helpful_change(remedy: Remedy, audience: Audience) -> HelpfulChange:
     named = (*remedy.subjects, *(ref.subject for ref in refs_in([remedy.phrase])))
     is_safe = (
         remedy.proved or remedy.then_waits or not any(isinstance(each, DeleteObject) for each in remedy.edits)
@@ -37,7 +37,7 @@ def _shown(remedy: Remedy, audience: Audience) -> HelpfulChange:
         remains=audience.text(remedy.remains),
         loses=tuple(each for each in remedy.loses if audience.sees(each.subject)),
         gains=tuple(filter(audience.sees, remedy.gains)),
-        others=_in_few_words(remedy, audience),
+        others=_describe_side_effects(remedy, audience),
         rivals=tuple(map(audience.subject, remedy.rivals[:MOST_LISTED])),
         caveat=audience.text(remedy.caveat),
         then_waits=remedy.then_waits,
@@ -47,8 +47,8 @@ def _shown(remedy: Remedy, audience: Audience) -> HelpfulChange:
     )
 
 
-def _in_few_words(remedy: Remedy, audience: Audience) -> str:
-    """`stops 2 Pods, and loses 3h of work on 12 GPUs`. Of hidden jobs, only lost Pods are counted."""
+def _describe_side_effects(remedy: Remedy, audience: Audience) -> str:
+    """Return text like `stops 2 Pods, and loses 3h of work on 12 GPUs`. Of hidden jobs only Pods count."""
     words = []
     if loses := remedy.loses:
         pods, gpus = sum(each.pods for each in loses), sum(each.cards for each in loses)

@@ -17,48 +17,51 @@ from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.kept.verdicts import GATED
 from ganger.history.observed_preemptions import preemption_of_group, preemption_of_pod
-from ganger.why.answer.conclusions import Status
+from ganger.why.answer.conclusions import SchedulingStatus
 from ganger.why.answer.explanation import SchedulerVerdict
-from ganger.why.case.absent_members import shortfall_of
+from ganger.why.case.absent_members import gang_shortfall
 from ganger.why.case.case import Case
-from ganger.why.case.kueue.stored import is_admitted
-from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
+from ganger.why.case.kueue.stored import is_workload_admitted
+from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 from ganger.why.explaining.analysis import Analysis, RootCause
 
-OF_GANG_QUEUES = (Code.QUEUE_UNUSABLE, Code.QUEUE_OVER_LIMIT)
-"""A Queue of Volcano or KAI comes before the room on the nodes."""
+GANG_QUEUE_CODES = (Code.QUEUE_UNUSABLE, Code.QUEUE_OVER_LIMIT)
+"""The causes at a Queue of Volcano or KAI, which come before the room on the nodes."""
 
 
-def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> Status:
-    """In a cluster that ganger runs, this is what the `analysis` of the logged attempt says."""
-    unit, status = case.unit, Status.of(analysis)
-    if elsewhere := first_of(findings, Code.QUEUE_FINISHED, Code.QUEUE_SENT_ELSEWHERE):
+def status_of(case: Case, analysis: Analysis, findings: Sequence[Finding]) -> SchedulingStatus:
+    """Return the scheduling status. In a cluster that ganger runs, it is that of the logged attempt."""
+    unit, status = case.unit, SchedulingStatus.from_analysis(analysis)
+    if elsewhere := first_finding_with_code(findings, Code.QUEUE_FINISHED, Code.QUEUE_SENT_ELSEWHERE):
         return replace(status, notes=elsewhere.clauses, quorum=None)  # it lacks no Pods here
-    if unit is None or unit.standing is Standing.DONE:
-        if unit is not None and status.verdict is VerdictKind.GATED and is_admitted(case):
+    if unit is None or unit.standing is SchedulingState.DONE:
+        if unit is not None and status.verdict is VerdictKind.GATED and is_workload_admitted(case):
             notes = (("its Workload is admitted",), *status.notes)
             status = replace(status, verdict=VerdictKind.PENDING, notes=notes)
-        if status.verdict is VerdictKind.SCHEDULED and case.once(shortfall_of) is not None:
+        if status.verdict is VerdictKind.SCHEDULED and case.cached(gang_shortfall) is not None:
             status = replace(status, verdict=VerdictKind.PARTLY_SCHEDULED)
-        status = _at_another_stage(case, status, analysis, findings)
-    elif not unit.is_logged:
-        status = _as_reported(unit, status, findings)
-        if chosen := first_of(findings, Code.BINDING_WAITS_FOR_BINDER):  # its scheduler takes no refusal back
+        status = _with_other_stage_note(case, status, analysis, findings)
+    elif not unit.is_scheduled_by_ganger:
+        status = _reported_status(unit, status, findings)
+        # Its scheduler takes no refusal back.
+        if chosen := first_finding_with_code(findings, Code.BINDING_WAITS_FOR_BINDER):
             verdict = VerdictKind.WAITING_ON_BINDING
             status = replace(status, verdict=verdict, summary=chosen.summary, scheduler=None)
-        if over := first_of(findings, *OF_GANG_QUEUES):
+        if over := first_finding_with_code(findings, *GANG_QUEUE_CODES):
             path = (unit.record.subject,)
             status = replace(status, cause=RootCause(kind=CauseKind.QUOTA, path=path, clauses=over.clauses))
-    return status if unit is None or unit.is_logged else _with_its_past(unit, status)
+    return status if unit is None or unit.is_scheduled_by_ganger else _with_past_preemption(unit, status)
 
 
-def first_of(findings: Sequence[Finding], *codes: str) -> Finding | None:
-    """The finding with the first of `codes` that there is."""
+def first_finding_with_code(findings: Sequence[Finding], *codes: str) -> Finding | None:
+    """Return the finding with the earliest of `codes` that occurs; None if none does."""
     return next((each for code in codes for each in findings if each.code == code), None)
 
 
-def _at_another_stage(case: Case, status: Status, analysis: Analysis, findings: Sequence[Finding]) -> Status:
-    """No Pod waits for a node. A cause that still blocks the job is at an earlier or a later stage."""
+def _with_other_stage_note(
+    case: Case, status: SchedulingStatus, analysis: Analysis, findings: Sequence[Finding]
+) -> SchedulingStatus:
+    """Add a note on a cause before or after scheduling, for a job of which no Pod waits for a node."""
     headline = next((each for each in findings if each.is_blocking), None)
     if headline is None or headline.stage in (Stage.SCHEDULING, Stage.BINDING):
         return status
@@ -68,105 +71,120 @@ def _at_another_stage(case: Case, status: Status, analysis: Analysis, findings: 
     return replace(status, notes=(*notes, headline.sentence))
 
 
-def _as_reported(unit: SchedulingUnit, status: Status, findings: Sequence[Finding]) -> Status:
-    """For Pods that another scheduler or a queue has before it."""
+def _reported_status(
+    unit: SchedulingUnit, status: SchedulingStatus, findings: Sequence[Finding]
+) -> SchedulingStatus:
+    """Return the status of Pods that wait for another scheduler or for a queue."""
     reported = unit.reported
-    if isinstance(pod := unit.record, Pod) and reported.has_own_gates and reported.holder is None:
+    if (
+        isinstance(pod := unit.record, Pod)
+        and reported.has_only_scheduling_gates
+        and reported.gating_system is None
+    ):
         message, since = unit.analysis.summary, rfc3339(pod.created_us)
-        said = SchedulerVerdict(name=pod.spec.scheduler, reason=GATED, message=message, since=since)
-        return replace(status, scheduler=said)
+        scheduler = SchedulerVerdict(name=pod.spec.scheduler, reason=GATED, message=message, since=since)
+        return replace(status, scheduler=scheduler)
     status = replace(status, attempts=0 if unit.entity is None else unit.entity.attempts)
     if reported.refusal is not None:
         words = reported.refusal.words
-        said = SchedulerVerdict(
+        scheduler = SchedulerVerdict(
             name=words.scheduler, reason=words.reason, message=words.message, since=rfc3339(words.since)
         )
-        status = replace(status, scheduler=said, attempts=max(status.attempts, words.attempts))
+        status = replace(status, scheduler=scheduler, attempts=max(status.attempts, words.attempts))
     match unit.standing:
-        case Standing.NOT_ADMITTED:
-            return _held(unit, status, findings)
-        case Standing.REFUSED:
-            return _refused(unit, status)
-        case Standing.GATED if (gate := reported.claim_gate) is not None:
+        case SchedulingState.NOT_ADMITTED:
+            return _not_admitted_status(unit, status, findings)
+        case SchedulingState.REFUSED:
+            return _refused_status(unit, status)
+        case SchedulingState.GATED if (gate := reported.claim_gate) is not None:
             gated = replace(status, verdict=VerdictKind.GATED, summary=(gate.text,), hold=gate)
             return replace(gated, cause=None, is_queue_known=False)
-        case Standing.GATED:
+        case SchedulingState.GATED:
             return replace(status, summary=(reported.message,)) if reported.message else status
         case _:
-            return _not_refused(unit, status, findings)
+            return _not_refused_status(unit, status, findings)
 
 
-def _held(unit: SchedulingUnit, status: Status, findings: Sequence[Finding]) -> Status:
-    """A job that a queue keeps waiting. Only the queue can admit it: users must not remove its gates."""
-    system, quorum = unit.reported.holder, status.quorum
+def _not_admitted_status(
+    unit: SchedulingUnit, status: SchedulingStatus, findings: Sequence[Finding]
+) -> SchedulingStatus:
+    """Return the status of a job that a queue gates. Only the queue may remove its scheduling gates."""
+    system, quorum = unit.reported.gating_system, status.quorum
     assert system is not None
-    held = f"{system.not_admitted}: {unit.reported.message or f'{system.system} has not said why'}"
+    message = f"{system.not_admitted}: {unit.reported.message or f'{system.system} has not said why'}"
     if unit.reported.admitted:
-        held = f"admitted, but {system.system} has not released its Pods yet"
+        message = f"admitted, but {system.system} has not released its Pods yet"
     if unit.group is not None and quorum is not None and quorum.created:
         quorum = structs.replace(quorum, missing=missing_below(unit.state, unit.group))
     elif quorum is not None:
         quorum = structs.replace(quorum, missing=())
     running = sum(len(each.pods) for each in unit.analysis.bound)
-    given_up = first_of(findings, Code.QUEUE_DEACTIVATED)
+    given_up = first_finding_with_code(findings, Code.QUEUE_DEACTIVATED)
     return replace(
         status,
         verdict=VerdictKind.PARTLY_SCHEDULED if running else VerdictKind.GATED,
-        summary=(held,),
+        summary=(message,),
         notes=(
             (f"{so_many(running, 'member')} running",) if running else (),
             *(given_up.clauses if given_up else [(f"it waits for {system.system}",)]),
         ),
-        cause=_cause_of_hold(unit, findings),
-        hold=Gate(plugin=system.system, text=held),
+        cause=_not_admitted_cause(unit, findings),
+        hold=Gate(plugin=system.system, text=message),
         woken_by=(),
         quorum=quorum,
     )
 
 
-def _cause_of_hold(unit: SchedulingUnit, findings: Sequence[Finding]) -> RootCause | None:
+def _not_admitted_cause(unit: SchedulingUnit, findings: Sequence[Finding]) -> RootCause | None:
     from ganger.domain.workloads.foreign.missing_quota import missing_quota
 
     path = (unit.analysis.group or unit.analysis.object.subject,)
-    quota, room = first_of(findings, Code.QUEUE_QUOTA_EXCEEDED), first_of(findings, Code.SCHEDULING_ROOM)
+    quota, room = (
+        first_finding_with_code(findings, Code.QUEUE_QUOTA_EXCEEDED),
+        first_finding_with_code(findings, Code.SCHEDULING_ROOM),
+    )
     if quota is not None and (lacking := missing_quota(unit.reported.message)):
         return RootCause(kind=CauseKind.QUOTA, path=path, clauses=quota.clauses, resource=lacking[0].resource)
     if room is None or room.status is not Effect.BLOCKS:
         return unit.analysis.cause
     if unit.dry_run.opinion is None:
         return RootCause(kind=CauseKind.RESOURCES, path=path, clauses=room.clauses)
-    return unit.dry_run.decided.cause
+    return unit.dry_run.refusal_analysis.cause
 
 
-def _refused(unit: SchedulingUnit, status: Status) -> Status:
-    """ganger's own refusal, under the words of the scheduler."""
+def _refused_status(unit: SchedulingUnit, status: SchedulingStatus) -> SchedulingStatus:
+    """Return the status of Pods that ganger refuses, with the scheduler's message as the summary."""
     found = status.summary if status.cause is None else status.cause.phrase
     unsaid = (f"no message of {unit.scheduler} was found. ganger finds: ", *found)
     summary = (unit.reported.message,) if unit.reported.message else unsaid
     at = LogMoment(position=unit.state.position, time=status.at.time)  # a dry run is not in the log
     reported = unit.reported
-    has_own_rule = reported.names_avoided_nodes or reported.needs_certain_members
+    has_own_rule = reported.mentions_avoided_nodes or reported.needs_specific_members
     is_withheld = reported.withholds_preemption or (has_own_rule and unit.starts_only_in_dry_run)
     if is_withheld and status.verdict is VerdictKind.WAITING_ON_PREEMPTION:  # only the dry run preempts
         status = replace(status, verdict=VerdictKind.UNSCHEDULABLE)
     return replace(status, at=at, summary=summary, attempt=None, is_queue_known=False)
 
 
-def _not_refused(unit: SchedulingUnit, status: Status, findings: Sequence[Finding]) -> Status:
-    """ganger would start it, or cannot tell."""
+def _not_refused_status(
+    unit: SchedulingUnit, status: SchedulingStatus, findings: Sequence[Finding]
+) -> SchedulingStatus:
+    """Return the status of Pods that ganger would start, or of which it cannot tell."""
     reported, opinion = unit.reported, unit.dry_run.opinion
     status = replace(status, summary=(reported.message,), cause=None, is_queue_known=False)
     if status.verdict is not VerdictKind.PARTLY_SCHEDULED:
         verdict = VerdictKind.PENDING if reported.refusal is None else VerdictKind.UNSCHEDULABLE
         status = replace(status, verdict=verdict)
-    if unserved := first_of(findings, Code.SCHEDULING_NO_SCHEDULER):
+    if unserved := first_finding_with_code(findings, Code.SCHEDULING_NO_SCHEDULER):
         status = replace(status, notes=(unserved.summary,))
     if opinion is None:
         return replace(status, hold=None)
-    if first_of(findings, Code.SCHEDULING_NODES_CHOSEN):
+    if first_finding_with_code(findings, Code.SCHEDULING_NODES_CHOSEN):
         if status.verdict is VerdictKind.PENDING:
-            return replace(status, verdict=VerdictKind.WAITING_ON_BINDING, notes=((opinion.awaited or "",),))
-    elif unit.standing is Standing.FITS and (reasons := reported.unjudged_reasons):
+            return replace(
+                status, verdict=VerdictKind.WAITING_ON_BINDING, notes=((opinion.awaited_claim_text or "",),)
+            )
+    elif unit.standing is SchedulingState.FITS and (reasons := reported.unjudged_reasons):
         kind, pods = kind_of_reason(reasons[0]), tuple(pod.name for pod in unit.pods)
         guess = (f"probably {in_words(kind.value)}: {', '.join(reasons)}",)
         cause = RootCause(kind=kind, path=(unit.record.subject,), clauses=(guess,), pods=pods)
@@ -174,8 +192,8 @@ def _not_refused(unit: SchedulingUnit, status: Status, findings: Sequence[Findin
     return status
 
 
-def _with_its_past(unit: SchedulingUnit, status: Status) -> Status:
-    """With a preemption that it has suffered. A gang that runs short since is partly scheduled."""
+def _with_past_preemption(unit: SchedulingUnit, status: SchedulingStatus) -> SchedulingStatus:
+    """Add a note on a past preemption. A gang below its minimum since then is partly scheduled."""
     cluster, state, record, quorum = unit.cluster, unit.state, unit.record, status.quorum
     verdict, lost = status.verdict, None
     if isinstance(record, Pod):
@@ -186,12 +204,14 @@ def _with_its_past(unit: SchedulingUnit, status: Status) -> Status:
             done = sum(pod.group == record.key and pod.phase == "Succeeded" for pod in state.pods.values())
             verdict = VerdictKind.PARTLY_SCHEDULED if quorum.scheduled + done < quorum.min_count else verdict
     return replace(
-        status, verdict=verdict, notes=(*status.notes, lost.phrase if lost else (), *_namesakes(unit))
+        status,
+        verdict=verdict,
+        notes=(*status.notes, lost.phrase if lost else (), *_same_name_group_notes(unit)),
     )
 
 
-def _namesakes(unit: SchedulingUnit) -> Iterator[Phrase]:
-    """The groups of other systems that are called as this group is."""
+def _same_name_group_notes(unit: SchedulingUnit) -> Iterator[Phrase]:
+    """Yield a note for each other system that has a group with the same name."""
     if unit.state.observed is None or not isinstance(unit.record, Group):
         return
     from ganger.domain.observing.gangs.memberships import also_called

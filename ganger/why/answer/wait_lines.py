@@ -8,51 +8,56 @@ from ganger.domain.kube.times import SECOND, parse_rfc3339, without_zeros
 from ganger.domain.kube.wording import so_many
 from ganger.why.answer.explanation import Explanation
 
-_SHOWN = 3
+_MAX_USERS_SHOWN = 3
 
 
-def lasting(explanation: Explanation, since: str | None, *, exact: bool) -> str:
+def format_time_since(explanation: Explanation, since: str | None, *, exact: bool) -> str:
     """Return `for 9d7h`, or if `exact`, `since 2026-01-14T06:43:08Z (9d7h)`; nothing if that is not known."""
-    age = _age(explanation, since)
+    age = _format_age(explanation, since)
     if exact and since:
         return f"since {without_zeros(since)}" + (age and f" ({age})")
     return age and f"for {age}"
 
 
-def moment_in_words(explanation: Explanation, time: str, *, exact: bool) -> str:
+def format_past_time(explanation: Explanation, time: str, *, exact: bool) -> str:
     """Return `9d7h ago`, or if `exact`, `at 2026-01-14T06:43:08Z`."""
     if exact:
         return f"at {without_zeros(time)}"
-    return f"{_age(explanation, time) or '0s'} ago"
+    return f"{_format_age(explanation, time) or '0s'} ago"
 
 
-def _age(explanation: Explanation, time: str | None) -> str:
+def _format_age(explanation: Explanation, time: str | None) -> str:
     """Return the time from `time` to the moment of the answer; nothing if it is less than a second."""
     passed = parse_rfc3339(explanation.at.time) - parse_rfc3339(time) if time else 0
     return duration(passed) if passed >= SECOND else ""
 
 
-def waiting_line(explanation: Explanation, *, exact: bool = True) -> str:
+def describe_wait(explanation: Explanation, *, exact: bool = True) -> str:
     """`since 2026-01-14T06:43:08Z (9d7h), 85 attempts`; empty if it does not wait, or no time is known."""
     if explanation.waiting_since is None or not parse_rfc3339(explanation.at.time):
         return ""
     tried = so_many(explanation.attempts, "attempt") if explanation.attempts else ""
-    return ", ".join(filter(None, (lasting(explanation, explanation.waiting_since, exact=exact), tried)))
+    return ", ".join(
+        filter(None, (format_time_since(explanation, explanation.waiting_since, exact=exact), tried))
+    )
 
 
-def holder_lines(explanation: Explanation, *, exact: bool) -> list[str]:
-    """The largest holders of what it lacks, one a line, and how many more there are."""
-    lines = [_holder(explanation, each, exact=exact) for each in explanation.holders[:_SHOWN]]
+def resource_user_lines(explanation: Explanation, *, exact: bool) -> list[str]:
+    """Return a line for each of the largest users of what the object lacks, and a count of the rest."""
+    lines = [
+        _describe_resource_user(explanation, each, exact=exact)
+        for each in explanation.holders[:_MAX_USERS_SHOWN]
+    ]
     more = len(explanation.holders) + explanation.more_holders - len(lines)
     return [*lines[:-1], f"{lines[-1]} and {more} more"] if more else lines
 
 
-def overtakers_line(explanation: Explanation, *, exact: bool) -> str:
-    """How many were created later and started first, with the largest; empty if there are none."""
+def describe_overtakers(explanation: Explanation, *, exact: bool) -> str:
+    """Describe the jobs that were created later and started first; empty if there are none."""
     found = explanation.overtaken_by
     if not found:
         return ""
-    largest = _overtaker(explanation, max(found, key=lambda each: each.pods), exact=exact)
+    largest = _describe_overtaker(explanation, max(found, key=lambda each: each.pods), exact=exact)
     count = len(found) + explanation.more_overtakers
     if count == 1:
         return f"{largest}, which was created later"
@@ -60,7 +65,7 @@ def overtakers_line(explanation: Explanation, *, exact: bool) -> str:
     return f"{least}{count} jobs that were created later, such as {largest}"
 
 
-def tried_when(events: tuple[str, ...]) -> str:
+def describe_retry_triggers(events: tuple[str, ...]) -> str:
     """The changes after which the object is tried again, from their types of `events`."""
     if len(events) == 1 and events[0].endswith("GroupAdded"):
         return f"its {events[0].removesuffix('Added')} is created"
@@ -81,28 +86,34 @@ def tried_when(events: tuple[str, ...]) -> str:
     return "one of its own objects changes" if events else ""
 
 
-def _holder(explanation: Explanation, holder: Holder, *, exact: bool) -> str:
-    held = f"{readable_quantity(holder.resource, holder.amount)} {holder.resource}"
-    amount = f"{held} on {so_many(holder.nodes, 'node')}"
+def _describe_resource_user(explanation: Explanation, holder: Holder, *, exact: bool) -> str:
+    quantity = f"{readable_quantity(holder.resource, holder.amount)} {holder.resource}"
+    amount = f"{quantity} on {so_many(holder.nodes, 'node')}"
     since = (
-        f"since {without_zeros(holder.since)}" if exact else lasting(explanation, holder.since, exact=False)
+        f"since {without_zeros(holder.since)}"
+        if exact
+        else format_time_since(explanation, holder.since, exact=False)
     )
     return (
-        f"{_name(holder, explanation.object.namespace)} ({amount}{_priority(holder)}{since and f', {since}'})"
+        f"{_format_job_name(holder, explanation.object.namespace)} "
+        f"({amount}{_priority_suffix(holder)}{since and f', {since}'})"
     )
 
 
-def _overtaker(explanation: Explanation, each: Overtaker, *, exact: bool) -> str:
+def _describe_overtaker(explanation: Explanation, each: Overtaker, *, exact: bool) -> str:
     pods = so_many(each.pods, "Pod")
-    started = moment_in_words(explanation, each.started, exact=exact).removeprefix("at ")
-    return f"{_name(each, explanation.object.namespace)} ({pods}{_priority(each)}, started {started})"
+    started = format_past_time(explanation, each.started, exact=exact).removeprefix("at ")
+    return (
+        f"{_format_job_name(each, explanation.object.namespace)} "
+        f"({pods}{_priority_suffix(each)}, started {started})"
+    )
 
 
-def _name(each: Holder | Overtaker, namespace: str | None) -> str:
+def _format_job_name(each: Holder | Overtaker, namespace: str | None) -> str:
     """`Job llama`, or `Job other/llama` in another namespace."""
     kind, there, name = (each.workload or each.object).split("/")
     return f"{kind} {name}" if there == namespace else f"{kind} {there}/{name}"
 
 
-def _priority(each: Holder | Overtaker) -> str:
+def _priority_suffix(each: Holder | Overtaker) -> str:
     return f", priority {each.priority}" if each.priority else ""

@@ -1,4 +1,4 @@
-"""What checks read: a job at one moment, what others report of it, and what ganger decides.
+"""The input of the checks: a job at one moment, what others report of it, and what ganger decides.
 
 Start with `case.py`.
 """

@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from ganger.domain.state.objects import Group
 from ganger.why.case.case import Case
-from ganger.why.trial.setbacks import is_overdue
+from ganger.why.trial.setbacks import is_termination_overdue
 
 
 class Shortfall(NamedTuple):
@@ -17,8 +17,8 @@ class Shortfall(NamedTuple):
     """Whether a member has succeeded."""
 
 
-def shortfall_of(case: Case) -> Shortfall | None:
-    """None if the group has its minimum, or if its job wants no more Pods, as near the end of a batch Job.
+def gang_shortfall(case: Case) -> Shortfall | None:
+    """Return a running gang's lack of members; None if it has its minimum or its job wants no more Pods.
 
     Members that have succeeded count. Members that are stuck in Terminating do not.
     """
@@ -30,7 +30,7 @@ def shortfall_of(case: Case) -> Shortfall | None:
     bound = state.bound_below(group.kind, group.key)
     if not bound or any(pod.assumed is not None for pod in bound):
         return None
-    working = Counter(pod.group for pod in bound if not is_overdue(state, pod, case.now))
+    working = Counter(pod.group for pod in bound if not is_termination_overdue(state, pod, case.now))
     tree = state.forest.tree(group)
     if tree.has_minimum(working.__getitem__):
         return None

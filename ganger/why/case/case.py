@@ -35,10 +35,10 @@ T = TypeVar("T")
 
 @dataclass(frozen=True)
 class Case:
-    """`ref` in `state`, at `now` in microseconds. Checks only read it. It computes each thing once.
+    """The job `ref` in `state`, at `now` in microseconds. Checks only read it. It caches its results.
 
     On a copy of the cluster, `state` has gone on from the position `forked_at` of the log, and `made` has the
-    manifests since. What others said is then about the cluster without the change, which `original` has.
+    manifests since. What others reported is then about the cluster without the change, which `original` has.
     """
 
     cluster: Cluster
@@ -77,7 +77,7 @@ class Case:
 
     @cached_property
     def unit(self) -> SchedulingUnit | None:
-        """`record` on its way to nodes."""
+        """Return the scheduling unit of `record`; None if there is no record."""
         if self.record is None:
             return None
         return SchedulingUnit(
@@ -86,7 +86,7 @@ class Case:
 
     @property
     def refusal(self) -> Refusal | None:
-        """Why another scheduler or a queue refuses `record`; None if none says so."""
+        """Return why another scheduler or a queue refuses `record`; None if none reports that."""
         return None if self.unit is None else self.unit.reported.refusal
 
     @property
@@ -103,40 +103,40 @@ class Case:
         return bool(waiting) and waiting.isdisjoint(self.state.schedules)
 
     def for_its_scheduler(self) -> "Case":
-        """The Case that can judge the job: the queue of `ganger schedule` lacks the Pods of others."""
+        """Return a Case that also queues the Pods of other schedulers, if the job waits only for those."""
         return (
             replace(self, state=fork_as_observed_only(self.state))
             if self.waits_for_other_schedulers
             else self
         )
 
-    def about(self, ref: Ref) -> "Case":
+    def for_other_job(self, ref: Ref) -> "Case":
         """Return the Case of another job at the same moment."""
-        return self.once_for_all(lambda _: replace(self, ref=ref), (Case.about, ref))
+        return self.cached_for_all_jobs(lambda _: replace(self, ref=ref), (Case.for_other_job, ref))
 
-    def once(self, compute: Callable[["Case"], T], key: Hashable = None) -> T:
-        """`compute(self)`, for what several checks need. It is computed once, or once for each `key`."""
-        if (key := compute if key is None else key) not in self._computed:
-            self._computed[key] = compute(self)
-        return cast(T, self._computed[key])
+    def cached(self, compute: Callable[["Case"], T], key: Hashable = None) -> T:
+        """Return `compute(self)`, computed once for this Case, or once for each `key`."""
+        if (key := compute if key is None else key) not in self._cache:
+            self._cache[key] = compute(self)
+        return cast(T, self._cache[key])
 
-    def once_for_all(self, compute: Callable[["Case"], T], key: Hashable = None) -> T:
-        """`once` for a result that is the same for all jobs of `state`, or for all with the same `key`."""
+    def cached_for_all_jobs(self, compute: Callable[["Case"], T], key: Hashable = None) -> T:
+        """Return `compute(self)`, computed once for all jobs of `state`, or for all with the same `key`."""
         shared = self.shared
-        known = shared.computed if shared is not None and shared.is_of(self.state) else self._computed
-        if (key := compute if key is None else key) not in known:
-            known[key] = compute(self)
-        return cast(T, known[key])
+        cache = shared.computed if shared is not None and shared.is_copy_of(self.state) else self._cache
+        if (key := compute if key is None else key) not in cache:
+            cache[key] = compute(self)
+        return cast(T, cache[key])
 
     @cached_property
-    def _computed(self) -> dict[object, object]:
+    def _cache(self) -> dict[object, object]:
         return {}
 
     def trial(self) -> Trial:
         """A new Trial that begins at `state`."""
         return Trial(self.cluster, self.state, self.now, self.made)
 
-    def on(self, trial: Trial) -> "Case":
+    def on_trial(self, trial: Trial) -> "Case":
         """The same question about `trial`, which began at `state`."""
         forked_at = self.state.position if self.forked_at is None else self.forked_at
         return Case(
@@ -150,7 +150,7 @@ class Case:
             self.original or self,
         )
 
-    def after(self, edits: Sequence[Edit]) -> "Case | None":
+    def after_edits(self, edits: Sequence[Edit]) -> "Case | None":
         """The same question after `edits`, when what they delete has gone.
 
         None if one is refused, or if the Pod or group that was asked about goes, too.
@@ -164,7 +164,7 @@ class Case:
             return None
         if self.ref.kind in SCHEDULED_KINDS and record_of(trial.state, self.ref.kind, self.ref.key) is None:
             return None
-        return self.on(trial)
+        return self.on_trial(trial)
 
     def manifests_at(self, positions: Sequence[int]) -> Mapping[int, Mapping[str, Any]]:
         """The manifests of records of `state`, by their field `manifest`."""
@@ -180,9 +180,9 @@ class Case:
         """The objects in the namespace of the job, or the cluster-wide ones, by name."""
         return objects_of_kind(self.state, kind, self.ref.namespace if kind.kind.namespaced else "")
 
-    def has_read(self, kind: ReadKind) -> bool:
+    def has_read_kind(self, kind: ReadKind) -> bool:
         return is_kind_read(self.state, kind, self.ref.namespace)
 
-    def said(self, uid: str) -> Sequence[Quoted]:
-        """The kept Kubernetes Events about the object of this namespace with `uid`, the newest first."""
+    def kube_events_about(self, uid: str) -> Sequence[Quoted]:
+        """Return the stored Kubernetes Events about the object with `uid` in this namespace, newest first."""
         return events_of_job(self.state, self.job, uid)

@@ -19,22 +19,22 @@ def is_cron_job(case: Case) -> bool:
 
 
 def cron_runs(case: Case) -> "CronRuns | str":
-    """Its runs, or why its schedule is not understood. No run counts as missed while nothing is recorded."""
-    from ganger.why.case.cron_schedules import runs_of
+    """Return the CronJob's runs, or why its schedule is not understood. Unrecorded runs are not missed."""
+    from ganger.why.case.cron_schedules import compute_cron_runs
 
     manifest = case.job.parts[0].manifest or {}
     try:
-        runs = runs_of(manifest, case.now)
-        return runs if runs.missed is None else runs_of(manifest, _known_until(case))
+        runs = compute_cron_runs(manifest, case.now)
+        return runs if runs.missed is None else compute_cron_runs(manifest, _recorded_until(case))
     except ValueError as error:
         return str(error)
 
 
 def may_miss_runs(case: Case) -> bool:
-    return is_cron_job(case) and (isinstance(runs := case.once(cron_runs), str) or not runs.are_on_time)
+    return is_cron_job(case) and (isinstance(runs := case.cached(cron_runs), str) or not runs.are_on_time)
 
 
-def _known_until(case: Case) -> int:
+def _recorded_until(case: Case) -> int:
     """The last moment at which the log would have had a new run."""
     log, resource = case.cluster.log, CronJobReader.declared.kind.resource
     recorded = log.recorded_until()

@@ -1,4 +1,4 @@
-"""When the runs of a CronJob are due.
+"""Computes when the runs of a CronJob are due.
 
 Source: the CronJob controller's mostRecentScheduleTime.
 """
@@ -14,8 +14,8 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.workloads.jobs.manifests import Section, sections_of
 from ganger.domain.workloads.validation.cron import WITH_ZONE, CronSchedule, cron_schedule
 
-_PATIENCE_US: Final = 60 * SECOND
-"""A controller needs a moment, and the lists of one dump are not of the same second."""
+_OVERDUE_GRACE_US: Final = 60 * SECOND
+"""The delay until a run is overdue: a controller needs time, and a dump's lists differ in age."""
 _LARGEST_OFFSET_US: Final = 14 * 3600 * SECOND
 
 
@@ -38,45 +38,45 @@ class CronRuns(NamedTuple):
         return self.missed is None and self.coming is not None and self.deadline != 0
 
 
-def runs_of(cron_job: Mapping[str, Any], now: int) -> CronRuns:
-    """Raises ValueError, with field and rule, if a field is not understood."""
+def compute_cron_runs(cron_job: Mapping[str, Any], now: int) -> CronRuns:
+    """Return the missed and next runs. Raises ValueError, with field and rule, for an invalid field."""
     _, spec, status = sections_of(cron_job)
     last, created = (
         status.time("lastScheduleTime"),
         Section(cron_job).at("metadata").time("creationTimestamp"),
     )
-    slack = 0 if last is None else _slack_after(spec, last)
-    first = next_run(spec, (last or created or now) + slack)
-    second = None if first is None else next_run(spec, first)
-    overdue = now - _PATIENCE_US - slack
+    slack = 0 if last is None else _clock_tolerance_us(spec, last)
+    first = next_run_time(spec, (last or created or now) + slack)
+    second = None if first is None else next_run_time(spec, first)
+    overdue = now - _OVERDUE_GRACE_US - slack
     return CronRuns(
         missed=first if first is not None and first <= overdue else None,
         misses_more=second is not None and second <= overdue,
-        coming=next_run(spec, now),
+        coming=next_run_time(spec, now),
         deadline=spec.number("startingDeadlineSeconds", None),
         active=tuple(each.text("name") for each in status.each("active")),
     )
 
 
-def _slack_after(spec: Section, last: int) -> int:
-    """By how much the computed times may be wrong, if the `last` run was not at such a time.
+def _clock_tolerance_us(spec: Section, last: int) -> int:
+    """Return the possible error of the computed times, if the `last` run was not at such a time.
 
     Then the schedule was changed, or it has no time zone and the controller's clock is not in UTC.
     """
-    first = next_run(spec, last - SECOND)
+    first = next_run_time(spec, last - SECOND)
     if first is None or first == last or "@every" in spec.text("schedule"):
         return 0
-    return min((next_run(spec, first) or first) - last, _LARGEST_OFFSET_US)
+    return min((next_run_time(spec, first) or first) - last, _LARGEST_OFFSET_US)
 
 
-def next_run(spec: Section, after: int) -> int | None:
-    """The first time of the schedule after `after`; None if there is none. Raises as `runs_of`."""
+def next_run_time(spec: Section, after: int) -> int | None:
+    """The first time of the schedule after `after`; None if there is none. Raises as `compute_cron_runs`."""
     schedule, zone = _schedule_and_zone(spec)
     try:
         parsed = cron_schedule(schedule)
         if parsed.every_s:
             return (after // SECOND + parsed.every_s) * SECOND
-        found = _next_match(parsed, datetime.fromtimestamp(after // SECOND, zone))
+        found = _next_matching_time(parsed, datetime.fromtimestamp(after // SECOND, zone))
     except (OverflowError, ValueError) as error:
         raise spec.invalid("schedule", str(error)) from None
     return None if found is None else int(found.timestamp()) * SECOND
@@ -94,7 +94,7 @@ def _schedule_and_zone(spec: Section) -> tuple[str, tzinfo]:
         raise spec.invalid(field, "this machine does not know the time zone") from None
 
 
-def _next_match(schedule: CronSchedule, after: datetime) -> datetime | None:
+def _next_matching_time(schedule: CronSchedule, after: datetime) -> datetime | None:
     fields = ("*" if values is None else ",".join(map(str, values)) for values in schedule.fields)
     try:
         # The field for seconds turns off Debian's rule to make up for a run in an hour that the clock skips.

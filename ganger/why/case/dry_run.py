@@ -14,32 +14,34 @@ from ganger.domain.describing.figures import title
 from ganger.domain.state.queue import Lane
 from ganger.why.case.past_cluster import PastCluster
 from ganger.why.case.pending_pods import PendingPods
-from ganger.why.case.reported import Reported
 from ganger.why.case.same_cause import is_same_cause
+from ganger.why.case.scheduler_reports import SchedulerReports
 from ganger.why.explaining.analysis import Analysis
-from ganger.why.explaining.attempt_again import RepeatedAttempt
 from ganger.why.explaining.explain import explain
-from ganger.why.explaining.levels import decided_again
+from ganger.why.explaining.levels import add_repeated_details
+from ganger.why.explaining.repeated_attempt import RepeatedAttempt
 from ganger.why.trial.dry_run_scheduler import DryRunScheduler, Opinion, SharedCopy
 
 
-class Doubt(NamedTuple):
-    """Why ganger cannot tell, and the `names` for `notJudged`."""
+class UnknownReason(NamedTuple):
+    """The reason why ganger cannot tell, and the `names` for `notJudged`."""
 
     text: str
     names: tuple[str, ...]
 
 
-class DryRun:
+class DryRunCycle:
     """A scheduling cycle for `unit` that binds nothing. Its analysis has the details of `level`."""
 
-    def __init__(self, unit: PendingPods, reported: Reported, level: int, shared: SharedCopy | None) -> None:
+    def __init__(
+        self, unit: PendingPods, reported: SchedulerReports, level: int, shared: SharedCopy | None
+    ) -> None:
         self.unit, self.reported, self._level, self._shared = unit, reported, level, shared
         self.cluster, self.state, self.group = unit.cluster, unit.state, unit.group
 
     @cached_property
-    def _asked(self) -> DryRunScheduler:
-        if self.reported.holder is not None and self.group is not None:
+    def _scheduler(self) -> DryRunScheduler:
+        if self.reported.gating_system is not None and self.group is not None:
             return DryRunScheduler(
                 self.cluster, self.group.subject, self.unit.now, admitted=True, made=self.unit.trial.made
             )
@@ -59,28 +61,30 @@ class DryRun:
 
     @cached_property
     def opinion(self) -> Opinion | None:
-        """A fresh decision, as if it were admitted. None if it cannot be tried."""
-        return self._asked.on(self.state)
+        """Return ganger's fresh decision, as if the unit were admitted; None if it cannot be tried."""
+        return self._scheduler.opinion_on(self.state)
 
     @cached_property
-    def _then(self) -> tuple[bool | None, Opinion | None]:
+    def _result_at_refusal_time(self) -> tuple[bool | None, Opinion | None]:
         now = self.opinion
         if self.reported.refusal is None:
             return None, now
-        return self._asked.refused(self.state, self.reported.refusal), self._asked.last
+        return self._scheduler.confirms_refusal(
+            self.state, self.reported.refusal
+        ), self._scheduler.last_opinion
 
     @property
-    def refused_then(self) -> bool | None:
-        """Whether ganger refuses it on what there was at the refusal; None if there is none."""
-        return self._then[0]
+    def refuses_at_refusal_time(self) -> bool | None:
+        """Return whether ganger refuses the unit as of the scheduler's refusal; None if there is none."""
+        return self._result_at_refusal_time[0]
 
     @cached_property
-    def agrees(self) -> bool | None:
-        """Whether ganger refuses it on what there was at the refusal, and for the same cause."""
-        refused, opinion = self._then
+    def agrees_with_scheduler(self) -> bool | None:
+        """Return whether ganger refuses the unit as of the scheduler's refusal, and for the same cause."""
+        refused, opinion = self._result_at_refusal_time
         if not refused or opinion is None or not opinion.refuses:
             return refused
-        found = self.decided if opinion is self.opinion else self._explained(opinion)
+        found = self.refusal_analysis if opinion is self.opinion else self._analyze_opinion(opinion)
         messages = [
             *self.reported.messages,
             *(messages_about(self.cluster, self.state, self.group) if self.group else ()),
@@ -89,8 +93,8 @@ class DryRun:
         return is_word_for_word or is_same_cause(found.cause, messages)
 
     @cached_property
-    def unread(self) -> Doubt | None:
-        """What was not read, so that it means nothing that ganger cannot try it or refuses it."""
+    def unread_input(self) -> UnknownReason | None:
+        """Return the unread objects that make ganger's refusal, or its failure to try, meaningless."""
         cluster, state, entity = self.cluster, self.state, self.unit.entity
         if state.observed is None:
             return None
@@ -99,21 +103,23 @@ class DryRun:
                 entity is not None and entity.gate is not None and entity.gate.lane is Lane.INCOMPLETE
             )
             if entity and lacks_group and self.reported.refusal and not was_read(cluster, state, entity.name):
-                return Doubt(f"{title(entity.name)} was not read. Save the groups, too", (UNREAD_GROUP,))
+                return UnknownReason(
+                    f"{title(entity.name)} was not read. Save the groups, too", (UNREAD_GROUP,)
+                )
             return None
         if (nodes := unread_nodes(cluster, state)) is not None and nodes.all_of_them:
-            return Doubt(nodes.text, (UNREAD_NODES,))
+            return UnknownReason(nodes.text, (UNREAD_NODES,))
         if self.opinion.judged or self.reported.system is None:
             return None
         if level := topology_alias(state, self.reported.system, self.group):
             kind = self.reported.system.topology_aliases
             text = f"no node has the label {level}, but a {kind}, which is not read, may have it as an alias"
-            return Doubt(text, (kind,))
+            return UnknownReason(text, (kind,))
         return None
 
     @property
-    def has_own_rules(self) -> bool:
-        """Whether its scheduler follows fields that the search for remedies does not."""
+    def has_unmodelled_fields(self) -> bool:
+        """Return True if the unit's scheduler follows fields that the search for remedies ignores."""
         if not self.state.others_decide:
             return False
         return bool(
@@ -121,34 +127,41 @@ class DryRun:
         )
 
     @property
-    def unread_fields(self) -> Doubt | None:
-        """The fields that may refuse it although `opinion` has found room."""
+    def unread_fields(self) -> UnknownReason | None:
+        """Return the unmodelled fields that may refuse the unit although `opinion` has found room."""
         if not self.state.others_decide:
             return None
         all_fit = self.opinion is not None and self.opinion.decision.binds_all
         names = unread_fields(self.state, self.unit.manifest_of, self.group, self.unit.pods, all_fit=all_fit)
         names = [each for each in names if self.opinion is None or each not in self.opinion.judged]
         return (
-            Doubt(f"it does not model {' and '.join(names)}, which may decide", tuple(names))
+            UnknownReason(f"it does not model {' and '.join(names)}, which may decide", tuple(names))
             if names
             else None
         )
 
     @cached_property
-    def decided(self) -> Analysis:
+    def refusal_analysis(self) -> Analysis:
         """The analysis of `opinion`, which is a refusal."""
         assert self.opinion is not None
-        found = self._explained(self.opinion)
-        if not self._level or self.reported.holder is not None:
+        found = self._analyze_opinion(self.opinion)
+        if not self._level or self.reported.gating_system is not None:
             return found
-        return decided_again(found, RepeatedAttempt(self.opinion.recorded, self.opinion.before), self._level)
-
-    def _explained(self, opinion: Opinion) -> Analysis:
-        kind, key = self._asked.subject.split("/", 1)
-        unread = PastCluster(self.cluster, self.state, self.unit.now).unread_nodes_of(self.unit.record)
-        told = explain(
-            opinion.after, kind, key, now=self.unit.now, attempt=opinion.recorded, unread_nodes=unread
+        return add_repeated_details(
+            found, RepeatedAttempt(self.opinion.as_recorded_attempt, self.opinion.before), self._level
         )
-        if not opinion.rule or (cause := told.cause) is None:
-            return told
-        return replace(told, cause=replace(cause, clauses=((opinion.rule,), *cause.clauses)))
+
+    def _analyze_opinion(self, opinion: Opinion) -> Analysis:
+        kind, key = self._scheduler.subject.split("/", 1)
+        unread = PastCluster(self.cluster, self.state, self.unit.now).unread_nodes_of(self.unit.record)
+        analysis = explain(
+            opinion.after,
+            kind,
+            key,
+            now=self.unit.now,
+            attempt=opinion.as_recorded_attempt,
+            unread_nodes=unread,
+        )
+        if not opinion.rule or (cause := analysis.cause) is None:
+            return analysis
+        return replace(analysis, cause=replace(cause, clauses=((opinion.rule,), *cause.clauses)))

@@ -17,60 +17,61 @@ from ganger.worker.object_views import record_of
 _SCHEDULING: Final = "scheduling.k8s.io"
 
 
-class _NoCommand(Exception):
+class _NoCommandError(Exception):
     """kubectl cannot make an edit, or ganger does not know the object as it is in the cluster."""
 
 
-def commands_for(case: Case, edits: Sequence[Edit]) -> tuple[str, ...]:
+def kubectl_commands_for(case: Case, edits: Sequence[Edit]) -> tuple[str, ...]:
     """Commands that make all of `edits`; none if one of them has no command."""
     try:
-        return tuple(dict.fromkeys(command for edit in edits for command in _commands(case, edit)))
-    except _NoCommand:
+        return tuple(dict.fromkeys(command for edit in edits for command in _commands_for_edit(case, edit)))
+    except _NoCommandError:
         return ()
 
 
-def _commands(case: Case, edit: Edit) -> Iterator[str]:
+def _commands_for_edit(case: Case, edit: Edit) -> Iterator[str]:
     if not isinstance(edit, ChangeObject | DeleteObject):
-        raise _NoCommand
+        raise _NoCommandError
     ref = Ref.of(f"{edit.kind}/{edit.key}")
     if edit.kind == "Node" and isinstance(edit, ChangeObject) and edit.key in case.state.node_records:
-        yield from _of_node(ref, *_changed(case, case.state.node_records[edit.key].manifest, edit))
+        yield from _node_commands(
+            ref, *_manifest_before_and_after(case, case.state.node_records[edit.key].manifest, edit)
+        )
         return
     record = record_of(case.state, edit.kind, edit.key) if edit.kind.endswith(("Pod", POD_GROUP)) else None
     if not isinstance(record, Pod | Group) or (isinstance(record, Group) and record.foreign):
-        raise _NoCommand
+        raise _NoCommandError
     if isinstance(edit, DeleteObject):
         yield kubectl_on("delete", ref, group="" if isinstance(record, Pod) else _SCHEDULING)
         return
-    old, new = _changed(case, record.manifest, edit)
+    old, new = _manifest_before_and_after(case, record.manifest, edit)
     if old["metadata"] != new["metadata"]:
-        raise _NoCommand
-    for field in _differing(old["spec"], new["spec"]):
+        raise _NoCommandError
+    for field in _differing_keys(old["spec"], new["spec"]):
         value = new["spec"].get(field)
         if field == "tolerations":
-            yield _tolerating(ref, old["spec"].get(field) or [], value)
+            yield _add_tolerations_command(ref, old["spec"].get(field) or [], value)
         elif field == "schedulingGates":
             yield kubectl_patch(ref, {"spec": {field: value or None}})
         elif field == "schedulingPolicy" and edit.kind == POD_GROUP:
             yield kubectl_patch(ref, {"spec": {field: value}}, group=_SCHEDULING)
         else:
-            raise _NoCommand
+            raise _NoCommandError
 
 
-def _changed(case: Case, position: int, edit: ChangeObject) -> tuple[Manifest, Manifest]:
-    """The manifest at `position`, before and after `edit`."""
+def _manifest_before_and_after(case: Case, position: int, edit: ChangeObject) -> tuple[Manifest, Manifest]:
     old = {"spec": {}, **case.manifests_at([position])[position]}
     edit.rewrite(new := deepcopy(old))
     return old, new
 
 
-def _differing(old: Mapping[str, Any], new: Mapping[str, Any]) -> list[str]:
+def _differing_keys(old: Mapping[str, Any], new: Mapping[str, Any]) -> list[str]:
     return [name for name in {**old, **new} if old.get(name) != new.get(name)]
 
 
-def _of_node(ref: Ref, old: Manifest, new: Manifest) -> Iterator[str]:
+def _node_commands(ref: Ref, old: Manifest, new: Manifest) -> Iterator[str]:
     if new["metadata"]["name"] != ref.name or old.get("status") != new.get("status"):
-        raise _NoCommand
+        raise _NoCommandError
     if old["spec"].get("unschedulable") and not new["spec"].get("unschedulable"):
         yield kubectl("uncordon", ref.name)
     for taint in old["spec"].get("taints") or ():
@@ -78,15 +79,15 @@ def _of_node(ref: Ref, old: Manifest, new: Manifest) -> Iterator[str]:
         if taint in (new["spec"].get("taints") or ()) or (is_cordon and old["spec"].get("unschedulable")):
             continue
         if follows_condition(taint_of(taint)):  # it comes back until its cause is repaired
-            raise _NoCommand
+            raise _NoCommandError
         yield kubectl_on("taint", ref, f"{taint['key']}:{taint['effect']}-")
     had, has = (each["metadata"].get("labels") or {} for each in (old, new))
-    if labels := [f"{key}={has[key]}" if key in has else f"{key}-" for key in _differing(had, has)]:
+    if labels := [f"{key}={has[key]}" if key in has else f"{key}-" for key in _differing_keys(had, has)]:
         yield kubectl_on("label", ref, *labels, "--overwrite")
 
 
-def _tolerating(pod: Ref, old: Sequence[Manifest], new: Sequence[Manifest]) -> str:
-    """A Pod must keep the tolerations that it has, so the new ones are appended."""
+def _add_tolerations_command(pod: Ref, old: Sequence[Manifest], new: Sequence[Manifest]) -> str:
+    """Return a patch that appends the new tolerations, since a Pod's old ones cannot be removed."""
     if not old:
         return kubectl_patch(pod, {"spec": {"tolerations": new}})
     steps = [{"op": "add", "path": "/spec/tolerations/-", "value": each} for each in new if each not in old]

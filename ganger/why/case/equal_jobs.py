@@ -1,7 +1,7 @@
 """Jobs that ask for the same, and wait for the same reason. Among all jobs of a State, one is analysed.
 
 A long queue has few kinds of job. Two jobs are equal if all their Pods exist and the scheduler refuses them
-alike, or if Kueue keeps both suspended and they would create the same Pods. Their names and ages may differ.
+alike, or if Kueue leaves both suspended and they would create the same Pods. Their names and ages may differ.
 """
 
 from collections.abc import Hashable
@@ -26,25 +26,25 @@ from ganger.domain.workloads.read_scope import is_list
 from ganger.history.history import attempt_in
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
+from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
 
-_MOST_KEPT: Final = 500
-"""Of so many kinds of job, the first Case is kept. Each has its whole analysis."""
+_MAX_CACHED_CASES: Final = 500
+"""The number of kinds of job whose first Case is cached. Each has its whole analysis."""
 
 
-def first_equal(case: Case) -> Case:
+def first_equal_case(case: Case) -> Case:
     """The first Case of an equal job; else `case` itself."""
-    return case.once(_earlier_equal) or case
+    return case.cached(_earlier_equal_case) or case
 
 
-def pods_in_turn(case: Case) -> list[Pod]:
+def pods_in_attempt_order(case: Case) -> list[Pod]:
     """The waiting Pods in the order of an attempt. Those of equal jobs match by their place in it."""
     if (unit := case.unit) is None or unit.entity is None:
         return []
     return pods_to_try(case.state, unit.entity) if unit.pods[1:] else list(unit.pods)
 
 
-def may_have_equals(case: Case) -> bool:
+def may_have_equal_jobs(case: Case) -> bool:
     if case.shared is None or case.unit is None:
         return False
     return (
@@ -60,7 +60,8 @@ def _all_pods_wait(case: Case, unit: SchedulingUnit, manifests: HasManifests) ->
     if unit.entity is None or unit.entity.gate or job.missing or len(unit.pods) != len(job.pods):
         return False
     if any(
-        pod.nominated or pod.deletion or was_binding_refused(pod) or case.said(pod.uid) for pod in job.pods
+        pod.nominated or pod.deletion or was_binding_refused(pod) or case.kube_events_about(pod.uid)
+        for pod in job.pods
     ):
         return False
     if state.has_claims(job.pods) or queued_workload(case) is not None:
@@ -79,60 +80,65 @@ def _waits_in_kueue(case: Case, unit: SchedulingUnit) -> bool:
         return False
     if facts.has_ended or facts.operator_status or queued_workload(case) is None:
         return False
-    if any(map(creation_refusal, case.said(job.parts[0].uid))) or job.groups != (unit.group,):
+    if any(map(creation_refusal, case.kube_events_about(job.parts[0].uid))) or job.groups != (unit.group,):
         return False
-    return unit.standing is Standing.NOT_ADMITTED and not unit.reported.waits_for_capacity
+    return unit.standing is SchedulingState.NOT_ADMITTED and not unit.reported.waits_for_capacity
 
 
-def _earlier_equal(case: Case) -> Case | None:
-    if not case.once(may_have_equals) or (unit := case.unit) is None:
+def _earlier_equal_case(case: Case) -> Case | None:
+    if not case.cached(may_have_equal_jobs) or (unit := case.unit) is None:
         return None
     if not case.job.pods:
-        first = _first_with(case, (_of_job(case), _of_templates(case), _as_reported(case, unit)))
+        first = _first_case_with_key(
+            case, (_job_equality_key(case), _templates_equality_key(case), _reported_refusal_key(case, unit))
+        )
     else:
-        first = _first_refused(case, unit)
+        first = _first_equal_refused_case(case, unit)
     return None if first is case else first
 
 
-def _first_refused(case: Case, unit: SchedulingUnit) -> Case:
+def _first_equal_refused_case(case: Case, unit: SchedulingUnit) -> Case:
     state, entity = case.state, unit.entity
     assert entity is not None
-    pods = tuple(_of_pod(pod, has_terms=state.has_affinity_terms) for pod in case.once(pods_in_turn))
+    pods = tuple(
+        _pod_equality_key(pod, has_terms=state.has_affinity_terms)
+        for pod in case.cached(pods_in_attempt_order)
+    )
     is_awake = not is_list(state) and state.queue.is_woken(entity)
-    likeness = _of_job(case), pods, unit.group and _of_group(unit.group), is_awake
-    if not unit.is_logged:
-        first = _first_with(case, (likeness, _as_reported(case, unit)))
-    elif (own := _as_queued(case, entity)) is None:
+    likeness = _job_equality_key(case), pods, unit.group and _group_equality_key(unit.group), is_awake
+    if not unit.is_scheduled_by_ganger:
+        first = _first_case_with_key(case, (likeness, _reported_refusal_key(case, unit)))
+    elif (own := _queue_treatment_key(case, entity)) is None:
         return case
     else:
-        first = _first_as_logged(case, unit, (likeness, own))
-    return first if first.unit is not None and first.unit.standing is Standing.REFUSED else case
+        first = _first_case_by_attempt(case, unit, (likeness, own))
+    return first if first.unit is not None and first.unit.standing is SchedulingState.REFUSED else case
 
 
-def _first_with(case: Case, likeness: Hashable) -> Case:
-    firsts = case.once_for_all(_no_cases)
-    if likeness not in firsts and len(firsts) == _MOST_KEPT:
+def _first_case_with_key(case: Case, likeness: Hashable) -> Case:
+    firsts = case.cached_for_all_jobs(_new_case_cache)
+    if likeness not in firsts and len(firsts) == _MAX_CACHED_CASES:
         del firsts[next(iter(firsts))]
     return firsts.setdefault(likeness, case)
 
 
-def _no_cases(_: Case) -> dict[Hashable, Case]:
+def _new_case_cache(_: Case) -> dict[Hashable, Case]:
     return {}
 
 
-def _of_job(case: Case) -> Hashable:
+def _job_equality_key(case: Case) -> Hashable:
     job = case.job
     return case.ref.kind, job.wanted, job.needed, *((part.ref.kind, part.problem) for part in job.parts)
 
 
-def _of_templates(case: Case) -> Hashable:
-    """No check of a Pod that is yet to be created reads the labels that name its job."""
+def _templates_equality_key(case: Case) -> Hashable:
+    """Return a key of the Pod templates, without the labels that name the job: no check reads those."""
     top = case.job.parts[0]
     assert top.reader is not None
     assert top.manifest is not None
     assert top.facts is not None
 
-    def anonymous(role: PodRole) -> PodRole:
+    def without_job_labels(role: PodRole) -> PodRole:
         if role.template is None:
             return role
         metadata = role.template.get("metadata") or {}
@@ -140,37 +146,36 @@ def _of_templates(case: Case) -> Hashable:
         return role._replace(marks=(), template={**role.template, "metadata": {**metadata, "labels": labels}})
 
     reserved = top.reader.reserved(top.manifest, top.facts)
-    roles = [list(map(anonymous, each)) for each in (reserved, case.job.missing)]
+    roles = [list(map(without_job_labels, each)) for each in (reserved, case.job.missing)]
     return case.ref.namespace, msgspec.json.encode((roles, top.facts.makes, top.facts.unchecked))
 
 
-def _of_pod(pod: Pod, *, has_terms: bool) -> Hashable:
-    """Images only change scores. Labels count only where Pods have rules about each other."""
+def _pod_equality_key(pod: Pod, *, has_terms: bool) -> Hashable:
+    """Return a key of a Pod, without images (they only change scores), and labels unless rules use them."""
     spec = pod.spec
     peer = spec.peer if has_terms or spec.peer.terms or spec.shape.spread else None
     asked = replace(spec.shape, images=()), peer, spec.priority, spec.preemption_policy, spec.scheduler
-    return asked, spec.ends, replace(pod.exceptions, wait=None), _of_condition(pod.condition)
+    return asked, spec.ends, replace(pod.exceptions, wait=None), _condition_equality_key(pod.condition)
 
 
-def _of_group(group: Group) -> Hashable:
+def _group_equality_key(group: Group) -> Hashable:
     identity = {"key": "", "kept_uid": "", "arrival": 0, "manifest": 0, "revision": 0, "created_us": 0}
-    return astuple(replace(group, **identity, condition=None)), _of_condition(group.condition)
+    return astuple(replace(group, **identity, condition=None)), _condition_equality_key(group.condition)
 
 
-def _of_condition(condition: StatusCondition | None) -> Hashable:
+def _condition_equality_key(condition: StatusCondition | None) -> Hashable:
     return condition and (condition.status, condition.reason)
 
 
-def _as_reported(case: Case, unit: SchedulingUnit) -> Hashable:
-    """What another scheduler has said of it."""
+def _reported_refusal_key(case: Case, unit: SchedulingUnit) -> Hashable:
     reported, shared = unit.reported, case.shared
     assert shared is not None
     refusal = reported.refusal
     return refusal and (reported.message, frozenset(reported.messages), refusal.at < shared.newest_node_us)
 
 
-def _as_queued(case: Case, entity: Entity) -> Hashable:
-    """How ganger's own scheduler treats `entity`; None if it has no refusal, or a history of its own."""
+def _queue_treatment_key(case: Case, entity: Entity) -> Hashable:
+    """Return a key of how ganger's scheduler treats `entity`; None without a refusal, or with a history."""
     state, name = case.state, entity.name
     if entity.verdict is not LastOutcome.REJECTED or entity.is_short or refusals_of(state, entity):
         return None
@@ -184,21 +189,30 @@ def _as_queued(case: Case, entity: Entity) -> Hashable:
     return entity.namespace, entity.priority, kept_off
 
 
-def _first_as_logged(case: Case, unit: SchedulingUnit, likeness: Hashable) -> Case:
-    """The findings of its last attempt count, unless a new attempt takes their place."""
+def _first_case_by_attempt(case: Case, unit: SchedulingUnit, likeness: Hashable) -> Case:
+    """Return the first equal Case. The last attempts must match too, unless a new attempt replaces them."""
     shared, entity = case.shared, unit.entity
     if shared is None or entity is None or any(pod.arrival > entity.snapshot for pod in unit.pods):
         return case
     if not case.state.gpu.holds:  # an earlier release may have held nodes without logging that
         likeness = likeness, attempt_in(shared.log.event(entity.last_attempt)).scheduler
-    first = _first_with(case, likeness)
+    first = _first_case_with_key(case, likeness)
     if first.unit is not None and first.unit.refusal_now is not None:
         return first
-    return _first_with(case, (likeness, _without_names(attempt_in(shared.log.event(entity.findings_at)))))
+    return _first_case_with_key(
+        case, (likeness, _encode_without_names(attempt_in(shared.log.event(entity.findings_at))))
+    )
 
 
-def _without_names(found: GroupAttempted) -> bytes:
-    groups = [(replace(each, group="", fitted=(), untried=()), len(each.fitted)) for each in found.groups]
-    shapes = [(replace(each, pods=()), len(each.pods)) for each in found.shapes]
-    rest = found.outcome, found.fault, found.lean, found.preemption, found.victims, len(found.skipped)
+def _encode_without_names(attempt: GroupAttempted) -> bytes:
+    groups = [(replace(each, group="", fitted=(), untried=()), len(each.fitted)) for each in attempt.groups]
+    shapes = [(replace(each, pods=()), len(each.pods)) for each in attempt.shapes]
+    rest = (
+        attempt.outcome,
+        attempt.fault,
+        attempt.lean,
+        attempt.preemption,
+        attempt.victims,
+        len(attempt.skipped),
+    )
     return msgspec.msgpack.encode((groups, shapes, rest))

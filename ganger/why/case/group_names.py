@@ -1,4 +1,4 @@
-"""What the cluster calls the groups that ganger makes of the gangs of other systems, and their minimum."""
+"""The cluster's names for the groups that ganger makes of other systems' gangs, and for their minimum."""
 
 from ganger.advising.scheduler_verdicts import system_of
 from ganger.domain.findings.phrase import Phrase, Ref
@@ -6,36 +6,40 @@ from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.why.case.case import Case
 
 
-def object_behind(case: Case, group: Group) -> Ref | None:
+def third_party_object_of(case: Case, group: Group) -> Ref | None:
     """The object of another system that `group` is, or is a subgroup of; None if there is no such object."""
     root = case.state.forest.ancestor_chain(group.kind, group.key).root or group
     system = system_of(case.trial(), root)
     if system is None or not system.kinds:
         return None
-    return Ref(min(system.kinds)[1], root.namespace, _name(case, root))
+    return Ref(min(system.kinds)[1], root.namespace, _original_object_name(case, root))
 
 
 def subgroup_name(case: Case, group: Group) -> str:
     """`subgroup decode`; empty if `group` is no part of another system's gang."""
-    whole = object_behind(case, group) if group.parent is not None else None
-    return "" if whole is None else f"subgroup {_name(case, group).removeprefix(f'{whole.name}.')}"
+    whole = third_party_object_of(case, group) if group.parent is not None else None
+    return (
+        ""
+        if whole is None
+        else f"subgroup {_original_object_name(case, group).removeprefix(f'{whole.name}.')}"
+    )
 
 
-def minimum_field(case: Case, group: Group) -> Phrase:
+def minimum_field_phrase(case: Case, group: Group) -> Phrase:
     """`minMember of subgroup decode of PodGroup train`; empty if no field of another system has it."""
-    whole, part = object_behind(case, group), subgroup_name(case, group)
+    whole, part = third_party_object_of(case, group), subgroup_name(case, group)
     if whole is None or whole.kind != POD_GROUP:
         return ()
     field = "minMember" if group.kind == POD_GROUP else "minSubGroup"
     return (f"{field} of {part} of " if part else f"{field} of ", whole)
 
 
-def titles_in_cluster(case: Case) -> dict[str, str]:
+def group_titles_in_cluster(case: Case) -> dict[str, str]:
     """By subject: what to call the groups of the job, where that differs from their kind and name."""
     titles = {}
     for group in case.job.groups:
         root = case.state.forest.ancestor_chain(group.kind, group.key).root if group.foreign else None
-        if root is None or group.subject in titles or (whole := object_behind(case, root)) is None:
+        if root is None or group.subject in titles or (whole := third_party_object_of(case, root)) is None:
             continue
         for each in case.state.forest.tree(root).groups():
             if whole.subject != each.subject:
@@ -43,7 +47,7 @@ def titles_in_cluster(case: Case) -> dict[str, str]:
     return titles
 
 
-def _name(case: Case, group: Group) -> str:
+def _original_object_name(case: Case, group: Group) -> str:
     from ganger.domain.workloads.foreign.groups import OBJECT_NAME  # only gangs of other systems come here
 
     return str(annotations_of(case, group).get(OBJECT_NAME, group.name))

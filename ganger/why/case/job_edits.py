@@ -20,17 +20,17 @@ from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.domain.workloads.kept.kept_objects import KAI_MINIMUM
 from ganger.why.case.case import Case
-from ganger.why.case.group_names import annotations_of, minimum_field, object_behind
+from ganger.why.case.group_names import annotations_of, minimum_field_phrase, third_party_object_of
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.counterfactuals.deletions import deletion_of
+from ganger.why.counterfactuals.deletions import deletion_remedy
 
 LOWER_MINIMUM: Final = "lowerMinimum"
-_SIZES: Final = ("parallelism", "replicas")
-"""What the number of Pods is called beside their template."""
-_OF_KUBERNETES: Final = ("apps", "batch")
+_SIZE_FIELDS: Final = ("parallelism", "replicas")
+"""The fields beside a template that give the number of its Pods."""
+_BUILT_IN_API_GROUPS: Final = ("apps", "batch")
 
 
-def in_templates(
+def template_edits(
     job: JobPart, paths: Sequence[FieldPath], change: Callable[[Manifest], object]
 ) -> tuple[Edit, ...]:
     """The edit that makes `change` in each template at `paths`; none if a controller composes one of them."""
@@ -44,8 +44,8 @@ def in_templates(
     return (ChangeObject(job.declared.name, job.ref.key, rewrite),)
 
 
-def deleting(jobs: Sequence[JobView], edits: Iterable[Edit]) -> Remedy:
-    """Delete `jobs`, after `edits`. It has commands only if the object of each job was read."""
+def delete_jobs_remedy(jobs: Sequence[JobView], edits: Iterable[Edit]) -> Remedy:
+    """Return a remedy that deletes `jobs` after `edits`. It has commands only if all were read."""
     edits, commands = list(edits), []
     for job in jobs:
         top = job.parts[0] if job.parts else None
@@ -54,7 +54,7 @@ def deleting(jobs: Sequence[JobView], edits: Iterable[Edit]) -> Remedy:
             commands.append(kubectl_delete(job.ref, group=top.declared.kind.group))
         elif job.ref.kind == "Pod":
             commands.append(kubectl_delete(job.ref))
-    remedy = deletion_of([job.ref for job in jobs], edits)
+    remedy = deletion_remedy([job.ref for job in jobs], edits)
     return replace(remedy, commands=tuple(commands) if len(commands) == len(jobs) else ())
 
 
@@ -66,24 +66,24 @@ def deleting(jobs: Sequence[JobView], edits: Iterable[Edit]) -> Remedy:
 # size of the job, but for Kubernetes' own kinds from an annotation.
 
 
-def fewer_pods(case: Case, *, by: int) -> Remedy | None:
-    """Fewer Pods in the largest role of a job; None if no field says their number, or none would be left."""
-    if (top := _top_of(case)) is None:
+def fewer_pods_remedy(case: Case, *, by: int) -> Remedy | None:
+    """Return a remedy that shrinks the job's largest role; None without a size field, or if none is left."""
+    if (top := _top_level_part(case)) is None:
         return None
     roles = () if top.facts is None or top.facts.is_autoscaled else top.facts.roles
     role = max(roles, key=lambda each: each.number, default=None)
     if role is None or top.reader is None or top.manifest is None or not role.path:
         return None
     total = sum(each.number for each in roles)
-    labelled = [each for each in roles if _labelled_minimum(each) > total - by]
+    labelled = [each for each in roles if _role_label_minimum(each) > total - by]
     if _fixed_minimum(case, top) > total - by:
         return None
-    if any(_labelled_minimum(each) > total or not each.path for each in labelled):
+    if any(_role_label_minimum(each) > total or not each.path for each in labelled):
         return None  # other jobs are in its gang, or the label is not its user's
     size = role.number - by
-    for holder in (role.path[:length] for length in range(len(role.path) - 1, 0, -1)):
-        fields = _field_at(top.manifest, holder)
-        name = next((each for each in _SIZES if isinstance(fields, dict) and each in fields), None)
+    for parent in (role.path[:length] for length in range(len(role.path) - 1, 0, -1)):
+        fields = _field_at(top.manifest, parent)
+        name = next((each for each in _SIZE_FIELDS if isinstance(fields, dict) and each in fields), None)
         if name is None:
             continue
         if size < 1 or fields[name] < role.number:
@@ -91,15 +91,15 @@ def fewer_pods(case: Case, *, by: int) -> Remedy | None:
         whose = f"{role.name} in " if len(roles) > 1 else ""
         names = ["minReplicas", name] if (fields.get("minReplicas") or 0) > size else [name]
         group = top.reader.declared.kind.group
-        patches = tuple(kubectl_set(top.ref, (*holder, each), size, group=group) for each in names)
-        changes: dict[FieldPath, int | str] = {(*holder, each): size for each in names}
+        patches = tuple(kubectl_set(top.ref, (*parent, each), size, group=group) for each in names)
+        changes: dict[FieldPath, int | str] = {(*parent, each): size for each in names}
         changes |= {(*each.path, "metadata", "labels", GANG_MINIMUM): str(total - by) for each in labelled}
-        also, step = "", further_step(case, is_template=False)
+        also, step = "", follow_up_step_clause(case, is_template=False)
         if labelled:  # in one request: a queue could admit the smaller job at once, which fixes its template
             also = f", and its label min-available to {total - by}"
             patches = (kubectl_replace(top.ref, changes, group=group),)
-            if not _has_open_labels(top):
-                step = further_step(case, is_template=True)
+            if not _can_edit_template_labels(top):
+                step = follow_up_step_clause(case, is_template=True)
                 patches = patches if not step or top.reader.in_the_way else ()
         return Remedy(
             kind=LOWER_MINIMUM,
@@ -111,7 +111,9 @@ def fewer_pods(case: Case, *, by: int) -> Remedy | None:
             ),
             edits=tuple(
                 ChangeObject(
-                    top.reader.declared.name, top.ref.key, partial(_set, path[:-1], str(path[-1]), value)
+                    top.reader.declared.name,
+                    top.ref.key,
+                    partial(_set_field, path[:-1], str(path[-1]), value),
                 )
                 for path, value in changes.items()
             ),
@@ -123,71 +125,82 @@ def fewer_pods(case: Case, *, by: int) -> Remedy | None:
     return None
 
 
-def lower_where_set(case: Case, found: Remedy) -> Remedy | None:
-    """`found`, which lowers the minimum of another system's group, in the label, annotation or field in
-    which its user has set that. None if an operator derives it, or the group is Kubernetes' own."""
-    if (in_label := _lower_label(case, found)) is not None:
+def lower_at_source_remedy(case: Case, remedy: Remedy) -> Remedy | None:
+    """Redirect `remedy`, which lowers another system's gang minimum, to where its user has set that.
+
+    Return None if an operator derives the minimum, or if the group is Kubernetes' own.
+    """
+    if (in_label := _lower_label_remedy(case, remedy)) is not None:
         return in_label
-    group = case.state.group_of(found.subjects[0])
-    if group is None or not (where := minimum_source(case, group)):
+    group = case.state.group_of(remedy.subjects[0])
+    if group is None or not (where := describe_minimum_source(case, group)):
         return None
-    words = ("lower ", *where, f" from {group.min_count} to {found.after}")
+    words = ("lower ", *where, f" from {group.min_count} to {remedy.after}")
     if _has_owner(case, group):
-        return replace(found, phrase=(*words, ", and submit it again"))
-    whole, system = object_behind(case, group), system_of(case.trial(), group)
+        return replace(remedy, phrase=(*words, ", and submit it again"))
+    whole, system = third_party_object_of(case, group), system_of(case.trial(), group)
     if whole is not None and system is not None and group.parent is None and group.kind == POD_GROUP:
-        size, api = int(found.after or 0), min(system.kinds)[0]
+        size, api = int(remedy.after or 0), min(system.kinds)[0]
         return replace(
-            found, phrase=words, commands=(kubectl_set(whole, ("spec", "minMember"), size, group=api),)
+            remedy, phrase=words, commands=(kubectl_set(whole, ("spec", "minMember"), size, group=api),)
         )
-    return replace(found, phrase=words)
+    return replace(remedy, phrase=words)
 
 
-def minimum_source(case: Case, group: Group) -> Phrase:
-    """Where its user has set the minimum of another system's `group`; empty if that is not known."""
-    top = _top_of(case) or next(iter(case.job.parts), None)
-    if top is not None and _label_for(case, group, top):
+def describe_minimum_source(case: Case, group: Group) -> Phrase:
+    """Describe where the user has set the minimum of another system's `group`; empty if unknown."""
+    top = _top_level_part(case) or next(iter(case.job.parts), None)
+    if top is not None and _minimum_from_label(case, group, top):
         return ("the label min-available of ", top.ref)
-    if can_lower_group(case, group.subject):
+    if can_lower_group_minimum(case, group.subject):
         if is_labelled(case.trial(), group):
             return ("the label min-available of its Pods",)
-        return minimum_field(case, group)
+        return minimum_field_phrase(case, group)
     if top is not None and annotations_of(case, group).get(KAI_MINIMUM) == str(group.min_count):
         return (f"the annotation {KAI_MINIMUM} of ", top.ref)
     return ()
 
 
-def _lower_label(case: Case, found: Remedy) -> Remedy | None:
-    """`found`, which lowers the minimum of a group, in the template of the job; None if it has no such label.
+def _lower_label_remedy(case: Case, remedy: Remedy) -> Remedy | None:
+    """Redirect `remedy`, which lowers a gang's minimum, to the job's template label; None if it has none.
 
     A job that is as large as its label gets smaller with it, so that no Pod is left waiting.
     """
-    group, top = case.state.group_of(found.subjects[0]), _top_of(case)
-    if group is None or top is None or top.facts is None or not (label := _label_for(case, group, top)):
+    group, top = case.state.group_of(remedy.subjects[0]), _top_level_part(case)
+    if (
+        group is None
+        or top is None
+        or top.facts is None
+        or not (label := _minimum_from_label(case, group, top))
+    ):
         return None
-    total, size = sum(each.number for each in top.facts.roles), int(found.after or 0)
+    total, size = sum(each.number for each in top.facts.roles), int(remedy.after or 0)
     is_shared = case.state.members_of(group.key).created_count > total
-    if size < label == total and not is_shared and (smaller := fewer_pods(case, by=total - size)) is not None:
-        return replace(smaller, edits=(*found.edits, *smaller.edits))
+    if (
+        size < label == total
+        and not is_shared
+        and (smaller := fewer_pods_remedy(case, by=total - size)) is not None
+    ):
+        return replace(smaller, edits=(*remedy.edits, *smaller.edits))
     others = " and the other jobs of its gang" if is_shared else ""
     what = ("lower the label min-available of ", top.ref, f"{others} from {label} to {size}")
-    phrase = (*what, *further_step(case, is_template=True))
-    return replace(found, phrase=phrase, subjects=(top.ref.subject,), before=str(label))
+    phrase = (*what, *follow_up_step_clause(case, is_template=True))
+    return replace(remedy, phrase=phrase, subjects=(top.ref.subject,), before=str(label))
 
 
-def _label_for(case: Case, group: Group, top: JobPart) -> int:
+def _minimum_from_label(case: Case, group: Group, top: JobPart) -> int:
     """The minimum in the templates of `top`, if that of `group` comes from there; else 0."""
-    label = max(map(_labelled_minimum, top.facts.roles if top.facts else ()), default=0)
+    label = max(map(_role_label_minimum, top.facts.roles if top.facts else ()), default=0)
     return label if group.min_count <= label and is_labelled(case.trial(), group) else 0
 
 
-def _labelled_minimum(role: PodRole) -> int:
+def _role_label_minimum(role: PodRole) -> int:
     """The minimum in the labels of the template of `role`; 0 if they have none."""
     labels = ((role.template or {}).get("metadata") or {}).get("labels") or {}
     return parse_gang_minimum(str(labels.get(GANG_MINIMUM))) or 0
 
 
-def _has_open_labels(top: JobPart) -> bool:
+def _can_edit_template_labels(top: JobPart) -> bool:
     """The labels in the template of a Job can change only while it is suspended and has no start time."""
     if top.declared is not BatchJobReader.declared or top.manifest is None:
         return False
@@ -197,27 +210,27 @@ def _has_open_labels(top: JobPart) -> bool:
 
 
 def _fixed_minimum(case: Case, top: JobPart) -> int:
-    """How many Pods the job needs, whatever its size is."""
-    has_operator = top.declared is not None and top.declared.kind.group not in _OF_KUBERNETES
+    """Return how many Pods the job needs, whatever its size is."""
+    has_operator = top.declared is not None and top.declared.kind.group not in _BUILT_IN_API_GROUPS
     minimums = (
         group.min_count
         for group in case.job.groups
-        if group.foreign and group.kind == POD_GROUP and not _label_for(case, group, top)
-        if not _is_size(case, group) and not (has_operator and _has_owner(case, group))
+        if group.foreign and group.kind == POD_GROUP and not _minimum_from_label(case, group, top)
+        if not _is_minimum_the_job_size(case, group) and not (has_operator and _has_owner(case, group))
     )
     own = None if top.facts is None else top.facts.minimum
     return max([own or 0, *minimums])
 
 
-def can_lower_group(case: Case, subject: str) -> bool:
+def can_lower_group_minimum(case: Case, subject: str) -> bool:
     """Whether the user can lower the minimum in the group `subject` itself."""
     group = case.state.group_of(subject)
     if group is None or group.policy != "gang":
         return False
-    return not group.foreign or not (_is_size(case, group) or _has_owner(case, group))
+    return not group.foreign or not (_is_minimum_the_job_size(case, group) or _has_owner(case, group))
 
 
-def _is_size(case: Case, group: Group) -> bool:
+def _is_minimum_the_job_size(case: Case, group: Group) -> bool:
     system = system_of(case.trial(), group)
     return system is not None and system.minimum_is_size
 
@@ -226,33 +239,33 @@ def _has_owner(case: Case, group: Group) -> bool:
     return bool(case.trial().manifest_at(group.manifest)["metadata"].get("ownerReferences"))
 
 
-def lower_own_minimum(case: Case, found: Remedy) -> Remedy | None:
-    """`found`, which lowers the minimum of a group, in the field of the job that its controller copies there.
+def lower_job_minimum_remedy(case: Case, remedy: Remedy) -> Remedy | None:
+    """Redirect `remedy`, which lowers a gang's minimum, to the job's field that its controller copies.
 
     None if the job has no such field.
     """
-    top = _top_of(case) or next(
-        iter(dataclasses.replace(case, ref=Ref.of(found.subjects[0])).job.parts), None
+    top = _top_level_part(case) or next(
+        iter(dataclasses.replace(case, ref=Ref.of(remedy.subjects[0])).job.parts), None
     )
     if top is None or top.declared is None or top.facts is None or not top.facts.minimum_at:
         return None
-    path, size = top.facts.minimum_at, int(found.after or 0)
+    path, size = top.facts.minimum_at, int(remedy.after or 0)
     name = str(path[-1])
     return replace(
-        found,
-        phrase=(f"lower {name} of ", top.ref, f" from {found.before} to {size}"),
+        remedy,
+        phrase=(f"lower {name} of ", top.ref, f" from {remedy.before} to {size}"),
         edits=(
-            *found.edits,
-            ChangeObject(top.declared.name, top.ref.key, partial(_set, path[:-1], name, size)),
+            *remedy.edits,
+            ChangeObject(top.declared.name, top.ref.key, partial(_set_field, path[:-1], name, size)),
         ),
         subjects=(top.ref.subject,),
         commands=(kubectl_set(top.ref, path, size, group=top.declared.kind.group),),
     )
 
 
-def further_step(case: Case, *, is_template: bool) -> Phrase:
-    """What its user must do besides, for a change of the template, or else of the size, to reach the Pods."""
-    top = _top_of(case)
+def follow_up_step_clause(case: Case, *, is_template: bool) -> Phrase:
+    """Describe the extra step by which a change of the template, or else of the size, reaches the Pods."""
+    top = _top_level_part(case)
     if (reader := None if top is None else top.reader) is None:
         return ()
     if reader.in_the_way:
@@ -264,7 +277,7 @@ def further_step(case: Case, *, is_template: bool) -> Phrase:
     return (", and submit it again",) if (is_fixed if is_template else reader.keeps_its_size) else ()
 
 
-def _top_of(case: Case) -> JobPart | None:
+def _top_level_part(case: Case) -> JobPart | None:
     parts = case.job.parts
     return parts[0] if parts and parts[0].ref == case.ref else None
 
@@ -273,5 +286,5 @@ def _field_at(manifest: Any, path: FieldPath) -> Any:
     return reduce(getitem, path, manifest)
 
 
-def _set(holder: FieldPath, name: str, value: int | str, manifest: Manifest) -> None:
-    _field_at(manifest, holder)[name] = value
+def _set_field(parent: FieldPath, name: str, value: int | str, manifest: Manifest) -> None:
+    _field_at(manifest, parent)[name] = value

@@ -16,19 +16,19 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.why.case.case import Case
 
-Counted: TypeAlias = tuple[int, PodGpus]
+PodCountAndGpus: TypeAlias = tuple[int, PodGpus]
 """So many Pods, and the GPUs of each."""
 
 
 @once_per_state
-def counts_in(state: State) -> GpuCounts:
-    """They have only a proxy: a value that refers to its State would keep that State for ever."""
+def gpu_counts_for(state: State) -> GpuCounts:
+    """Return the GpuCounts of `state`. They get a weak proxy, or the cache would retain `state` for ever."""
     return GpuCounts(cast(State, proxy(state)))
 
 
-def of_pods(case: Case, pods: Sequence[Pod]) -> Iterator[Counted]:
-    """A manifest is read only if its annotations can ask for a part of a GPU."""
-    counts, unsure = counts_in(case.state), []
+def gpus_per_pod(case: Case, pods: Sequence[Pod]) -> Iterator[PodCountAndGpus]:
+    """Yield `(1, GPUs)` for each Pod. A manifest is read only if it may ask for a part of a GPU."""
+    counts, unsure = gpu_counts_for(case.state), []
     for pod in pods:
         found = counts.of_pod(pod)
         if may_have_fraction(pod.spec) and (found is NO_GPUS or pod.spec.entries):
@@ -40,20 +40,20 @@ def of_pods(case: Case, pods: Sequence[Pod]) -> Iterator[Counted]:
         yield 1, counts.of_pod(pod, fraction_in(manifests[pod.manifest]["metadata"].get("annotations")))
 
 
-def of_template(case: Case, number: int, template: Mapping[str, Any]) -> Counted:
-    """A template that is invalid makes no Pods, so it has no GPUs."""
+def gpus_of_template(case: Case, number: int, template: Mapping[str, Any]) -> PodCountAndGpus:
+    """Return `number` and the GPUs of one Pod of `template`. An invalid template has no GPUs."""
     with suppress(GangerError, ValueError):
-        return number, counts_in(case.state).of_template(case.ref.namespace, template)
+        return number, gpu_counts_for(case.state).of_template(case.ref.namespace, template)
     return number, NO_GPUS
 
 
-def gpus_of_pods(case: Case, pods: Sequence[Pod]) -> Gpus:
-    return total_of(of_pods(case, pods))
+def total_gpus_of_pods(case: Case, pods: Sequence[Pod]) -> Gpus:
+    return total_of(gpus_per_pod(case, pods))
 
 
-def loss_of(case: Case, subject: str, pods: Sequence[Pod]) -> Loss:
-    """What the job `subject` loses if `pods` are stopped now."""
-    gpus = gpus_of_pods(case, pods)
+def loss_if_stopped(case: Case, subject: str, pods: Sequence[Pod]) -> Loss:
+    """Return the Pods, GPUs and run time that the job `subject` loses if `pods` are stopped now."""
+    gpus = total_gpus_of_pods(case, pods)
     starts = (pod.started_us for pod in pods if pod.phase != "Pending")
     run_us = sum(max(case.now - start, 0) for start in starts if start is not None)
     return Loss(

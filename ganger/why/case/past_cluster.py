@@ -23,50 +23,59 @@ from ganger.history.lookup.find import found_in, namespaces_with
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
 from ganger.why.explaining.analysis import Analysis
-from ganger.why.explaining.attempt_again import RepeatedAttempt, tells_more
-from ganger.why.explaining.explain import attempt_at, explain, explain_deleted, explain_system_class
-from ganger.why.explaining.levels import as_logged, decided_again, eviction_in_detail
+from ganger.why.explaining.explain import (
+    explain,
+    explain_deleted,
+    explain_system_class,
+    last_attempt_position,
+)
+from ganger.why.explaining.levels import add_repeated_details, with_eviction_details, with_not_repeated_note
 from ganger.why.explaining.question import Binding, Evicted, ref_of
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
+from ganger.why.explaining.repeated_attempt import RepeatedAttempt, is_worth_repeating
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import Record, SystemClass, record_of, visible_record_of
 
 _UNREAD_PODS: Final = "the Pods of other namespaces were not read and are not counted, so less may be free"
 
 
-def with_details(cluster: Cluster, analysis: Analysis, level: int) -> Analysis:
+def with_attempt_details(cluster: Cluster, analysis: Analysis, level: int) -> Analysis:
     """`analysis` with the details that repeating its attempt adds at `level`."""
-    if analysis.attempt is not None and (level > 1 or (level == 1 and tells_more(analysis))):
-        again = _attempt_again(cluster, analysis.attempt.position)
-        same = _is_same(cluster, again)
-        analysis = decided_again(analysis, again, level) if same else as_logged(analysis, again)
+    if analysis.attempt is not None and (level > 1 or (level == 1 and is_worth_repeating(analysis))):
+        again = _prepare_repeated_attempt(cluster, analysis.attempt.position)
+        same = _repeat_matches_log(cluster, again)
+        analysis = (
+            add_repeated_details(analysis, again, level) if same else with_not_repeated_note(analysis, again)
+        )
     if analysis.evicted is not None and level > 1:
-        again = _attempt_again(cluster, analysis.evicted.attempt_position)
-        same = _is_same(cluster, again)
-        analysis = eviction_in_detail(analysis, again) if same else as_logged(analysis, again)
+        again = _prepare_repeated_attempt(cluster, analysis.evicted.attempt_position)
+        same = _repeat_matches_log(cluster, again)
+        analysis = with_eviction_details(analysis, again) if same else with_not_repeated_note(analysis, again)
     return analysis
 
 
-def _is_same(cluster: Cluster, again: RepeatedAttempt) -> bool:
+def _repeat_matches_log(cluster: Cluster, again: RepeatedAttempt) -> bool:
     """Whether repeating the attempt gives what the log has. Under the same rules it always does."""
     if parse_rules_revision(again.attempt.scheduler) == RULES:
         return True
-    return again.gives([cluster.event(each).payload for each in _batch_at(cluster, again.recorded.position)])
+    return again.reproduces(
+        [cluster.event(each).payload for each in _batch_positions(cluster, again.recorded.position)]
+    )
 
 
-def _batch_at(cluster: Cluster, position: int) -> range:
+def _batch_positions(cluster: Cluster, position: int) -> range:
     """The positions of the batch that begins at `position`."""
     rest = takewhile(lambda stored: decode_line(stored.line).batch == position, cluster.log.read(position))
     return range(position, position + 1 + sum(1 for _ in rest))
 
 
-def _attempt_again(cluster: Cluster, position: int) -> RepeatedAttempt:
+def _prepare_repeated_attempt(cluster: Cluster, position: int) -> RepeatedAttempt:
     """The attempt at `position`, ready to be repeated."""
-    recorded = _recorded(cluster, position)
+    recorded = _read_recorded_attempt(cluster, position)
     return RepeatedAttempt(recorded, cluster.state_at(recorded.attempt.snapshot))
 
 
-def _recorded(cluster: Cluster, position: int) -> RecordedAttempt:
+def _read_recorded_attempt(cluster: Cluster, position: int) -> RecordedAttempt:
     """The attempt at `position` with its findings, which may be in an earlier event."""
     attempt = attempt_in(cluster.event(position))
     if attempt.same_as is None:
@@ -83,34 +92,34 @@ class PastCluster:
         self.state = state
         self.now = now
 
-    def analysis(
+    def analyze_object(
         self, kind: Kind, record: Record, *, next_step: str = "", findings: GroupAttempted | None = None
     ) -> Analysis:
-        """Where an object of the State stands; `next_step` as for `explain`.
+        """Return the scheduling analysis of an object of the State; `next_step` as for `explain`.
 
         `findings` take the place of those of its last attempt.
         """
-        bound = self._bound(record) if isinstance(record, Pod) else None
+        bound = self._binding_event(record) if isinstance(record, Pod) else None
         binding = None
         if bound is not None and isinstance(record, Pod) and record.node is not None:
             binding = Binding(bound.position, bound.at, record.node)
-        attempt = self.attempt(kind, record)
+        attempt = self.deciding_attempt(kind, record)
         if attempt is not None and findings is not None:
             attempt = attempt._replace(findings=findings)
-        told = explain(
+        analysis = explain(
             self.state,
             kind.name,
             record.key,
             now=self.now,
             attempt=attempt,
             binding=binding,
-            eviction=self._eviction(record),
+            eviction=self._find_eviction(record),
             next_step=next_step,
             unread_nodes=self.unread_nodes_of(record),
         )
         if kind.name == NODE.name and lacks_other_namespaces(self.state, for_certain=True):
-            return replace(told, note=f"{told.note}; {_UNREAD_PODS}")
-        return told
+            return replace(analysis, note=f"{analysis.note}; {_UNREAD_PODS}")
+        return analysis
 
     def unread_nodes_of(self, record: Record) -> frozenset[str]:
         """The Nodes of its Pods that were never read. They are not gone."""
@@ -121,110 +130,116 @@ class PastCluster:
         missing = {pod.node for pod in pods if pod.node is not None} - state.node_records.keys()
         return frozenset(node for node in missing if not was_read(self.cluster, state, f"Node/{node}"))
 
-    def gone(self, kind: Kind, key: str) -> "tuple[Analysis, PastCluster | None]":
-        """What is not in the State, and the cluster at its last moment. Raises NotFound."""
+    def analyze_absent_object(self, kind: Kind, key: str) -> "tuple[Analysis, PastCluster | None]":
+        """Analyze an object that the State lacks; also return the cluster it last had. Raises NotFound."""
         system = visible_record_of(self.state, kind.name, key)
         if isinstance(system, SystemClass):
             return explain_system_class(self.state, key, system.body, now=self.now), None
-        return self._deleted(kind, key)
+        return self._analyze_deleted_object(kind, key)
 
-    def _eviction(self, record: Record) -> Evicted | None:
-        """Which entity preempted a Pod, or a group as a whole, that is marked as disrupted.
+    def _find_eviction(self, record: Record) -> Evicted | None:
+        """Return the eviction of a Pod, or of a group as a whole, that is marked as disrupted.
 
         For a PodGroup that runs on below its minimum, the eviction of the newest victim among its members.
         A gang that was released has that eviction until it gets nodes again.
         """
         if not isinstance(record, Pod | Group):
             return None
-        is_marked = record.disruption is not None or self._runs_short(record)
+        is_marked = record.disruption is not None or self._runs_below_minimum(record)
         if not is_marked and (self.state.policy is None or isinstance(record, Pod)):
             return None
-        subject = record.subject if isinstance(record, Pod) else self._first_leaf(record)
-        stored = self._newest(PodEvicted.__name__, subject, after=record.arrival)
+        subject = record.subject if isinstance(record, Pod) else self._first_leaf_subject(record)
+        stored = self._newest_event(PodEvicted.__name__, subject, after=record.arrival)
         if stored is None:
             return None
         event = self.cluster.event(stored.position).payload
         assert isinstance(event, PodEvicted)
         if not is_marked and (
-            not event.released or self._newest(NODE_DECIDED, subject, after=stored.position)
+            not event.released or self._newest_event(NODE_DECIDED, subject, after=stored.position)
         ):
             return None
-        return Evicted(stored.position, event, _recorded(self.cluster, decode_line(stored.line).batch))
+        return Evicted(
+            stored.position, event, _read_recorded_attempt(self.cluster, decode_line(stored.line).batch)
+        )
 
-    def _runs_short(self, record: Pod | Group) -> bool:
-        """Whether it is a PodGroup with running members, but fewer than its minimum."""
+    def _runs_below_minimum(self, record: Pod | Group) -> bool:
+        """Return True for a PodGroup with running members, but fewer than its minimum."""
         if isinstance(record, Pod) or record.kind != POD_GROUP:
             return False
         return 0 < len(self.state.members_of(record.key).bound) < record.min_count
 
-    def _first_leaf(self, group: Group) -> str:
+    def _first_leaf_subject(self, group: Group) -> str:
         """A subject of the events for an eviction of all Pods of a group."""
         leaves = self.state.leaves_of(group.kind, group.key)
         evicted = [leaf for leaf in leaves if self.state.members_of(leaf).bound]
         return f"PodGroup/{(evicted or leaves or [group.key])[0]}"
 
-    def attempt(self, kind: Kind, record: Record) -> RecordedAttempt | None:
+    def deciding_attempt(self, kind: Kind, record: Record) -> RecordedAttempt | None:
         """The attempt that last refused an object, or else the one that placed it."""
         if not isinstance(record, Pod | Group):
             return None
-        position = attempt_at(self.state, kind.name, record.key)
+        position = last_attempt_position(self.state, kind.name, record.key)
         if position is None:
-            position = self._placed_by(record) if isinstance(record, Pod) else self._last_of(record)
-        return None if position is None else _recorded(self.cluster, position)
+            position = (
+                self._binding_attempt_position(record)
+                if isinstance(record, Pod)
+                else self._last_attempt_position(record)
+            )
+        return None if position is None else _read_recorded_attempt(self.cluster, position)
 
-    def _placed_by(self, pod: Pod) -> int | None:
+    def _binding_attempt_position(self, pod: Pod) -> int | None:
         """The attempt that bound `pod`: the first event of the batch."""
         if pod.node is None or self.state.others_decide:
             return None
-        bound = self._newest(NODE_DECIDED, pod.subject, after=pod.arrival)
+        bound = self._newest_event(NODE_DECIDED, pod.subject, after=pod.arrival)
         return None if bound is None else decode_line(bound.line).batch
 
-    def _bound(self, pod: Pod) -> StoredEvent | None:
+    def _binding_event(self, pod: Pod) -> StoredEvent | None:
         """The binding of `pod`; None if it has no node or was created on it."""
         if pod.bound_to is None:
             return None
-        return self._newest(BOUND, pod.subject, after=pod.arrival)
+        return self._newest_event(BOUND, pod.subject, after=pod.arrival)
 
-    def _last_of(self, group: Group) -> int | None:
+    def _last_attempt_position(self, group: Group) -> int | None:
         """The last attempt of a group without waiting members: the one that bound its newest Pod."""
         if self.state.entity_of_group(group.kind, group.key) is not None:
             return None
         leaves = set(self.state.leaves_of(group.kind, group.key))
         placed = [pod for pod in self.state.pods.values() if pod.group in leaves and pod.node is not None]
         if placed:
-            position = self._placed_by(max(placed, key=_placed_since))
+            position = self._binding_attempt_position(max(placed, key=_placement_time_key))
             if position is not None:
                 return position
-        found = self._newest(ATTEMPT, group.subject, after=group.arrival)
+        found = self._newest_event(ATTEMPT, group.subject, after=group.arrival)
         return None if found is None else found.position
 
-    def _newest(
+    def _newest_event(
         self, event_type: str | tuple[str, ...], subject: str, *, after: int = 0
     ) -> StoredEvent | None:
         """The newest event of a type among those that concern `subject`."""
         return newest_of(self.cluster.log, event_type, subject, after=after, until=self.state.position)
 
-    def _deleted(self, kind: Kind, key: str) -> "tuple[Analysis, PastCluster]":
-        gone = self._newest(f"{kind.name}Deleted", f"{kind.name}/{key}")
+    def _analyze_deleted_object(self, kind: Kind, key: str) -> "tuple[Analysis, PastCluster]":
+        gone = self._newest_event(f"{kind.name}Deleted", f"{kind.name}/{key}")
         if gone is None:
-            raise self._not_found(kind, key)
-        last = self._before(gone.position)
+            raise self._not_found_error(kind, key)
+        last = self._cluster_before(gone.position)
         record = record_of(last.state, kind.name, key)
         assert record is not None, "a deleted object existed before"
-        attempt = last.attempt(kind, record)
+        attempt = last.deciding_attempt(kind, record)
         carried = self.cluster.log.begins_after()
         if attempt is not None and isinstance(record, Group) and attempt.position > carried:
-            last = self._before(_batch_at(self.cluster, attempt.position).stop)
+            last = self._cluster_before(_batch_positions(self.cluster, attempt.position).stop)
         at = LogMoment(position=self.state.position, time=rfc3339_micro(self.now))
         ref = ref_of(kind.name, key, record.uid)
         return explain_deleted(ref, at=at, position=gone.position, gone_us=gone.at, attempt=attempt), last
 
-    def _before(self, position: int) -> "PastCluster":
+    def _cluster_before(self, position: int) -> "PastCluster":
         """The State right before the event at `position`."""
         state = self.cluster.state_at(position - 1)
         return PastCluster(self.cluster, state, state.at)
 
-    def _not_found(self, kind: Kind, key: str) -> NotFound:
+    def _not_found_error(self, kind: Kind, key: str) -> NotFound:
         name = key.rpartition("/")[2]
         text = str(not_found(kind, name))
         if is_forbidden(self.state, kind) and key.rpartition("/")[0] not in own_namespaces(self.state):
@@ -233,10 +248,10 @@ class PastCluster:
             begins, ends = self.cluster.log.begins_after(), self.state.position
             covered = f"which begins after position {begins}" if begins else f"up to position {ends}"
             text += f": not in the log, {covered}"
-        text += "".join(f"; {hint}" for hint in self._hints(kind, key))
+        text += "".join(f"; {hint}" for hint in self._not_found_hints(kind, key))
         return NotFound(text, name=name, group=kind.group, kind=kind.plural)
 
-    def _hints(self, kind: Kind, key: str) -> Iterator[str]:
+    def _not_found_hints(self, kind: Kind, key: str) -> Iterator[str]:
         """Pods that refer to a missing PodGroup, and objects with the same name in other namespaces."""
         if kind.name == POD_GROUP:
             waiting = [self.state.pods[pod] for pod in self.state.members_of(key).pending]
@@ -247,5 +262,5 @@ class PastCluster:
             yield found_in(elsewhere)
 
 
-def _placed_since(pod: Pod) -> tuple[int, int]:
+def _placement_time_key(pod: Pod) -> tuple[int, int]:
     return ((pod.assumed or 0) if pod.condition is None else pod.condition.since, pod.arrival)

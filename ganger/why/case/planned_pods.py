@@ -1,6 +1,7 @@
 """A job as it would stand before the scheduler: all Pods that it wants exist, and no queue gates them.
 
-Pods without a group are put into one gang. So one decision tells whether there is room for the whole job.
+Pods without a group are put into one gang. So one decision determines whether there is room for the whole
+job.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -44,13 +45,13 @@ from ganger.domain.workloads.kept.required_topologies import (
 )
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.case.kueue.stored import needs_no_room
+from ganger.why.case.kueue.stored import is_finished_or_remote
 from ganger.why.trial.admitted_gangs import (
     ALL_ROLES,
-    QueuePlacing,
+    QueueAdditions,
     pod_with_defaults,
-    priority_of,
-    why_not_made,
+    resolve_pod_priority,
+    unplannable_sets_reason,
 )
 from ganger.why.trial.planned_claims import PlannedClaims
 from ganger.why.trial.trial import Trial
@@ -79,12 +80,12 @@ class PlannedJob(NamedTuple):
         return [] if self.entity is None else list(self.trial.state.pending_of(self.entity))
 
 
-def planned(case: Case, placings: Mapping[str, QueuePlacing] | None = None) -> PlannedJob:
+def planned_job(case: Case, placings: Mapping[str, QueueAdditions] | None = None) -> PlannedJob:
     """The job of `case` with all its Pods. `placings` are by the name of a role, or for ALL_ROLES."""
-    return _Planner(case, placings).plan() if placings else case.once(_plainly_planned)
+    return _JobPlanner(case, placings).plan() if placings else case.cached(_default_planned_job)
 
 
-def recorded_job(case: Case) -> str | None:
+def gpu_policy_job_subject(case: Case) -> str | None:
     """Return the subject under which the policy `gpu` has a record of the job, even if it has no Pods."""
     owners = {part.ref.subject for part in case.job.parts}
     owners.update(f"{part.declared.name}/{part.ref.key}" for part in case.job.parts if part.declared)
@@ -102,12 +103,14 @@ class NewPods(NamedTuple):
     group: str | None = None
 
 
-def new_pods(case: Case, roles: Sequence[PodRole], placings: Mapping[str, QueuePlacing] | None) -> NewPods:
+def plan_new_pods(
+    case: Case, roles: Sequence[PodRole], placings: Mapping[str, QueueAdditions] | None
+) -> NewPods:
     """The Pods of `roles`, as the controller of the job would make them.
 
     With `placings` a queue admits the job, and also releases the Pods that wait.
     """
-    return _Planner(case, placings or {}).created(roles)
+    return _JobPlanner(case, placings or {}).create_pods(roles)
 
 
 def is_about_job(case: Case) -> bool:
@@ -115,28 +118,28 @@ def is_about_job(case: Case) -> bool:
     return bool(case.job.parts) and case.job.parts[0].ref == case.ref
 
 
-def selected_by_queue(case: Case) -> set[tuple[str, str]]:
+def kueue_node_selector(case: Case) -> set[tuple[str, str]]:
     """The entries that Kueue puts into the nodeSelector of the Pods of the job: the labels of its flavors."""
     if (queued := queued_workload(case)) is None:
         return set()
-    from ganger.why.case.kueue.placing import placings_of
+    from ganger.why.case.kueue.placing import flavor_placings_of
 
-    return {entry for each in placings_of(queued).values() for entry in each.node_selector.items()}
+    return {entry for each in flavor_placings_of(queued).values() for entry in each.node_selector.items()}
 
 
-def _plainly_planned(case: Case) -> PlannedJob:
-    """A job of Kueue is planned as that would admit it."""
-    if needs_no_room(case):
+def _default_planned_job(case: Case) -> PlannedJob:
+    """Plan the job without given placings. A job of Kueue is planned as Kueue would admit it."""
+    if is_finished_or_remote(case):
         return PlannedJob(case.trial(), None)
     if (queued := queued_workload(case)) is None or (queued.has_reservation and not case.job.missing):
-        return _Planner(case, {}).plan()
-    from ganger.why.case.kueue.placing import as_admitted, placings_of
+        return _JobPlanner(case, {}).plan()
+    from ganger.why.case.kueue.placing import case_after_admission, flavor_placings_of
 
-    return _Planner(as_admitted(queued), placings_of(queued)).plan()
+    return _JobPlanner(case_after_admission(queued), flavor_placings_of(queued)).plan()
 
 
-class _Planner:
-    def __init__(self, case: Case, placings: Mapping[str, QueuePlacing]) -> None:
+class _JobPlanner:
+    def __init__(self, case: Case, placings: Mapping[str, QueueAdditions]) -> None:
         self._job, self._placings, self._trial = case.job, placings, case.trial()
         self._state, self._namespace = case.state, case.ref.namespace
         self._waiting = [pod for pod in case.job.pending if pod.deletion is None]
@@ -151,8 +154,8 @@ class _Planner:
         self._left_out: dict[str, None] = {}
         self._case = case
 
-    def _as_leaders(self) -> PlannedJob | None:
-        """Followers never wait together with their leaders. Only the policy `gpu` starts such a gang."""
+    def _plan_leaders_only(self) -> PlannedJob | None:
+        """Plan a gang whose followers come only after its leaders. Only the policy `gpu` starts one."""
         if len(self._leaves) != 1 or not self._leaves[0].followers or self._placings:
             return None
         trial = self._trial.fork()
@@ -174,11 +177,11 @@ class _Planner:
         return PlannedJob(trial, entity, is_led=True)
 
     def plan(self) -> PlannedJob:
-        if (leaders := self._as_leaders()) is not None:
+        if (leaders := self._plan_leaders_only()) is not None:
             return leaders
-        roles = [role for role in self._job.missing if role.number] or self._roles_of_gang()
-        sets, reason = self._sets_of(roles)
-        label, refusal = Constraint() if reason else self._constraint(roles)
+        roles = [role for role in self._job.missing if role.number] or self._roles_from_group()
+        sets, reason = self._pod_sets_of(roles)
+        label, refusal = Constraint() if reason else self._topology_constraint(roles)
         if reason or refusal:
             return PlannedJob(self._trial, None, reason or refusal)
         number = len(self._waiting) + sum(role.number for role in roles)
@@ -188,46 +191,46 @@ class _Planner:
         priorities += [pods["spec"]["priority"] for _, pods in sets]
         policies = {pod.spec.preemption_policy for pod in self._waiting}
         policies |= {pods["spec"].get("preemptionPolicy", PREEMPT_LOWER) for _, pods in sets}
-        gang = self._new_gang(number, min(priorities), preempts=PREEMPT_LOWER in policies)
+        gang = self._add_gang(number, min(priorities), preempts=PREEMPT_LOWER in policies)
         group = gang or (self._leaves[0].key if len(self._leaves) == 1 else None)
         if gang is None and group is not None:
-            self._trial.assume(self._fitted(self._leaves[0], number, min(priorities)))
+            self._trial.assume(self._adjust_group_events(self._leaves[0], number, min(priorities)))
         if label and group is not None:
-            self._trial.assume([self._within(self._trial.state.groups[group], label)])
-        self._trial.assume(self._released(gang))
-        self._trial.assume(self._made(sets, group))
+            self._trial.assume([self._set_topology_event(self._trial.state.groups[group], label)])
+        self._trial.assume(self._ungate_pod_events(gang))
+        self._trial.assume(self._missing_pod_events(sets, group))
         for root in self._job.groups:
             if root.foreign:
-                from ganger.why.trial.own_rules import resolve_aliases
+                from ganger.why.trial.volcano_kai_rules import resolve_topology_aliases
 
-                resolve_aliases(self._trial, self._trial.state.group_of(root.subject) or root)
+                resolve_topology_aliases(self._trial, self._trial.state.group_of(root.subject) or root)
         state = self._trial.state
         first = state.pods[self._waiting[0].key if self._waiting else next(iter(self._roles))]
         entity = state.entity_of(first)
         reason = "" if entity else f"its Pods are for the scheduler {first.spec.scheduler}"
         return PlannedJob(self._trial, entity, reason, self._roles, gang, tuple(self._left_out))
 
-    def created(self, roles: Sequence[PodRole]) -> NewPods:
-        sets, reason = self._sets_of(roles)
+    def create_pods(self, roles: Sequence[PodRole]) -> NewPods:
+        sets, reason = self._pod_sets_of(roles)
         if reason:
             return NewPods([], reason)
-        has_group = len(self._leaves) == 1 and not any(_names_gang(pods) for _, pods in sets)
+        has_group = len(self._leaves) == 1 and not any(_pod_set_names_gang(pods) for _, pods in sets)
         group = self._leaves[0].key if has_group else None
-        payloads = list(self._released(None)) if self._placings else []
-        payloads += self._made(sets, group)
+        payloads = list(self._ungate_pod_events(None)) if self._placings else []
+        payloads += self._missing_pod_events(sets, group)
         return NewPods(payloads, next(iter(self._left_out), ""), group)
 
-    def _sets_of(self, roles: Sequence[PodRole]) -> tuple[list[tuple[PodRole, Manifest]], str]:
+    def _pod_sets_of(self, roles: Sequence[PodRole]) -> tuple[list[tuple[PodRole, Manifest]], str]:
         """The Pods of each role as they are created, and why they cannot be planned."""
         roles = in_order_of_creation(roles, self._top.facts if self._top else None)
         try:
-            sets = [(role, self._set_of(role)) for role in roles if role.template is not None]
+            sets = [(role, self._pod_set_of(role)) for role in roles if role.template is not None]
         except ValueError as error:
             return [], f"it is invalid: {error}"
-        return sets, self._why_not(roles, sets)
+        return sets, self._unplannable_reason(roles, sets)
 
-    def _constraint(self, roles: Sequence[PodRole]) -> Constraint:
-        """What the templates require of `ganger schedule`. A queue would turn that into selectors."""
+    def _topology_constraint(self, roles: Sequence[PodRole]) -> Constraint:
+        """Return the topology that the templates require of `ganger schedule`; a queue uses selectors."""
         required: list[Required] = []
         for role in () if self._state.observed is None or self._placings else roles:
             from ganger.domain.observing.gangs.gang_members import (
@@ -241,7 +244,7 @@ class _Planner:
         return constraint_of(required, self._declared_topology(roles))
 
     def _declared_topology(self, roles: Sequence[PodRole]) -> str | None:
-        """That of the PodGroup which its Pods will join, by their templates or a Job's `spec.scheduling`."""
+        """Return the topology key of the PodGroup that the Pods will join, by template or Job spec."""
         specs = (Section(role.template or {}).at("spec", "schedulingGroup") for role in roles)
         names = {each.text("podGroupName") for each in specs}
         if len(names) == 1 and (group := self._state.groups.get(f"{self._namespace}/{min(names)}")):
@@ -252,13 +255,13 @@ class _Planner:
         terms = Section(own.objects[-1]).at("spec", "schedulingConstraints").each("topology")
         return next((each.text("key") for each in terms), None)
 
-    def _within(self, group: Group, label: str) -> Payload:
+    def _set_topology_event(self, group: Group, label: str) -> Payload:
         manifest = self._trial.manifest_at(group.manifest)
         spec = {**manifest["spec"], "schedulingConstraints": {"topology": [{"key": label}]}}
         return PodGroupUpdated(key=group.key, object=Raw(canonical_json({**manifest, "spec": spec})))
 
-    def _roles_of_gang(self) -> list[PodRole]:
-        """What the only group says of its Pods, if it has none and the job does not tell them."""
+    def _roles_from_group(self) -> list[PodRole]:
+        """Return the roles in the only group's `podSets`, if the job has no Pods."""
         if len(self._leaves) != 1 or self._job.pods:
             return []
         sets = self._trial.manifest_at(self._leaves[0].manifest)["spec"].get("podSets") or ()
@@ -271,13 +274,13 @@ class _Planner:
             for index, each in enumerate(sets)
         ]
 
-    def _set_of(self, role: PodRole) -> Manifest:
+    def _pod_set_of(self, role: PodRole) -> Manifest:
         assert role.template is not None
         template = as_created(self._state, self._namespace, role.template)
         spec = deepcopy(dict(template.get("spec") or {}))
-        self._release(spec, role.name)
+        self._apply_admission(spec, role.name)
         of_group = self._trial.manifest_at(self._leaves[0].manifest)["spec"] if self._leaves else {}
-        spec["priority"] = priority_of(self._state, spec, of_group)
+        spec["priority"] = resolve_pod_priority(self._state, spec, of_group)
         if (named := self._state.priority_classes.get(spec.get("priorityClassName") or "")) is not None:
             spec.setdefault("preemptionPolicy", named.preemption_policy)
         metadata = {
@@ -285,35 +288,35 @@ class _Planner:
         }
         return {"number": role.number, **metadata, "spec": spec}
 
-    def _why_not(self, roles: Sequence[PodRole], sets: Sequence[tuple[PodRole, Manifest]]) -> str:
+    def _unplannable_reason(self, roles: Sequence[PodRole], sets: Sequence[tuple[PodRole, Manifest]]) -> str:
         if len(sets) < len(roles) or not (roles or self._job.pods or self._job.wanted == 0):
             unchecked = self._top.facts.unchecked if self._top and self._top.facts and roles else ()
             problem = self._top.problem if self._top and self._top.manifest else ""
             return next(iter(unchecked), problem or "it does not say what each of its Pods requests")
         if not sets:
             return ""
-        if len(self._leaves) > 1 and self._keeps_groups():
+        if len(self._leaves) > 1 and self._must_preserve_groups():
             return "it is not known which of its groups the missing Pods will join"
-        return why_not_made([(".".join(map(str, role.path[:-1])), pods) for role, pods in sets])
+        return unplannable_sets_reason([(".".join(map(str, role.path[:-1])), pods) for role, pods in sets])
 
-    def _keeps_groups(self) -> bool:
-        """Whether its groups say more than one gang of all Pods would."""
+    def _must_preserve_groups(self) -> bool:
+        """Return True if the job's groups have rules that one gang of all Pods would lose."""
         if len(self._leaves) == 1:
             return all(pod.group == self._leaves[0].key for pod in self._waiting)
         named = {pod.group for pod in self._waiting} - {None, *(leaf.key for leaf in self._leaves)}
         return bool(named) or any(leaf.parent or leaf.topology_key or leaf.entries for leaf in self._leaves)
 
-    def _needed(self, number: int) -> int:
-        """How many of the `number` Pods without a node must get one."""
+    def _needed_pod_count(self, number: int) -> int:
+        """Return how many of the `number` Pods without a node must get one."""
         spare = (self._job.wanted or 0) - (self._job.needed or self._job.wanted or 0)
         return max(number - spare, 1)
 
-    def _new_gang(self, number: int, priority: int, *, preempts: bool) -> str | None:
+    def _add_gang(self, number: int, priority: int, *, preempts: bool) -> str | None:
         """Add a gang for all Pods and return its key, unless they are one entity without it."""
-        if not self._is_job or self._keeps_groups() or (number == 1 and not self._leaves):
+        if not self._is_job or self._must_preserve_groups() or (number == 1 and not self._leaves):
             return None
         names: Iterator[str] = (f"{self._job.ref.name[:200]}-planned-{index}" for index in count())
-        if (recorded := recorded_job(self._case) or "").startswith(
+        if (recorded := gpu_policy_job_subject(self._case) or "").startswith(
             f"{POD_GROUP.name}/"
         ):  # capacity may be kept under that name
             names = chain([recorded.rpartition("/")[2]], names)
@@ -325,7 +328,7 @@ class _Planner:
             # So its Pods need not be alike.
             "metadata": {**metadata, "annotations": {SYSTEM_ANNOTATION: "ganger"}},
             "spec": {
-                "schedulingPolicy": {"gang": {"minCount": self._needed(number)}},
+                "schedulingPolicy": {"gang": {"minCount": self._needed_pod_count(number)}},
                 "priority": priority,
                 "preemptionPolicy": PREEMPT_LOWER if preempts else "Never",
             },
@@ -335,11 +338,11 @@ class _Planner:
         )
         return f"{self._namespace}/{name}"
 
-    def _fitted(self, group: Group, number: int, priority: int) -> Iterator[Payload]:
-        """The only group, with the priority that it gets from its Pods, and no larger than its job."""
+    def _adjust_group_events(self, group: Group, number: int, priority: int) -> Iterator[Payload]:
+        """Yield an update that gives the only group its Pods' priority, and a minimum that fits the job."""
         bound, minimum = len(self._state.members_of(group.key).bound), group.min_count
         if self._is_job and group.policy == "basic":
-            minimum = bound + self._needed(number)
+            minimum = bound + self._needed_pod_count(number)
         elif self._is_job and group.foreign and self._job.wanted:
             minimum = min(minimum, self._job.wanted)
         priority = priority if group.foreign and not self._job.pods else group.priority
@@ -352,39 +355,43 @@ class _Planner:
             }
             yield PodGroupUpdated(key=group.key, object=Raw(canonical_json({**manifest, "spec": spec})))
 
-    def _released(self, gang: str | None) -> Iterator[Payload]:
-        """The waiting Pods without the gates of queues, and in `gang`."""
+    def _ungate_pod_events(self, gang: str | None) -> Iterator[Payload]:
+        """Yield the events that remove the gates of queues from the waiting Pods, and put them in `gang`."""
         is_foreign = self._is_job and any(leaf.foreign for leaf in self._leaves)  # no Pod names such a group
         changes_all = gang or self._placings or is_foreign
         pods = [
             pod
             for pod in self._waiting
-            if changes_all or any(_is_of_queue(self._state, gate) for gate in pod.spec.gates)
+            if changes_all or any(_is_queue_gate(self._state, gate) for gate in pod.spec.gates)
         ]
         manifests = self._trial.manifests_at(pod.manifest for pod in pods)
         for pod in pods:
             spec, group = dict(manifests[pod.manifest]["spec"]), gang or pod.group
-            self._release(spec, ALL_ROLES)
-            body = Raw(canonical_json({**manifests[pod.manifest], "spec": _in_group(spec, group)}))
+            self._apply_admission(spec, ALL_ROLES)
+            body = Raw(
+                canonical_json({**manifests[pod.manifest], "spec": _with_scheduling_group(spec, group)})
+            )
             if group == pod.group or self._state.observed is not None:
                 yield PodUpdated(key=pod.key, group=group, object=body)
             else:  # a simulated Pod cannot change its group
                 yield PodDeleted(key=pod.key, uid=pod.uid, group=pod.group)
                 yield PodAdded(key=pod.key, group=group, object=body)
 
-    def _release(self, spec: Manifest, role: str) -> None:
+    def _apply_admission(self, spec: Manifest, role: str) -> None:
         """Change `spec` as a queue does that admits the Pod."""
         if gates := [
             each
             for each in spec.pop("schedulingGates", None) or ()
-            if not _is_of_queue(self._state, each["name"])
+            if not _is_queue_gate(self._state, each["name"])
         ]:
             spec["schedulingGates"] = gates
         if placing := self._placings.get(role.lower()) or self._placings.get(ALL_ROLES):
             spec["nodeSelector"] = {**(spec.get("nodeSelector") or {}), **placing.node_selector}
             spec["tolerations"] = [*(spec.get("tolerations") or ()), *placing.tolerations]
 
-    def _made(self, sets: Sequence[tuple[PodRole, Manifest]], group: str | None) -> Iterator[Payload]:
+    def _missing_pod_events(
+        self, sets: Sequence[tuple[PodRole, Manifest]], group: str | None
+    ) -> Iterator[Payload]:
         """Yield the events of the Pods that the job lacks, and of their claims."""
         top, shared = self._top, dict[str, object](namespace=self._namespace)
         if top and top.manifest:  # the job's own Pods may use the room that is kept for it
@@ -392,7 +399,7 @@ class _Planner:
             self._left_out |= dict.fromkeys(unchecked_clauses(top.manifest) if sets else ())
         maker = PodMaker(self._job.ref.name[:200], shared, self._job.pods, self._state.pods)
         for role, pods in sets:
-            spec = _in_group(pod_with_defaults(pods).asked.dump(), group)
+            spec = _with_scheduling_group(pod_with_defaults(pods).asked.dump(), group)
             claims = PlannedClaims(self._trial, self._namespace, pods["spec"])
             for volume, why in claims.left_out.items():
                 self._left_out[f"its volume {volume} {why}"] = None
@@ -402,18 +409,18 @@ class _Planner:
             )
             for pod in maker.pods_of(role, {"metadata": metadata, "spec": spec}):
                 self._roles[f"{self._namespace}/{pod['metadata']['name']}"] = role
-                yield from claims.with_pod(
+                yield from claims.events_for_pod(
                     pod["metadata"] | {"uid": self._trial.new_uid()}, pod["spec"], group
                 )
 
 
 def own_gang_of(top: JobPart) -> OwnGang | None:
-    """None unless `top` is a Job with `spec.scheduling`."""
+    """Return the gang that a Job declares in `spec.scheduling`; None for any other job."""
     is_job = top.declared is BatchJobReader.declared
     return own_gang(top.manifest) if is_job and top.manifest is not None else None
 
 
-def _names_gang(pods: Manifest) -> bool:
+def _pod_set_names_gang(pods: Manifest) -> bool:
     from ganger.domain.workloads.foreign.registry import ADAPTERS
 
     pod = read_as(
@@ -422,7 +429,7 @@ def _names_gang(pods: Manifest) -> bool:
     return bool(pods["spec"].get("schedulingGroup")) or any(each.gang_of(pod) for each in ADAPTERS)
 
 
-def _is_of_queue(state: State, gate: str) -> bool:
+def _is_queue_gate(state: State, gate: str) -> bool:
     if state.observed is None and not state.read_objects:
         return False  # no queue runs here that would remove it
     from ganger.domain.workloads.foreign.registry import ADAPTERS
@@ -430,5 +437,5 @@ def _is_of_queue(state: State, gate: str) -> bool:
     return any(system.owns_gate(gate) for system in ADAPTERS)
 
 
-def _in_group(spec: Manifest, group: str | None) -> Manifest:
+def _with_scheduling_group(spec: Manifest, group: str | None) -> Manifest:
     return spec if group is None else {**spec, "schedulingGroup": {"podGroupName": group.partition("/")[2]}}

@@ -10,7 +10,7 @@ from typing import Final
 from ganger.domain.describing.figures import CauseKind
 from ganger.why.explaining.analysis import RootCause
 
-_SIGNS: Final = {
+_PATTERN_BY_CAUSE: Final = {
     CauseKind.RESOURCES: r"insufficient|too many pods|enough resources|overused|resource fit|pipelined",
     CauseKind.CORDONS: r"node(?:\(s\) were| is) unschedulable",
     CauseKind.TAINTS: r"taint",
@@ -20,26 +20,26 @@ _SIGNS: Final = {
     CauseKind.VOLUMES: r"volume|pvc|storage",
     CauseKind.RESOURCE_CLAIMS: r"resource ?claim|allocate all claims|device ?class|resource pools?",
 }
-_SHORT_OF: Final = re.compile(r"(?:Insufficient|overused) ([^\s,;:]*[^\s,;:.])")
+_INSUFFICIENT_RESOURCE: Final = re.compile(r"(?:Insufficient|overused) ([^\s,;:]*[^\s,;:.])")
 
 
-def causes_in(messages: Sequence[str]) -> set[CauseKind]:
+def causes_in_messages(messages: Sequence[str]) -> set[CauseKind]:
     """The causes that `messages` name. A resource that a quota lacks is not one that the nodes lack."""
-    found = set()
+    causes = set()
     for text in map(str.lower, messages):
         if "quota" in text:
-            found.add(CauseKind.QUOTA)
+            causes.add(CauseKind.QUOTA)
         else:
-            found.update(kind for kind, sign in _SIGNS.items() if re.search(sign, text))
-    return found
+            causes.update(kind for kind, sign in _PATTERN_BY_CAUSE.items() if re.search(sign, text))
+    return causes
 
 
 def is_same_cause(cause: RootCause | None, messages: Sequence[str]) -> bool | None:
     """Whether `messages` name `cause`; None if they name none that could be compared with it."""
-    named = causes_in(messages)
+    named = causes_in_messages(messages)
     if cause is None or not named:
         return None
-    short_of = {name for message in messages for name in _SHORT_OF.findall(message)}
+    short_of = {name for message in messages for name in _INSUFFICIENT_RESOURCE.findall(message)}
     if CauseKind.RESOURCES in named and cause.resource in short_of:
         return True
     if cause.kind is CauseKind.RESOURCES and short_of and cause.resource not in (None, "pods"):
@@ -49,4 +49,4 @@ def is_same_cause(cause: RootCause | None, messages: Sequence[str]) -> bool | No
     lacks_in_domain = cause.kind is CauseKind.TOPOLOGY and cause.resource is not None
     if lacks_in_domain and CauseKind.RESOURCES in named and not short_of:
         return True
-    return False if cause.kind in _SIGNS and CauseKind.QUOTA not in named else None
+    return False if cause.kind in _PATTERN_BY_CAUSE and CauseKind.QUOTA not in named else None

@@ -1,4 +1,4 @@
-"""What a scheduler tries in one cycle, a Pod or a tree of groups, and where that stands.
+"""The unit that a scheduler tries in one cycle, a Pod or a tree of groups, and its state.
 
 These are facts. The checks of the stages `queue` and `scheduling` make findings of them. In a cluster that
 ganger runs, the decision is the logged attempt. In an observed cluster and on a copy it is a dry run.
@@ -15,20 +15,20 @@ from ganger.domain.errors import PluginError
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log.events import GroupAttempted
 from ganger.domain.state.queue import LastOutcome
-from ganger.why.case.dry_run import DryRun
-from ganger.why.case.past_cluster import PastCluster, with_details
+from ganger.why.case.dry_run import DryRunCycle
+from ganger.why.case.past_cluster import PastCluster, with_attempt_details
 from ganger.why.case.pending_pods import PendingPods
-from ganger.why.case.reported import Reported
+from ganger.why.case.scheduler_reports import SchedulerReports
 from ganger.why.explaining.analysis import Analysis
-from ganger.why.explaining.attempt_again import RepeatedAttempt
 from ganger.why.explaining.explain import explain
-from ganger.why.explaining.levels import decided_again
+from ganger.why.explaining.levels import add_repeated_details
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
+from ganger.why.explaining.repeated_attempt import RepeatedAttempt
 from ganger.why.trial.dry_run_scheduler import SharedCopy
 
 
-class Standing(enum.Enum):
-    """Where a SchedulingUnit stands."""
+class SchedulingState(enum.Enum):
+    """The state of a SchedulingUnit on its way to nodes."""
 
     DONE = enum.auto()
     """None of its Pods waits for a node."""
@@ -46,82 +46,85 @@ class Standing(enum.Enum):
 
 @dataclass(frozen=True)
 class SchedulingUnit(PendingPods):
-    """Its analyses have the details of `level`. `shared` is set where all jobs are asked about."""
+    """A Pod or group to schedule, analysed at `level`. `shared` is set where all jobs are asked about."""
 
     level: int = 1
     shared: SharedCopy | None = None
 
     @cached_property
-    def reported(self) -> Reported:
-        return Reported(self, self.trial if self.shared is None else self.shared.log)
+    def reported(self) -> SchedulerReports:
+        return SchedulerReports(self, self.trial if self.shared is None else self.shared.log)
 
     @cached_property
-    def dry_run(self) -> DryRun:
-        return DryRun(self, self.reported, self.level, self.shared)
+    def dry_run(self) -> DryRunCycle:
+        return DryRunCycle(self, self.reported, self.level, self.shared)
 
     @property
-    def is_logged(self) -> bool:
-        """Whether ganger has decided about it itself, so that the log has the attempt."""
-        if self.state.schedules and self.reported.holder is not None:
+    def is_scheduled_by_ganger(self) -> bool:
+        """Return True if ganger decides about the unit itself, so that the log has the attempt."""
+        if self.state.schedules and self.reported.gating_system is not None:
             return False
         return not (self.state.others_decide or self.is_fork)
 
     @cached_property
-    def standing(self) -> Standing:
-        if self.reported.holder is not None:
-            return Standing.NOT_ADMITTED
+    def standing(self) -> SchedulingState:
+        if self.reported.gating_system is not None:
+            return SchedulingState.NOT_ADMITTED
         if self.entity is None:
-            return Standing.DONE
-        if self.is_logged:
+            return SchedulingState.DONE
+        if self.is_scheduled_by_ganger:
             if self.entity.gate is not None:
-                return Standing.GATED
-            is_new = self.entity.verdict is LastOutcome.UNTRIED or self.logged.verdict is VerdictKind.PENDING
-            return Standing.UNTRIED if is_new else Standing.REFUSED
-        if self.reported.has_own_gates or self.reported.claim_gate is not None:
-            return Standing.GATED
+                return SchedulingState.GATED
+            is_new = (
+                self.entity.verdict is LastOutcome.UNTRIED
+                or self.logged_analysis.verdict is VerdictKind.PENDING
+            )
+            return SchedulingState.UNTRIED if is_new else SchedulingState.REFUSED
+        if self.reported.has_only_scheduling_gates or self.reported.claim_gate is not None:
+            return SchedulingState.GATED
         if self.dry_run.opinion is not None and not self.dry_run.opinion.refuses:
-            return Standing.FITS
-        if self.dry_run.unread is not None:
-            return Standing.UNKNOWN
-        return Standing.GATED if self.dry_run.opinion is None else Standing.REFUSED
+            return SchedulingState.FITS
+        if self.dry_run.unread_input is not None:
+            return SchedulingState.UNKNOWN
+        return SchedulingState.GATED if self.dry_run.opinion is None else SchedulingState.REFUSED
 
     @property
     def starts_only_in_dry_run(self) -> bool:
         """Whether a dry run finds room or victims, while its scheduler has nominated no node."""
-        if self.is_logged or self.standing is not Standing.REFUSED:
-            return self.standing is Standing.FITS
+        if self.is_scheduled_by_ganger or self.standing is not SchedulingState.REFUSED:
+            return self.standing is SchedulingState.FITS
         opinion, has_preempted = self.dry_run.opinion, any(pod.nominated for pod in self.pods)
         return opinion is not None and bool(opinion.decision.attempt.victims) and not has_preempted
 
     @property
     def lacks_needed_member(self) -> bool:
-        """Whether only the condition tells why it waits: a dry run takes any members for the minimum."""
-        return self.reported.needs_certain_members and self.starts_only_in_dry_run
+        """Return True if only the condition shows why it waits: a dry run takes any members as minimum."""
+        return self.reported.needs_specific_members and self.starts_only_in_dry_run
 
     @cached_property
-    def logged(self) -> Analysis:
-        """What the State and the log say of it."""
+    def logged_analysis(self) -> Analysis:
+        """Return the analysis of the unit from the State and the log."""
         kind, key = self.record.subject.split("/", 1)
         if self.is_fork:
             return explain(self.state, kind, key, now=self.now)
         past = PastCluster(self.cluster, self.state, self.now)
-        if not self.is_logged:
-            is_left = self.standing in (Standing.FITS, Standing.UNKNOWN)
-            is_left |= self.standing is Standing.GATED and self.reported.claim_gate is not None
+        if not self.is_scheduled_by_ganger:
+            is_left = self.standing in (SchedulingState.FITS, SchedulingState.UNKNOWN)
+            is_left |= self.standing is SchedulingState.GATED and self.reported.claim_gate is not None
             then = f"{self.scheduler} decides when it is tried again" if is_left else ""
-            return past.analysis(kind_named(kind), self.record, next_step=then)
+            return past.analyze_object(kind_named(kind), self.record, next_step=then)
         fresh = self.refusal_now
-        told = past.analysis(kind_named(kind), self.record, findings=fresh)
+        analysis = past.analyze_object(kind_named(kind), self.record, findings=fresh)
         try:
-            if fresh is not None and told.attempt is not None and self.level:
+            if fresh is not None and analysis.attempt is not None and self.level:
                 position = self.state.position
                 again = RepeatedAttempt(RecordedAttempt(position, fresh, position, fresh), self.state)
-                return decided_again(told, again, self.level)
-            return with_details(self.cluster, told, self.level)
+                return add_repeated_details(analysis, again, self.level)
+            return with_attempt_details(self.cluster, analysis, self.level)
         except PluginError as error:
             if self.level > 1:
                 raise
-            return replace(told, plugin_error=str(error))
+            return replace(analysis, plugin_error=str(error))
 
     @cached_property
     def refusal_now(self) -> GroupAttempted | None:
@@ -143,7 +146,9 @@ class SchedulingUnit(PendingPods):
 
     @property
     def analysis(self) -> Analysis:
-        """Its explanation with the cause and the tables of a refusal, if there is one."""
+        """Return the unit's analysis, with the cause and the tables of a refusal if there is one."""
         return (
-            self.dry_run.decided if self.standing is Standing.REFUSED and not self.is_logged else self.logged
+            self.dry_run.refusal_analysis
+            if self.standing is SchedulingState.REFUSED and not self.is_scheduled_by_ganger
+            else self.logged_analysis
         )

@@ -29,89 +29,106 @@ _BAD_IF_TRUE: Final = re.compile(
 _FINE_IF_FALSE: Final = re.compile(
     r"Suspend|Paus|Complete|Finish|Succe|Terminat|Restart|Progress|Reconcil|Updat"
 )
-_OF_KUBELET: Final = ("ContainersReady", "Initialized", "PodReadyToStartContainers", "Ready")
-"""They only repeat the states of the containers."""
-_RACE: Final = re.compile(r'(?<![\w.])([A-Za-z]++)[\w.]*+ "([^"]+)" (?:already exists|not found)$')
+_KUBELET_CONDITIONS: Final = ("ContainersReady", "Initialized", "PodReadyToStartContainers", "Ready")
+"""The Pod conditions that only repeat the states of the containers."""
+_RACE_MESSAGE: Final = re.compile(r'(?<![\w.])([A-Za-z]++)[\w.]*+ "([^"]+)" (?:already exists|not found)$')
 
 
-class Warned(NamedTuple):
-    """What was `said` `about` an object. It `may_be_cause` unless it is of the past or a mere symptom."""
+class ObjectWarning(NamedTuple):
+    """A message (`said`) `about` an object. It `may_be_cause` unless it is outdated or a symptom."""
 
     about: Ref
     said: Quoted
     may_be_cause: bool = False
 
 
-def warnings_about(case: Case) -> list[Warned]:
-    """Those that are current, the newest first. A simulated cluster and a copy have none."""
+def current_warnings(case: Case) -> list[ObjectWarning]:
+    """Return the job's current warnings, the newest first. A simulated cluster and a copy have none."""
     if case.forked_at is not None or not (case.state.observed or case.state.read_objects):
         return []
-    found = [*_of_controllers(case), *(each for pod in case.job.pods for each in _of_pod(case, pod))]
-    found += _of_claims(case)
-    own = {(_kind(part.ref.kind), part.ref.name) for part in case.job.parts}
-    own |= {("podgroup", group.name) for group in _groups(case)}
+    found = [
+        *_controller_warnings(case),
+        *(each for pod in case.job.pods for each in _pod_warnings(case, pod)),
+    ]
+    found += _claim_warnings(case)
+    own = {(_normalize_kind(part.ref.kind), part.ref.name) for part in case.job.parts}
+    own |= {("podgroup", group.name) for group in _all_groups_of_job(case)}
     own |= {("pod", pod.name) for pod in case.job.pods}
-    current = (each for each in found if not _is_race(each.said, own))
+    current = (each for each in found if not _is_stale_cache_error(each.said, own))
     return sorted(current, key=lambda each: (-each.said.last, not each.may_be_cause, each.about))
 
 
-def _of_controllers(case: Case) -> Iterator[Warned]:
+def _controller_warnings(case: Case) -> Iterator[ObjectWarning]:
     from ganger.domain.observing.gangs.memberships import also_called
 
     job = case.job
-    made = max((pod.created_us for pod in job.pods), default=0)
+    last_created = max((pod.created_us for pod in job.pods), default=0)
     for part in job.parts:
         routine = part.reader and part.reader.routine_warning
-        said = (s for s in case.said(part.uid) if not (routine and routine.match(f"{s.reason} {s.message}")))
-        yield from _events(part.ref, said, since=made)
-        yield from _failed(
-            part.ref, _conditions(part.manifest, part.reader.controller if part.reader else "")
+        said = (
+            s
+            for s in case.kube_events_about(part.uid)
+            if not (routine and routine.match(f"{s.reason} {s.message}"))
         )
-    placed = max([made, *(pod.started_us or 0 for pod in job.pods)])
+        yield from _event_warnings(part.ref, said, since=last_created)
+        yield from _failed_condition_warnings(
+            part.ref, _parse_conditions(part.manifest, part.reader.controller if part.reader else "")
+        )
+    placed = max([last_created, *(pod.started_us or 0 for pod in job.pods)])
     of_pods = {pod.uid for pod in job.pods}  # a gang without an object has the uid of one of its Pods
-    for group in (each for each in _groups(case) if each.uid not in of_pods):
+    for group in (each for each in _all_groups_of_job(case) if each.uid not in of_pods):
         key = group.key.removesuffix(also_called("", "Kueue"))
         workload = object_of(case.state, KUEUE_WORKLOAD, key) if group.foreign else None
         if workload is None or workload["metadata"]["uid"] != group.uid:
             kind = "PodGroup" if group.foreign else group.kind
-            yield from _events(Ref(kind, group.namespace, group.name), case.said(group.uid), since=placed)
+            yield from _event_warnings(
+                Ref(kind, group.namespace, group.name), case.kube_events_about(group.uid), since=placed
+            )
             continue
-        ref, conditions = Ref.of(f"Workload/{key}"), _conditions(workload, "kueue")
+        ref, conditions = Ref.of(f"Workload/{key}"), _parse_conditions(workload, "kueue")
         admitted = [said.since for name, value, said in conditions if (name, value) == ("Admitted", "True")]
-        yield from _events(ref, case.said(group.uid), since=max(admitted, default=0))
+        yield from _event_warnings(ref, case.kube_events_about(group.uid), since=max(admitted, default=0))
         # Before its admission, a Workload has no Pods that could be ready.
-        yield from _failed(ref, (each for each in conditions if admitted or each[0] != "PodsReady"))
+        yield from _failed_condition_warnings(
+            ref, (each for each in conditions if admitted or each[0] != "PodsReady")
+        )
 
 
-def _groups(case: Case) -> list[Group]:
+def _all_groups_of_job(case: Case) -> list[Group]:
     trees = [case.state.forest.tree(root) for root in case.job.groups]
     for tree in trees:  # it grows while it is read
         trees += tree.children
     return [tree.group for tree in trees]
 
 
-def _of_pod(case: Case, pod: Pod) -> Iterator[Warned]:
+def _pod_warnings(case: Case, pod: Pod) -> Iterator[ObjectWarning]:
     ref, status, by = Ref.of(pod.subject), trouble_of(case.state, pod), pod.spec.scheduler
     is_settled = pod.phase == "Succeeded" or (pod.phase == "Running" and status is None)
-    yield from _events(
-        ref, case.said(pod.uid), since=pod.started_us or 0, now=case.now if is_settled else None
+    yield from _event_warnings(
+        ref, case.kube_events_about(pod.uid), since=pod.started_us or 0, now=case.now if is_settled else None
     )
-    conditions = _conditions({"metadata": {}, "status": status}, "") if status else []
-    yield from _failed(ref, (each for each in conditions if each[0] not in _OF_KUBELET))
+    conditions = _parse_conditions({"metadata": {}, "status": status}, "") if status else []
+    yield from _failed_condition_warnings(
+        ref, (each for each in conditions if each[0] not in _KUBELET_CONDITIONS)
+    )
     is_refused = pod.node is None and not pod.terminal and by not in case.state.schedules
     for each, value in ((pod.condition if is_refused else None, "False"), (pod.disruption, "True")):
         if each is not None and each.status == value and each.message and each.reason != GATED:
             at = each.since
             who = by if each is pod.condition else ""
-            yield Warned(ref, Quoted(by=who, reason=each.reason, message=each.message, since=at, last=at))
+            yield ObjectWarning(
+                ref, Quoted(by=who, reason=each.reason, message=each.message, since=at, last=at)
+            )
 
 
-def _of_claims(case: Case) -> Iterator[Warned]:
+def _claim_warnings(case: Case) -> Iterator[ObjectWarning]:
     state, pods, namespace = case.state, case.job.pods, case.ref.namespace
     keys = {key for pod in pods if pod.spec.volumes for key in pod.spec.volumes.claim_keys(pod.key)}
     for claim in filter(None, map(state.volumes.claims.get, sorted(keys))):
         ref = Ref("PersistentVolumeClaim", namespace, claim.name)
-        yield from _events(ref, case.said(claim.uid), now=case.now if claim.is_bound else None)
+        yield from _event_warnings(
+            ref, case.kube_events_about(claim.uid), now=case.now if claim.is_bound else None
+        )
     # The State has no uid of a ResourceClaim, so its Events are found by its name.
     if names := {
         name for pod in pods if pod.spec.entries for name in state.claimant(pod).claim_names().values()
@@ -120,22 +137,26 @@ def _of_claims(case: Case) -> Iterator[Warned]:
         claims = {each["uid"]: each["name"] for each in every if each["kind"] == "ResourceClaim"}
         for uid, name in claims.items():
             if name in names:
-                yield from _events(Ref("ResourceClaim", namespace, name), case.said(uid))
+                yield from _event_warnings(Ref("ResourceClaim", namespace, name), case.kube_events_about(uid))
 
 
-def _events(about: Ref, said: Iterable[Quoted], since: int = 0, now: int | None = None) -> Iterator[Warned]:
-    """`since` is the object's last progress. `now` is given if nothing is wrong with it."""
+def _event_warnings(
+    about: Ref, said: Iterable[Quoted], since: int = 0, now: int | None = None
+) -> Iterator[ObjectWarning]:
+    """Yield evictions, and warnings `since` the object's last progress. Pass `now` if it is healthy."""
     events = list(said)
     since = max(since, (now or 0) - _RECENT_US, *(each.last for each in events if each.reason in PROGRESS))
     for each in events:
         if is_eviction(each.reason, each.message):
-            yield Warned(about, each)
+            yield ObjectWarning(about, each)
         elif each.last >= since and each.reason not in ROUTINE:
-            yield Warned(about, each, now is None and "the object has been modified" not in each.message)
+            yield ObjectWarning(
+                about, each, now is None and "the object has been modified" not in each.message
+            )
 
 
-def _conditions(manifest: Mapping[str, Any] | None, by: str) -> list[tuple[str, str, Quoted]]:
-    """Type, status and words of each condition. The check of a kind tells of a status that is malformed."""
+def _parse_conditions(manifest: Mapping[str, Any] | None, by: str) -> list[tuple[str, str, Quoted]]:
+    """Return type, status and quote of each condition; none if malformed, which another check reports."""
     try:
         return [
             (name := each.text("type"), each.text("status"), each.quoted(by, reason or name, message))
@@ -146,19 +167,21 @@ def _conditions(manifest: Mapping[str, Any] | None, by: str) -> list[tuple[str, 
         return []
 
 
-def _failed(about: Ref, conditions: Iterable[tuple[str, str, Quoted]]) -> Iterator[Warned]:
+def _failed_condition_warnings(
+    about: Ref, conditions: Iterable[tuple[str, str, Quoted]]
+) -> Iterator[ObjectWarning]:
     for name, value, said in conditions:
         bad = "True" if _BAD_IF_TRUE.search(name) else "False"
         is_fine = bad == "False" and _FINE_IF_FALSE.search(name) and not _BAD_IF_TRUE.search(said.reason)
         if value == bad and said.message and not is_fine:
-            yield Warned(about, said)
+            yield ObjectWarning(about, said)
 
 
-def _kind(word: str) -> str:
+def _normalize_kind(word: str) -> str:
     return word.lower().removesuffix("s")
 
 
-def _is_race(said: Quoted, own: set[tuple[str, str]]) -> bool:
+def _is_stale_cache_error(quote: Quoted, job_objects: set[tuple[str, str]]) -> bool:
     """Whether a controller with an old cache has missed an object of the job, which exists."""
-    found = _RACE.search(said.message)
-    return found is not None and (_kind(found[1]), found[2]) in own
+    found = _RACE_MESSAGE.search(quote.message)
+    return found is not None and (_normalize_kind(found[1]), found[2]) in job_objects

@@ -33,4 +33,4 @@ class Check(ABC):
 
     @abstractmethod
     def run(self, case: Case) -> Iterable[Finding]:
-        """The check's findings; none if the job does not have this cause."""
+        """Return the check's findings; none if the job does not have this cause."""

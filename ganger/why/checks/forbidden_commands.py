@@ -22,14 +22,14 @@ def without_forbidden_commands(state: State, findings: Sequence[Finding]) -> lis
     if not own and not lacks_nodes:
         return list(findings)
 
-    def is_refused(command: str) -> bool:
+    def is_forbidden_command(command: str) -> bool:
         is_elsewhere = "-A" in command.split() or not own.issuperset(_NAMESPACE.findall(command))
         is_beyond_own = is_elsewhere or _CHANGES_NODES.match(command)
         return bool((own and is_beyond_own) or (lacks_nodes and _ABOUT_NODES.match(command)))
 
-    def allowed(remedy: Remedy) -> Remedy:
-        if not any(map(is_refused, remedy.commands)):
+    def delegate_if_forbidden(remedy: Remedy) -> Remedy:
+        if not any(map(is_forbidden_command, remedy.commands)):
             return remedy
         return replace(remedy, phrase=("for your administrator: ", *remedy.phrase), commands=())
 
-    return [replace(each, remedies=tuple(map(allowed, each.remedies))) for each in findings]
+    return [replace(each, remedies=tuple(map(delegate_if_forbidden, each.remedies))) for each in findings]

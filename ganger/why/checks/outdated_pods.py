@@ -21,14 +21,14 @@ from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.owners import Maker
 from ganger.domain.workloads.jobs.reader import JobPart, is_active, role_index
 from ganger.why.case.case import Case
-from ganger.why.checks.started import runs
+from ganger.why.checks.started import is_pod_running
 
 _REVISION: Final = "controller-revision-hash"
 _MOST_PODS: Final = 20
 """A command names at most so many Pods."""
 
 
-def with_outdated_pods(case: Case, findings: Sequence[Finding]) -> Sequence[Finding]:
+def with_outdated_pods_remedy(case: Case, findings: Sequence[Finding]) -> Sequence[Finding]:
     """Give the first cause of scheduling or startup the remedy to delete its outdated Pods, as its first."""
     if not case.level or case.shared is not None or case.forked_at is not None:
         return findings
@@ -38,8 +38,10 @@ def with_outdated_pods(case: Case, findings: Sequence[Finding]) -> Sequence[Find
     if not owners or cause is None:
         return findings
     is_placed = cause.stage is Stage.STARTUP
-    stuck = [pod for pod in case.job.bound if not runs(case, pod)] if is_placed else case.job.pending
-    outdated = dict(_outdated(case, owners, list(filter(is_active, stuck)), is_placed=is_placed))
+    stuck = (
+        [pod for pod in case.job.bound if not is_pod_running(case, pod)] if is_placed else case.job.pending
+    )
+    outdated = dict(_outdated_pods(case, owners, list(filter(is_active, stuck)), is_placed=is_placed))
     if not outdated:
         return findings
     pods = list(outdated)
@@ -70,7 +72,7 @@ def _can_get_new_template(part: JobPart) -> bool:
     return not part.reader.has_fixed_template
 
 
-def _outdated(
+def _outdated_pods(
     case: Case, owners: Mapping[str, JobPart], pods: Sequence[Pod], *, is_placed: bool
 ) -> Iterator[tuple[Ref, str]]:
     """Yield each outdated Pod, with its first difference from the template of its direct owner."""
@@ -81,7 +83,7 @@ def _outdated(
         if owner is None or owner.facts is None or (index := role_index(owner.facts.roles, pod)) is None:
             continue
         wanted, own = Section(owner.facts.roles[index].template or {}), Section(manifest)
-        compare = _other_images if is_placed else _other_placement
+        compare = _image_differences if is_placed else _placement_differences
         try:
             difference = next(compare(wanted.at("spec"), own.at("spec")), "")
         except ValueError:
@@ -93,35 +95,35 @@ def _outdated(
             yield Ref.of(pod.subject), difference
 
 
-def _other_placement(wanted: Section, own: Section) -> Iterator[str]:
+def _placement_differences(wanted: Section, actual: Section) -> Iterator[str]:
     for key, value in wanted.at("nodeSelector").fields.items():
-        if own.at("nodeSelector").fields.get(key) != value:
+        if actual.at("nodeSelector").fields.get(key) != value:
             yield f"the template selects {key}={value}"
-    tolerated = {each.text("key") for each in own.each("tolerations")}
+    tolerated = {each.text("key") for each in actual.each("tolerations")}
     for each in wanted.each("tolerations"):
         if each.text("key") not in tolerated:
             yield f"the template tolerates {each.text('key') or 'all taints'}"
-    for container, made in _same_containers(wanted, own):
-        requests = _requests(made)
-        for name, amount in _requests(container).items():
+    for container, made in _containers_paired_by_name(wanted, actual):
+        requests = _effective_requests(made)
+        for name, amount in _effective_requests(container).items():
             if name in requests and parse_quantity(str(amount)) < parse_quantity(str(requests[name])):
                 yield f"the template requests {amount} {name}, not {requests[name]}"
 
 
-def _other_images(wanted: Section, own: Section) -> Iterator[str]:
-    """Compare names and tags alone: a webhook may choose another registry, or set a digest."""
-    for pair in _same_containers(wanted, own):
+def _image_differences(wanted: Section, actual: Section) -> Iterator[str]:
+    """Yield differences in image name or tag only: a webhook may set another registry, or a digest."""
+    for pair in _containers_paired_by_name(wanted, actual):
         images = [each.text("image") for each in pair]
         if all(images) and "@" not in images[1] and len({each.rpartition("/")[2] for each in images}) > 1:
             yield f"the template has the image {images[0]}"
 
 
-def _same_containers(wanted: Section, own: Section) -> Iterator[tuple[Section, Section]]:
+def _containers_paired_by_name(wanted: Section, actual: Section) -> Iterator[tuple[Section, Section]]:
     for field in ("containers", "initContainers"):
-        made = {each.text("name"): each for each in own.each(field)}
+        made = {each.text("name"): each for each in actual.each(field)}
         yield from ((each, made[name]) for each in wanted.each(field) if (name := each.text("name")) in made)
 
 
-def _requests(container: Section) -> Mapping[str, Any]:
+def _effective_requests(container: Section) -> Mapping[str, Any]:
     resources = container.at("resources")
     return {**resources.at("limits").fields, **resources.at("requests").fields}

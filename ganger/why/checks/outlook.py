@@ -1,4 +1,4 @@
-"""Whether a job that has not started needs somebody to act."""
+"""Determines whether a job that has not started needs somebody to act."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -6,7 +6,7 @@ from typing import Final
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Outlook, Stage
 from ganger.why.case.case import Case
-from ganger.why.checks.started import enough_are_bound
+from ganger.why.checks.started import enough_pods_are_bound
 
 _NOT_WAITING: Final = frozenset(
     (
@@ -25,20 +25,20 @@ _NOT_WAITING: Final = frozenset(
 
 
 def outlook_of(case: Case, findings: Sequence[Finding]) -> Outlook:
-    """By the headline. What would stop the job later counts when it has come there."""
+    """Return whether the job is idle, waiting or stuck, by its headline. Later causes do not count yet."""
     job, headline = case.job, findings[0]
-    if headline.stage in (Stage.CREATION, Stage.SCHEDULING) and enough_are_bound(case):
+    if headline.stage in (Stage.CREATION, Stage.SCHEDULING) and enough_pods_are_bound(case):
         headline = next((each for each in findings if each.stage is Stage.STARTUP), headline)
     has_ended = job.pods and not job.missing and all(pod.terminal for pod in job.pods)
     if has_ended or any(each.is_blocking and each.code in _NOT_WAITING for each in findings):
         return Outlook.IDLE
-    if headline.status is Effect.WAITS or headline.is_used_by_others or _makes_room_itself(case, headline):
+    if headline.status is Effect.WAITS or headline.is_used_by_others or _will_free_own_quota(case, headline):
         return Outlook.WAITING
     return Outlook.STUCK if headline.needs_change and headline.is_used_by_others is False else Outlook.UNKNOWN
 
 
-def _makes_room_itself(case: Case, headline: Finding) -> bool:
-    """A Pod that has succeeded shows that those which run will end, and leave their quota to the next."""
+def _will_free_own_quota(case: Case, headline: Finding) -> bool:
+    """Return True if the job lacks quota, but a succeeded Pod shows that its running Pods will free some."""
     job = case.job
     lacks_quota = headline.code == Code.CREATION_QUOTA_EXCEEDED and bool(job.bound)
     return lacks_quota and any(pod.phase == "Succeeded" for pod in job.pods)

@@ -18,7 +18,7 @@ _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {
         "not_understood.ManagedElsewhereCheck",
         "not_understood.NotUnderstoodCheck",
         "not_understood.ObjectMissingCheck",
-        "circle.CircleCheck",
+        "circular_wait.CircularWaitCheck",
         "operator_status.SchedulingBlockedCheck",
         "operator_status.OperatorStatusCheck",
         "operator_status.ReportsFaultCheck",
@@ -38,7 +38,7 @@ _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {
         "kueue.turn.QueueReservedCheck",
         "volcano.VolcanoQueueCheck",
         "kai.KaiQueueCheck",
-        "held.HeldByQueue",
+        "gated_by_queue.GatedByQueue",
     ),
     Stage.CREATION: (
         "missing_objects.NamespaceTerminating",
@@ -53,25 +53,25 @@ _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {
         "resource_quota.QuotaNeedsResources",
         "quota_deadlock.QuotaDeadlock",
         "resource_quota.QuotaExceeded",
-        "volume_claims.ClaimsRefused",
+        "volume_claims.VolumeClaimsRefused",
         "webhooks.UnknownRefusal",
     ),
     Stage.SCHEDULING: (
         "scheduler_name.UnservedScheduler",
         "rollout.Rollout",
         "deadlock.Deadlock",
-        "missing_resource.ClassResources",
+        "missing_resource.DeviceClassResources",
         "missing_resource.MissingResource",
         "missing_resource.GpuMemory",
         "evictions.KaiEviction",
-        "terminating_pods.StuckHolders",
+        "terminating_pods.BlockedByTerminatingPods",
         "not_tried.NotTried",
         "evictions.WithheldPreemption",
-        "kept_off.KeptOff",
+        "reserved_for_others.ReservedForOthers",
         "no_room.NoRoom",
         "faulty_nodes.AvoidedNodes",
         "terminating_pods.StuckMembers",
-        "own_room.OwnRoom",
+        "own_reservation.OwnReservation",
         "faulty_nodes.FailingNodes",
         "autoscaler.Autoscaler",
         "fits.FitsOrNotJudged",
@@ -93,7 +93,7 @@ _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {
         "crash.CrashAtStart",
         "ended_leader.EndedLeader",
         "under_way.InitContainerRuns",
-        "under_way.UnderWay",
+        "under_way.StartupInProgress",
     ),
 }
 
@@ -102,11 +102,11 @@ _CHECKS: Final[dict[Stage, tuple[str, ...]]] = {
 def checks_of(stage: Stage, *, with_kueue: bool = True) -> tuple[Check, ...]:
     """Return the checks of `stage`. They are imported late, since most commands need few of them."""
     names = (name for name in _CHECKS[stage] if with_kueue or not name.startswith("kueue."))
-    return tuple(_check_named(f"{__package__}.{stage}.{name}") for name in names)
+    return tuple(_load_check(f"{__package__}.{stage}.{name}") for name in names)
 
 
 @cache
-def _check_named(path: str) -> Check:
+def _load_check(path: str) -> Check:
     module, _, name = path.rpartition(".")
     check: Check = getattr(import_module(module), name)()
     return check

@@ -20,10 +20,10 @@ from ganger.domain.workloads.read_kinds.pod_status import trouble_of
 from ganger.domain.workloads.reporters.kubelet import ContainerReport, containers_in
 from ganger.why.case.case import Case
 from ganger.why.case.cron_runs import may_miss_runs
-from ganger.why.checks.common.node_health import is_lost
+from ganger.why.checks.common.node_health import is_node_lost
 
-_OF_SOME_PODS: Final = (Stage.CREATION, Stage.SCHEDULING)
-"""What blocks Pods at these stages does not count once a gang has its minimum."""
+_PER_POD_STAGES: Final = (Stage.CREATION, Stage.SCHEDULING)
+"""The stages whose blocked Pods do not count once a gang has its minimum."""
 _NOT_BEGUN: Final = (Progress.WAITS, Progress.WAITS_FOR_READY)
 _CANNOT_TELL: Final = (Code.QUEUE_SENT_ELSEWHERE, Code.CONTROLLER_PODS_NOT_READ, Code.CONTROLLER_NO_PODS)
 
@@ -43,7 +43,7 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
     ):
         return None
     blocking = {finding.stage for finding in findings if finding.is_blocking}
-    if not blocking.issubset(_OF_SOME_PODS):
+    if not blocking.issubset(_PER_POD_STAGES):
         return False
     if not blocking and any(each.code == Code.CONTROLLER_SCHEDULE_UNKNOWN for each in findings):
         return None
@@ -54,9 +54,9 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
             return True  # on the Pods of another job
     if job.pods and all(pod.phase == "Succeeded" for pod in job.pods) and not job.missing:
         return Stage.CREATION not in blocking
-    if blocking and not (job.needed or _is_gang(case)):
+    if blocking and not (job.needed or _is_sized_by_gang_minimum(case)):
         return False
-    if case.once(enough_run):
+    if case.cached(enough_pods_run):
         return True
     if any(each.doubts_start for each in findings):
         return None
@@ -65,23 +65,23 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
 
 
 def runs_elsewhere(case: Case) -> bool:
-    """Whether another controller manages it, and says that it runs. MultiKueue copies the status back."""
+    """Return True if another controller manages the job and reports it running, as MultiKueue does."""
     facts = case.job.parts[0].facts if case.job.parts and not case.job.pods else None
     return facts is not None and bool(facts.manager) and not facts.suspended and facts.says(Progress.RUNS)
 
 
-def runs(case: Case, pod: Pod) -> bool:
-    """Whether the containers of `pod` run. The phase is proof unless their statuses say otherwise."""
+def is_pod_running(case: Case, pod: Pod) -> bool:
+    """Return True if the containers of `pod` run. The phase is proof unless their statuses contradict it."""
     return pod.phase == "Running" and not (runs_on_lost_node(case, pod) or failing_containers(case, pod))
 
 
 def runs_on_lost_node(case: Case, pod: Pod) -> bool:
     """Whether `pod` has the phase Running only because no kubelet is left to change it."""
-    return pod.phase == "Running" and pod.node is not None and is_lost(case, pod.node)
+    return pod.phase == "Running" and pod.node is not None and is_node_lost(case, pod.node)
 
 
 def failing_containers(case: Case, pod: Pod) -> list[ContainerReport]:
-    """Those of a running Pod that do not work. Sidecars count until the main containers have ended."""
+    """Return a running Pod's failing containers. Sidecars count until the main containers have ended."""
     if (status := trouble_of(case.state, pod)) is None:
         return []
     containers = list(containers_in(status))
@@ -95,42 +95,44 @@ def is_sidecar_of(case: Case, pod: Pod, container: ContainerReport) -> bool:
     return any(is_sidecar(each) for each in first if each.get("name") == container.name)
 
 
-def enough_run(case: Case) -> bool:
-    return case.once(stage_of_pods) is life.Stage.RUNNING
+def enough_pods_run(case: Case) -> bool:
+    return case.cached(life_stage_of_pods) is life.Stage.RUNNING
 
 
-def enough_are_bound(case: Case) -> bool:
-    return case.once(stage_of_pods) >= life.Stage.STARTING
+def enough_pods_are_bound(case: Case) -> bool:
+    return case.cached(life_stage_of_pods) >= life.Stage.STARTING
 
 
-def stage_of_pods(case: Case) -> life.Stage:
-    """How far the Pods that it needs have come. A terminating Pod does not stand in for its replacement."""
+def life_stage_of_pods(case: Case) -> life.Stage:
+    """Return how far the job's needed Pods have come. A terminating Pod does not count if it is replaced."""
     job = case.job
     is_replaced = bool(job.parts) and job.needed is not None
     bound = job.bound
-    running = [pod for pod in bound if runs(case, pod) and not (is_replaced and pod.deletion is not None)]
+    running = [
+        pod for pod in bound if is_pod_running(case, pod) and not (is_replaced and pod.deletion is not None)
+    ]
     if job.needed is not None:
         return life.stage_of(job.needed, len(bound), len(running)) if job.needed else life.Stage.RUNNING
     of_all = life.stage_of(len(job.pending) + len(bound), len(bound), len(running))
-    if not _has_only_members(case):
+    if not _all_pending_pods_in_groups(case):
         return of_all
-    of_gangs = min(_stage_of_gang(case, group, bound, running) for group in job.groups)
-    return of_gangs if _is_gang(case) else min(of_gangs, of_all)
+    of_gangs = min(_life_stage_of_gang(case, group, bound, running) for group in job.groups)
+    return of_gangs if _is_sized_by_gang_minimum(case) else min(of_gangs, of_all)
 
 
-def _has_only_members(case: Case) -> bool:
+def _all_pending_pods_in_groups(case: Case) -> bool:
     return bool(case.job.groups) and all(pod.group is not None for pod in case.job.pending)
 
 
-def _is_gang(case: Case) -> bool:
-    """Whether the minimums of its groups say how many Pods are enough."""
+def _is_sized_by_gang_minimum(case: Case) -> bool:
+    """Return True if the minimums of the job's groups decide how many Pods are enough."""
     job = case.job
     has_minimums = all(group.min_count > 1 or not job.parts for group in job.groups)
-    return job.needed is None and has_minimums and _has_only_members(case)
+    return job.needed is None and has_minimums and _all_pending_pods_in_groups(case)
 
 
-def _stage_of_gang(case: Case, group: Group, bound: Sequence[Pod], running: Sequence[Pod]) -> life.Stage:
-    """Members that have succeeded count."""
+def _life_stage_of_gang(case: Case, group: Group, bound: Sequence[Pod], running: Sequence[Pod]) -> life.Stage:
+    """Return how far a gang has come. Members that have succeeded count."""
     tree = case.state.forest.tree(group)
     needs = fewest_pods(tree)
     done = [pod for pod in case.job.pods if pod.phase == "Succeeded"]
@@ -138,24 +140,26 @@ def _stage_of_gang(case: Case, group: Group, bound: Sequence[Pod], running: Sequ
     return life.stage_of(needs, *(needs - pods_lacking(tree, each.__getitem__) for each in sizes))
 
 
-def plainly_runs(case: Case) -> bool:
+def is_obviously_running(case: Case) -> bool:
     """Whether all its Pods run or have succeeded, and nothing hints at another one. It needs no check."""
     job, state = case.job, case.state
     if not job.pods or job.missing or may_miss_runs(case):
         return False
     for pod in job.pods:
-        if pod.phase != "Succeeded" and not (runs(case, pod) and pod.node in state.node_records):
+        if pod.phase != "Succeeded" and not (is_pod_running(case, pod) and pod.node in state.node_records):
             return False
     for part in job.parts:
         facts = part.facts
-        if case.said(part.uid) or (facts and (facts.suspended or facts.failed or facts.says(*_NOT_BEGUN))):
+        if case.kube_events_about(part.uid) or (
+            facts and (facts.suspended or facts.failed or facts.says(*_NOT_BEGUN))
+        ):
             return False
     sizes = Counter(pod.group for pod in job.pods)
     leaves = (leaf for root in job.groups for leaf in state.leaves_of(root.kind, root.key))
     return all(sizes[leaf] >= state.groups[leaf].min_count for leaf in leaves)
 
 
-def counts_of(case: Case) -> JobCounts:
+def job_pod_counts(case: Case) -> JobCounts:
     job = case.job
     ref = job.parts[0].ref if job.parts else case.ref
     return JobCounts(
@@ -165,6 +169,6 @@ def counts_of(case: Case) -> JobCounts:
         wanted=job.replicas,
         created=sum(not pod.terminal for pod in job.pods),
         bound=len(job.bound),
-        running=sum(runs(case, pod) for pod in job.bound),
+        running=sum(is_pod_running(case, pod) for pod in job.bound),
         failed=sum(pod.phase == "Failed" for pod in job.pods),
     )

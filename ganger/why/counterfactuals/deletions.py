@@ -16,11 +16,11 @@ from ganger.domain.state.objects import Pod
 from ganger.why.counterfactuals.search_context import SearchContext
 from ganger.why.counterfactuals.trials import Prover
 
-_MOST = 64
+_MAX_JOBS = 64
 """So many jobs of each sort are tried first."""
 
 
-class _Unit(msgspec.Struct, frozen=True, eq=False):
+class _RunningJob(msgspec.Struct, frozen=True, eq=False):
     """The Pods of one job, of which some are `running`. They have `claimed` devices or volumes that the
     waiting Pods may need. `end` is the sort key of a job to wait for."""
 
@@ -32,15 +32,15 @@ class _Unit(msgspec.Struct, frozen=True, eq=False):
     end: tuple[int, ...]
 
 
-class _Units:
-    """The units of running Pods, or with `only_ending` those that can end. Each is made when it is needed."""
+class _RunningJobs:
+    """The running jobs, or with `only_ending` those that can end. Each is built on first use."""
 
     def __init__(self, context: SearchContext, *, only_ending: bool = False) -> None:
         self._context, self._only_ending = context, only_ending
-        self._of_pod: dict[str, _Unit | None] = {}
+        self._of_pod: dict[str, _RunningJob | None] = {}
 
-    def of(self, pods: Iterable[Pod]) -> Iterator[_Unit]:
-        """The units of those of `pods` that may be deleted, each once."""
+    def jobs_of(self, pods: Iterable[Pod]) -> Iterator[_RunningJob]:
+        """Yield the jobs of those `pods` that may be deleted, each once."""
         seen: set[str] = set()
         for pod in pods:
             if pod.key not in self._of_pod and self._context.may_delete(pod):
@@ -49,13 +49,13 @@ class _Units:
                 seen.add(unit.subject)
                 yield unit
 
-    def wherever(self, matches: Callable[[Pod], object]) -> Iterator[_Unit]:
-        """The units with a Pod that `matches`: lower priorities first, and single Pods before groups."""
+    def jobs_matching(self, matches: Callable[[Pod], object]) -> Iterator[_RunningJob]:
+        """Yield the jobs with a Pod that `matches`: lower priorities first, single Pods before groups."""
         pods = (pod for on_node in self._context.pods_by_node.values() for pod in on_node if matches(pod))
-        return self.of(sorted(pods, key=lambda pod: (pod.spec.priority, pod.group is not None, pod.key)))
+        return self.jobs_of(sorted(pods, key=lambda pod: (pod.spec.priority, pod.group is not None, pod.key)))
 
     def _add_job_of(self, pod: Pod) -> None:
-        """The unit lacks the Pods that are being deleted already."""
+        """Cache the job of `pod`, without the Pods that are being deleted already."""
         context, job = self._context, self._context.job_of(pod)
         keys = dict.fromkeys(each.key for each in (pod, *job.pods) if each.key in context.state.pods)
         left = (each for each in map(context.state.pods.__getitem__, keys) if each.deletion is None)
@@ -65,81 +65,98 @@ class _Units:
         if running and not any(map(context.is_own, pods)) and (not self._only_ending or job.can_end()):
             priority = max(each.spec.priority for each in running)
             end = deadline_sort_key(context.state, pods) if self._only_ending else ()
-            unit = _Unit(job.subject, priority, pods, len(running), context.claims.held_by(running), end)
+            unit = _RunningJob(
+                job.subject, priority, pods, len(running), context.claims.are_used_by(running), end
+            )
         self._of_pod |= dict.fromkeys(keys, unit)
 
 
-def remove_others(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Delete other jobs, of which none could be spared; lower priorities and fewer Pods come first.
+def search_job_deletions(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+    """Yield a remedy that deletes a minimal set of other jobs; low priorities and few Pods first.
 
     If the claims of some are in the way, those come before all others.
     """
-    if (proved := _fewest_jobs(context, prover, *_candidates(context, prover, _Units(context)))) is not None:
+    if (
+        proved := _delete_fewest_remedy(
+            context, prover, *_candidate_jobs(context, prover, _RunningJobs(context))
+        )
+    ) is not None:
         yield proved
 
 
-def end_others(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """As `remove_others`, for the jobs that can end by themselves. All of them are tried, if need be."""
-    units = _Units(context, only_ending=True)
-    nearest, guess = _candidates(context, prover, units)
-    proved = _fewest_jobs(context, prover, nearest, guess)
+def search_ending_jobs(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+    """As `search_job_deletions`, for the jobs that can end by themselves.
+
+    All of them are tried, if need be.
+    """
+    units = _RunningJobs(context, only_ending=True)
+    nearest, guess = _candidate_jobs(context, prover, units)
+    proved = _delete_fewest_remedy(context, prover, nearest, guess)
     if proved is None:
-        pods = (pod for node in context.shortfall.nearest() for pod in context.pods_by_node.get(node, ()))
-        if len(every := _distinct([*nearest, *units.of(pods)])) > len(nearest):
-            proved = _fewest_jobs(context, prover, every, 0)
+        pods = (
+            pod for node in context.shortfall.nearest_nodes() for pod in context.pods_by_node.get(node, ())
+        )
+        if len(every := _distinct_jobs([*nearest, *units.jobs_of(pods)])) > len(nearest):
+            proved = _delete_fewest_remedy(context, prover, every, 0)
     if proved is not None:
         yield proved
 
 
-def _candidates(context: SearchContext, prover: Prover, units: _Units) -> tuple[list[_Unit], int]:
-    """Return the units that may be in the way, the likeliest first, and how many seem to be enough."""
-    for_room, guess = _for_room(context, units)
-    candidates = _distinct([*for_room, *islice(_against_rules(context, units), _MOST)])
-    if holders := _holders(context, units):
+def _candidate_jobs(
+    context: SearchContext, prover: Prover, units: _RunningJobs
+) -> tuple[list[_RunningJob], int]:
+    """Return the jobs that may be in the way, the likeliest first, and how many seem to be enough."""
+    for_room, guess = _jobs_freeing_room(context, units)
+    candidates = _distinct_jobs([*for_room, *islice(_conflicting_jobs(context, units), _MAX_JOBS)])
+    if users := _claim_users(context, units):
         rest = [unit for unit in candidates if not unit.claimed]
-        if not rest or not prover.starts_with(_remove(context, rest).edits):
-            return [*holders, *rest], 0
+        if not rest or not prover.starts_with(_delete_jobs_remedy(context, rest).edits):
+            return [*users, *rest], 0
     return candidates, guess
 
 
-def _fewest_jobs(context: SearchContext, prover: Prover, units: Sequence[_Unit], guess: int) -> Remedy | None:
-    return prover.fewest(
+def _delete_fewest_remedy(
+    context: SearchContext, prover: Prover, units: Sequence[_RunningJob], guess: int
+) -> Remedy | None:
+    return prover.find_fewest(
         units,
-        lambda chosen: _remove(context, sorted(chosen, key=_harm)),
+        lambda chosen: _delete_jobs_remedy(context, sorted(chosen, key=_deletion_cost)),
         guess=guess,
-        surely_needed=partial(_surely_needed, context),
+        surely_needed=partial(_jobs_that_must_go, context),
     )
 
 
-def _surely_needed(context: SearchContext, units: Sequence[_Unit]) -> set[_Unit]:
-    """Return the units that a count shows to be needed. It knows no preemption or terminating Pod."""
+def _jobs_that_must_go(context: SearchContext, units: Sequence[_RunningJob]) -> set[_RunningJob]:
+    """Return the jobs that a count shows must go; none if preemption or terminating Pods can matter."""
     state = context.state
     lowest = min((*state.bound_priorities, *state.group_priorities), default=context.entity.priority)
     on_nodes = (pod for pods in context.pods_by_node.values() for pod in pods)
     if lowest < context.entity.priority or any(pod.deletion for pod in on_nodes):
         return set()
-    is_needed = context.shortfall.surely_needed([unit.pods for unit in units])
+    is_needed = context.shortfall.jobs_that_must_end([unit.pods for unit in units])
     return {unit for unit, needed in zip(units, is_needed, strict=True) if needed}
 
 
-def _harm(unit: _Unit) -> tuple[tuple[int, ...], int, int, str]:
+def _deletion_cost(unit: _RunningJob) -> tuple[tuple[int, ...], int, int, str]:
     return unit.end, unit.priority, unit.running, unit.subject
 
 
-def _distinct(units: Iterable[_Unit]) -> list[_Unit]:
+def _distinct_jobs(units: Iterable[_RunningJob]) -> list[_RunningJob]:
     return list({unit.subject: unit for unit in units}.values())
 
 
-def _for_room(context: SearchContext, units: _Units) -> tuple[list[_Unit], int]:
-    """The units that use a lacking resource on the nodes that nearly fit, and how many seem to be enough.
+def _jobs_freeing_room(context: SearchContext, units: _RunningJobs) -> tuple[list[_RunningJob], int]:
+    """Return the jobs that use a lacking resource on nearly fitting nodes, and how many seem enough.
 
     First come those that make room for one more Pod on a node, node by node. The others of these nodes
     follow.
     """
     shortfall = context.shortfall
-    users = ((node, _users(context, units, node)) for node in shortfall.nearest())
-    near = list(islice(((node, found) for node, found in users if found), _MOST + shortfall.missing))
-    plans = [(node, found[:count]) for node, found in near if (count := _enough(context, found, 1, node))]
+    users = ((node, _resource_users_on(context, units, node)) for node in shortfall.nearest_nodes())
+    near = list(islice(((node, jobs) for node, jobs in users if jobs), _MAX_JOBS + shortfall.missing))
+    plans = [
+        (node, jobs[:count]) for node, jobs in near if (count := _count_jobs_needed(context, jobs, 1, node))
+    ]
     plans.sort(
         key=lambda plan: (
             not shortfall.is_preferred(plan[0]),
@@ -148,23 +165,25 @@ def _for_room(context: SearchContext, units: _Units) -> tuple[list[_Unit], int]:
             sum(unit.running for unit in plan[1]),
         )
     )
-    ordered = _distinct(unit for _, found in (*plans, *near) for unit in found)
-    enough = _enough(context, ordered, shortfall.missing)
-    return ordered[: max(_MOST, enough)], enough
+    ordered = _distinct_jobs(unit for _, jobs in (*plans, *near) for unit in jobs)
+    enough = _count_jobs_needed(context, ordered, shortfall.missing)
+    return ordered[: max(_MAX_JOBS, enough)], enough
 
 
-def _users(context: SearchContext, units: _Units, node: str) -> list[_Unit]:
-    lacking = context.shortfall.lacking_on(node)
+def _resource_users_on(context: SearchContext, units: _RunningJobs, node: str) -> list[_RunningJob]:
+    lacking = context.shortfall.lacking_resources(node)
     pods = (
         pod
         for pod in context.pods_by_node.get(node, ())
         if PODS in lacking or any(map(pod.spec.shape.requested, lacking))
     )
-    return sorted(units.of(pods), key=_harm)
+    return sorted(units.jobs_of(pods), key=_deletion_cost)
 
 
-def _enough(context: SearchContext, units: Sequence[_Unit], missing: int, node: str | None = None) -> int:
-    """How many of the first `units` make room for `missing` Pods, on `node` if given; 0 if all do not."""
+def _count_jobs_needed(
+    context: SearchContext, units: Sequence[_RunningJob], missing: int, node: str | None = None
+) -> int:
+    """Count the first `units` that make room for `missing` Pods, on `node` if given; 0 if all do not."""
     freed: dict[str, Counter[str]] = {}
     for count, unit in enumerate(units, 1):
         missing -= context.shortfall.add_freed(freed, (pod for pod in unit.pods if node in (None, pod.node)))
@@ -173,53 +192,57 @@ def _enough(context: SearchContext, units: Sequence[_Unit], missing: int, node: 
     return 0
 
 
-def _against_rules(context: SearchContext, units: _Units) -> Iterator[_Unit]:
-    """The units that can be in the way by a host port, an attached volume, anti-affinity or their spread."""
+def _conflicting_jobs(context: SearchContext, units: _RunningJobs) -> Iterator[_RunningJob]:
+    """Yield the jobs that can be in the way by a host port, a volume, anti-affinity or their spread."""
     ports, volumes = any(shape.host_ports for shape in context.shapes), context.claims.any_volumes
     counts_others = any(
-        _repels(pod) or any(each.hard for each in pod.spec.shape.spread) for pod in context.waiting
+        _has_anti_affinity(pod) or any(each.hard for each in pod.spec.shape.spread) for pod in context.waiting
     )
     if not (ports or volumes or counts_others or context.state.has_affinity_terms):
         return iter(())
-    return units.wherever(
+    return units.jobs_matching(
         lambda pod: (
             (ports and pod.spec.shape.host_ports)
             or (volumes and pod.spec.volumes)
             or counts_others
-            or _repels(pod)
+            or _has_anti_affinity(pod)
         )
     )
 
 
-def _repels(pod: Pod) -> bool:
+def _has_anti_affinity(pod: Pod) -> bool:
     return pod.spec.peer.terms is not None and bool(pod.spec.peer.terms.anti_affinity)
 
 
-def _holders(context: SearchContext, units: _Units) -> list[_Unit]:
-    """The units with devices or volumes that the waiting Pods may need."""
+def _claim_users(context: SearchContext, units: _RunningJobs) -> list[_RunningJob]:
+    """Return the jobs with devices or volumes that the waiting Pods may need."""
     if not (context.claims.any_devices or context.claims.any_volumes):
         return []
-    found = units.wherever(lambda pod: context.claims.held_by([pod]))
-    return sorted(found, key=lambda unit: (not _is_on_useful_node(context, unit), _harm(unit)))[:_MOST]
+    found = units.jobs_matching(lambda pod: context.claims.are_used_by([pod]))
+    return sorted(found, key=lambda unit: (not _is_on_useful_node(context, unit), _deletion_cost(unit)))[
+        :_MAX_JOBS
+    ]
 
 
-def _is_on_useful_node(context: SearchContext, unit: _Unit) -> bool:
+def _is_on_useful_node(context: SearchContext, unit: _RunningJob) -> bool:
     nodes = (pod.node for pod in unit.pods if pod.node is not None and pod.node in context.state.nodes)
     return any(map(context.claims.could_be_served_on, nodes))
 
 
-def _remove(context: SearchContext, units: Sequence[_Unit]) -> Remedy:
-    """A tree of groups goes with its Pods, unless another job has Pods in it."""
+def _delete_jobs_remedy(context: SearchContext, units: Sequence[_RunningJob]) -> Remedy:
+    """Return the remedy that deletes the jobs' Pods, and each tree of groups that no other job uses."""
     state, edits = context.state, list[Edit]()
     keys = {pod.key for unit in units for pod in unit.pods}
     edits += (DeleteObject("Pod", pod.key) for unit in units for pod in unit.pods)
     for root in dict.fromkeys(state.entity_name(pod) for unit in units for pod in unit.pods if pod.group):
         if all(pod.key in keys or pod.deletion for pod in state.bound_below(*root.split("/", 1))):
-            edits += (DeleteObject(group.kind, group.key) for group in reversed(context.groups_as(root)))
-    return deletion_of([Ref.of(unit.subject) for unit in units], edits)
+            edits += (
+                DeleteObject(group.kind, group.key) for group in reversed(context.groups_of_entity(root))
+            )
+    return deletion_remedy([Ref.of(unit.subject) for unit in units], edits)
 
 
-def deletion_of(others: Sequence[Ref], edits: Iterable[Edit]) -> Remedy:
+def deletion_remedy(others: Sequence[Ref], edits: Iterable[Edit]) -> Remedy:
     """The remedy to delete `others`: Pods, groups or jobs."""
     phrase = ("delete ", *few_of((ref,) for ref in others))
     return Remedy(

@@ -9,39 +9,50 @@ from ganger.domain.kube.wording import named, number_of, pods_named, so_many
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
 from ganger.domain.state.state import State
-from ganger.why.counterfactuals.search_context import SearchContext, of_pods, subject_of, together
+from ganger.why.counterfactuals.search_context import (
+    SearchContext,
+    combine_remedies,
+    subject_of,
+    with_target_pods,
+)
 from ganger.why.counterfactuals.trials import Prover
 
-_MOST = 256
-"""No more Pods than that are created."""
+_MAX_NEW_PODS = 256
 
 
-def releases(context: SearchContext) -> list[Remedy]:
-    """The changes that remove what keeps the entity out of the queue: each part alone, then all together."""
+def ungating_remedies(context: SearchContext) -> list[Remedy]:
+    """Return remedies for what gates the entity: each one alone, then all together."""
     parts = [
         part
-        for part in (_ungate(context), _create_above(context), _take_over(context), _create_missing(context))
+        for part in (
+            _remove_gates_remedy(context),
+            _create_group_remedy(context),
+            _same_scheduler_remedy(context),
+            _create_members_remedy(context),
+        )
         if part is not None
     ]
-    return [*parts, together(*parts)] if len(parts) > 1 else parts
+    return [*parts, combine_remedies(*parts)] if len(parts) > 1 else parts
 
 
-def _ungate(context: SearchContext) -> Remedy | None:
+def _remove_gates_remedy(context: SearchContext) -> Remedy | None:
     gated = [pod for pod in context.waiting if pod.spec.gates]
     if not gated:
         return None
     gates = list(dict.fromkeys(gate for pod in gated for gate in pod.spec.gates))
     which = number_of(len(gates), "gate", "gates")
     words = f"remove the scheduling {which} {named(gates)} from"
-    edits = tuple(ChangeObject("Pod", pod.key, _open) for pod in gated)
-    return of_pods(Remedy(kind="removeGates", phrase=(words,), edits=edits, before=", ".join(gates)), gated)
+    edits = tuple(ChangeObject("Pod", pod.key, _remove_gates) for pod in gated)
+    return with_target_pods(
+        Remedy(kind="removeGates", phrase=(words,), edits=edits, before=", ".join(gates)), gated
+    )
 
 
-def _open(pod: Manifest) -> None:
+def _remove_gates(pod: Manifest) -> None:
     pod["spec"].pop("schedulingGates", None)
 
 
-def _create_above(context: SearchContext) -> Remedy | None:
+def _create_group_remedy(context: SearchContext) -> Remedy | None:
     """Create the group that the Pods refer to, if it does not exist."""
     entity = context.entity
     lost = (
@@ -52,7 +63,7 @@ def _create_above(context: SearchContext) -> Remedy | None:
     )
     if entity.is_pod or not lost:
         return None
-    made = _group(context)
+    made = _missing_group_manifest(context)
     if made is None:
         return None
     return Remedy(
@@ -63,8 +74,8 @@ def _create_above(context: SearchContext) -> Remedy | None:
     )
 
 
-def _group(context: SearchContext) -> Manifest | None:
-    """A manifest for the missing group; None if its members do not say enough about it."""
+def _missing_group_manifest(context: SearchContext) -> Manifest | None:
+    """Build a manifest for the missing group; None if too little follows from its members."""
     namespace, _, name = context.entity.key.partition("/")
     first = context.waiting[0].spec
     spec: Manifest = {"schedulingPolicy": {"basic": {}}}
@@ -91,7 +102,7 @@ def _group(context: SearchContext) -> Manifest | None:
     }
 
 
-def _take_over(context: SearchContext) -> Remedy | None:
+def _same_scheduler_remedy(context: SearchContext) -> Remedy | None:
     """Recreate members of another scheduler for this one."""
     state = context.state
     foreign = [state.pods[key] for leaf in context.leaves for key in state.members_of(leaf).foreign]
@@ -99,66 +110,66 @@ def _take_over(context: SearchContext) -> Remedy | None:
         return None
     scheduler = context.waiting[0].spec.scheduler
 
-    def claim(pod: Manifest) -> None:
+    def set_scheduler(pod: Manifest) -> None:
         pod["spec"]["schedulerName"] = scheduler
 
     return Remedy(
         kind="agree",
         phrase=(f"recreate {pods_named(foreign)} with schedulerName {scheduler}",),
-        edits=(context.recreated_pods(foreign, claim),),
+        edits=(context.recreate_pods_edit(foreign, set_scheduler),),
         subjects=tuple(pod.subject for pod in foreign),
     )
 
 
-def fill_up(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Create as many new Pods as groups lack. Pods that are being deleted do not count."""
-    made = [manifest for group in context.groups for manifest in _short(context, group)]
-    if 0 < len(made) <= _MOST:
-        proved = prover.prove(_create(made))
+def search_missing_pods(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+    """Yield a remedy that creates the Pods that groups lack. Terminating Pods do not count."""
+    made = [manifest for group in context.groups for manifest in _replacement_pods(context, group)]
+    if 0 < len(made) <= _MAX_NEW_PODS:
+        proved = prover.prove(_creation_remedy(made))
         if proved is not None:
             yield proved
 
 
-def _short(context: SearchContext, group: Group) -> Iterator[Manifest]:
+def _replacement_pods(context: SearchContext, group: Group) -> Iterator[Manifest]:
     """New members of a PodGroup that has too few."""
     if group.kind != POD_GROUP:
         return
     members = context.state.members_of(group.key)
     tried = sum(context.state.pods[key].deletion is None for key in members.pending)
-    yield from _members(context, group, group.name, group.min_count - len(members.bound) - tried)
+    yield from _new_member_manifests(context, group, group.name, group.min_count - len(members.bound) - tried)
 
 
-def _create_missing(context: SearchContext) -> Remedy | None:
+def _create_members_remedy(context: SearchContext) -> Remedy | None:
     """Create the Pods that groups lack for their minimum, like an existing one. Missing groups are created
     like the first of their siblings."""
-    made = [manifest for group in context.groups for manifest in _lacking(context, group)]
-    return _create(made) if 0 < len(made) <= _MOST else None
+    made = [manifest for group in context.groups for manifest in _missing_manifests(context, group)]
+    return _creation_remedy(made) if 0 < len(made) <= _MAX_NEW_PODS else None
 
 
-def _create(made: Sequence[Manifest]) -> Remedy:
+def _creation_remedy(manifests: Sequence[Manifest]) -> Remedy:
     """The change that creates Pods, and groups for some of them."""
-    pods = [manifest for manifest in made if manifest["kind"] == "Pod"]
-    groups = [manifest for manifest in made if manifest["kind"] != "Pod"]
+    pods = [manifest for manifest in manifests if manifest["kind"] == "Pod"]
+    groups = [manifest for manifest in manifests if manifest["kind"] != "Pod"]
     what = [so_many(len(each), f"more {kind}") for each, kind in ((groups, POD_GROUP), (pods, "Pod")) if each]
-    whose = list(dict.fromkeys(_whose(manifest) for manifest in pods))
+    whose = list(dict.fromkeys(_describe_group_of(manifest) for manifest in pods))
     return Remedy(
         kind="create",
         phrase=(f"create {' with '.join(what)} for {named(whose)}",),
-        edits=tuple(map(PutObject, made)),
-        subjects=tuple(map(subject_of, made)),
+        edits=tuple(map(PutObject, manifests)),
+        subjects=tuple(map(subject_of, manifests)),
         before="0",
         after=str(len(pods)),
     )
 
 
-def _whose(pod: Manifest) -> str:
+def _describe_group_of(pod: Manifest) -> str:
     return f"{POD_GROUP} {pod['metadata']['namespace']}/{pod['spec']['schedulingGroup']['podGroupName']}"
 
 
-def _lacking(context: SearchContext, group: Group) -> Iterator[Manifest]:
+def _missing_manifests(context: SearchContext, group: Group) -> Iterator[Manifest]:
     state = context.state
     if group.kind == POD_GROUP:
-        yield from _members(
+        yield from _new_member_manifests(
             context, group, group.name, group.min_count - state.members_of(group.key).created_count
         )
         return
@@ -168,12 +179,14 @@ def _lacking(context: SearchContext, group: Group) -> Iterator[Manifest]:
     if not leaves or lacking <= 0:
         return
     model = leaves[0]
-    for name in _names(state, model, lacking):
+    for name in _unused_group_names(state, model, lacking):
         yield context.copy_of(POD_GROUP, model.key, name)
-        yield from _members(context, model, name, model.min_count)
+        yield from _new_member_manifests(context, model, name, model.min_count)
 
 
-def _members(context: SearchContext, model: Group, group: str, number: int) -> Iterator[Manifest]:
+def _new_member_manifests(
+    context: SearchContext, model: Group, group: str, number: int
+) -> Iterator[Manifest]:
     """`number` Pods for the PodGroup `group`, like the first one of `model`."""
     members = context.state.members_of(model.key)
     like = next(iter((*members.pending, *members.bound)), None)
@@ -187,7 +200,7 @@ def _members(context: SearchContext, model: Group, group: str, number: int) -> I
         yield made
 
 
-def _names(state: State, model: Group, number: int) -> list[str]:
+def _unused_group_names(state: State, model: Group, number: int) -> list[str]:
     """Names for `number` new PodGroups, based on that of `model`."""
     names = (f"{model.name}-{n}" for n in count(1))
     free = (name for name in names if f"{model.namespace}/{name}" not in state.groups)

@@ -8,7 +8,7 @@ from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import unread_device_kinds
 
 
-class Goal(NamedTuple):
+class StartGoal(NamedTuple):
     """The object that waits, and how many of its Pods are on nodes already.
 
     `devices_were_read` is set in an observed cluster in which the devices of all its Pods can be judged.
@@ -19,7 +19,7 @@ class Goal(NamedTuple):
     bound: int
     devices_were_read: bool
 
-    def reached(self, state: State) -> bool:
+    def is_reached(self, state: State) -> bool:
         """Whether the Pod is bound, or the group has its minimum and more bound Pods than before.
 
         A Pod which has a node but waits for a volume or a device does not count. Neither does a Pod which
@@ -37,27 +37,27 @@ class Goal(NamedTuple):
         return (
             group is not None
             and _bound_count(state, group) > self.bound
-            and _runs(state, state.forest.tree(group))
+            and _tree_has_minimum(state, state.forest.tree(group))
         )
 
 
-def _runs(state: State, tree: Tree) -> bool:
-    """A leader is bound only with room for its followers, which no copy of the cluster makes."""
+def _tree_has_minimum(state: State, tree: Tree) -> bool:
+    """Return True if the tree has its minimum bound. Expected followers count: no fork creates them."""
     if tree.group.kind == POD_GROUP:
         lacks = state.gpu.vacancies.get(tree.group.subject)
         followers = 0 if lacks is None else sum(each.node is None for each in lacks.expected)
         return _bound_count(state, tree.group) + followers >= tree.group.min_count
-    return sum(_runs(state, child) for child in tree.children) >= tree.group.min_count
+    return sum(_tree_has_minimum(state, child) for child in tree.children) >= tree.group.min_count
 
 
 def _bound_count(state: State, group: Group) -> int:
     return sum(pod.bound_to is not None for pod in state.bound_below(group.kind, group.key))
 
 
-def goal_for(state: State, kind: str, key: str) -> Goal:
+def goal_for(state: State, kind: str, key: str) -> StartGoal:
     """The goal that the object, which waits in `state`, starts."""
     bound = 0 if kind == "Pod" else len(state.bound_below(kind, key))
-    return Goal(kind, key, bound, state.observed is not None and _are_devices_read(state, kind, key))
+    return StartGoal(kind, key, bound, state.observed is not None and _are_devices_read(state, kind, key))
 
 
 def _are_devices_read(state: State, kind: str, key: str) -> bool:

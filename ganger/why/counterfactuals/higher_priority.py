@@ -11,11 +11,11 @@ from ganger.domain.findings.edits import Manifest, PutObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.state.objects import PREEMPT_LOWER
 from ganger.why.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
-from ganger.why.counterfactuals.search_context import SearchContext, of_pods, unchanged
+from ganger.why.counterfactuals.search_context import SearchContext, unchanged, with_target_pods
 from ganger.why.counterfactuals.trials import Prover
 
 
-class _Class(NamedTuple):
+class _PriorityClass(NamedTuple):
     """A PriorityClass; one that is not `known` must be created first."""
 
     value: int
@@ -23,74 +23,75 @@ class _Class(NamedTuple):
     known: bool
 
 
-def raise_priority(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+def search_higher_priority(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """The lowest PriorityClass that is enough, if possible an existing one.
 
     Before that, the same priority with preemption allowed is tried. None if the object would also start when
     recreated without a change, or with one class for all its parts: then its priority is not the reason.
     """
-    if context.all_recreated(unchanged) is None:
+    if context.recreate_all_edit(unchanged) is None:
         return
-    same = _Class(context.entity.priority, _name(context, context.entity.priority + 1), known=False)
-    level = prover.prove(_raise(context, [same], 1))
+    same = _PriorityClass(
+        context.entity.priority, _unused_class_name(context, context.entity.priority + 1), known=False
+    )
+    level = prover.prove(_priority_remedy(context, [same], 1))
     if level is not None:
         if _never_preempts(context):
             yield level
         return
-    for classes in (_existing(context), _new(context)):
-        found = prover.least(len(classes), partial(_raise, context, classes))
+    for classes in (_existing_higher_classes(context), _new_higher_classes(context)):
+        found = prover.find_smallest(len(classes), partial(_priority_remedy, context, classes))
         if found is not None:
             yield found[1]
             return
 
 
 def _never_preempts(context: SearchContext) -> bool:
-    """Whether the waiting object may not preempt other Pods."""
     root = context.groups[0] if context.groups else None
     own = context.waiting[0].spec.preemption_policy if root is None else root.preemption_policy
     return own != PREEMPT_LOWER
 
 
-def _existing(context: SearchContext) -> list[_Class]:
+def _existing_higher_classes(context: SearchContext) -> list[_PriorityClass]:
     return sorted(
-        _Class(facts.value, name, known=True)
+        _PriorityClass(facts.value, name, known=True)
         for name, facts in context.state.priority_classes.items()
         if context.entity.priority < facts.value <= HIGHEST_USER_PRIORITY
         and facts.preemption_policy == PREEMPT_LOWER
     )
 
 
-def _new(context: SearchContext) -> list[_Class]:
+def _new_higher_classes(context: SearchContext) -> list[_PriorityClass]:
     """Classes just above the priorities of those running Pods that would not be preempted now."""
     values = {priority + 1 for priority in context.state.bound_priorities}
     values |= {priority + 1 for priority in context.state.group_priorities}
     taken = {facts.value for facts in context.state.priority_classes.values()}
     wanted = (value for value in values - taken if context.entity.priority < value <= HIGHEST_USER_PRIORITY)
-    return sorted(_Class(value, _name(context, value), known=False) for value in wanted)
+    return sorted(_PriorityClass(value, _unused_class_name(context, value), known=False) for value in wanted)
 
 
-def _name(context: SearchContext, value: int) -> str:
+def _unused_class_name(context: SearchContext, value: int) -> str:
     name = f"above-{value - 1}" if value > 0 else f"below-{1 - value}"
     while name in context.state.priority_classes:
         name += "-1"
     return name
 
 
-def _raise(context: SearchContext, classes: Sequence[_Class], rank: int) -> Remedy:
+def _priority_remedy(context: SearchContext, classes: Sequence[_PriorityClass], rank: int) -> Remedy:
     chosen = classes[rank - 1]
 
-    def lift(manifest: Manifest) -> None:
+    def set_class(manifest: Manifest) -> None:
         spec = manifest["spec"]
         spec["priorityClassName"] = chosen.name
         spec.pop("priority", None)
         spec.pop("preemptionPolicy", None)
 
-    recreated = context.all_recreated(lift)
+    recreated = context.recreate_all_edit(set_class)
     assert recreated is not None, "looked at before"
-    made = () if chosen.known else (_class(chosen),)
+    made = () if chosen.known else (_create_class_edit(chosen),)
     known = f"PriorityClass {chosen.name}" if chosen.known else ""
     example, source = known or str(chosen.value), known or "a new PriorityClass"
-    words = higher_priority_words(example)
+    words = higher_priority_text(example)
     if chosen.value == context.entity.priority:
         words = f"set preemptionPolicy {PREEMPT_LOWER} (from {source}) in"
     remedy = Remedy(
@@ -102,17 +103,17 @@ def _raise(context: SearchContext, classes: Sequence[_Class], rank: int) -> Reme
         after=str(chosen.value),
     )
     if context.entity.is_pod:
-        return of_pods(remedy, context.waiting)
+        return with_target_pods(remedy, context.waiting)
     whole = f" {title(context.entity.name)} and all its members, and create them again"
     return replace(remedy, phrase=(words, whole), pods=tuple(pod.key for pod in context.waiting))
 
 
-def higher_priority_words(example: str) -> str:
-    """How the remedy begins. The names of the Pods or of their template follow."""
+def higher_priority_text(example: str) -> str:
+    """Return the start of the remedy's text. The names of the Pods or of their template follow."""
     return f"set a higher priority, such as {example}, in"
 
 
-def _class(chosen: _Class) -> PutObject:
+def _create_class_edit(chosen: _PriorityClass) -> PutObject:
     return PutObject(
         {
             "apiVersion": "scheduling.k8s.io/v1",

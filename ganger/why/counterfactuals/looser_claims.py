@@ -25,9 +25,9 @@ from ganger.why.counterfactuals.cordons import add_toleration
 from ganger.why.counterfactuals.search_context import SearchContext, unchanged
 from ganger.why.counterfactuals.trials import Prover
 
-_MOST_SPECS = 4
-_MOST_RULES = 8
-_MOST_TAINTS = 3
+_MAX_SPECS = 4
+_MAX_RULES = 8
+_MAX_TAINTS = 3
 
 
 class _EqualClaims(NamedTuple):
@@ -42,7 +42,7 @@ class _EqualClaims(NamedTuple):
     def requests(self) -> list[DeviceRequest]:
         return [request for alternatives in self.spec.requests for request in alternatives]
 
-    def changed(self, kind: str, how: str, rewrite: Rewrite) -> Remedy:
+    def recreate_remedy(self, kind: str, how: str, rewrite: Rewrite) -> Remedy:
         return Remedy(
             kind=kind,
             phrase=(f"recreate {named(map(' '.join, self.objects))} {how}{self.users_text}",),
@@ -51,21 +51,23 @@ class _EqualClaims(NamedTuple):
         )
 
 
-def fewer_devices(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """The largest smaller count that is enough, for one request."""
+def search_fewer_devices(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+    """Yield a remedy that lowers the device count of one request by as little as is enough."""
     for claims in _waiting_claims(context):
-        for request in claims.requests[:_MOST_RULES]:
+        for request in claims.requests[:_MAX_RULES]:
             count = request.count or 1
-            found = prover.least(count - 1, partial(_lower_count, claims, request.name, count))
+            found = prover.find_smallest(count - 1, partial(_lower_count_remedy, claims, request.name, count))
             if found is not None and not prover.starts_with(claims.users):
                 yield found[1]
                 return
 
 
-def loosen_claims(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """The first that is enough: one more toleration, one selector less, or no constraints."""
+def search_looser_claims(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+    """Yield the first remedy that works: one more toleration, one selector less, or no constraints."""
     for claims in _waiting_claims(context):
-        for candidate in islice(_looser(claims, _taints(context.state.devices)), _MOST_RULES):
+        for candidate in islice(
+            _looser_claim_remedies(claims, _tolerable_device_taints(context.state.devices)), _MAX_RULES
+        ):
             proved = prover.prove(candidate)
             if proved is not None and not prover.starts_with(claims.users):
                 yield proved
@@ -83,44 +85,54 @@ def _waiting_claims(context: SearchContext) -> Iterator[_EqualClaims]:
                 by_spec.setdefault(devices.templates[key], []).append((RESOURCE_CLAIM_TEMPLATE.name, key))
             elif entry.claim and key in devices.claims and devices.claims[key].allocation is None:
                 by_spec.setdefault(devices.claims[key].spec, []).append((RESOURCE_CLAIM.name, key))
-    for spec, found in islice(by_spec.items(), _MOST_SPECS):
+    for spec, found in islice(by_spec.items(), _MAX_SPECS):
         objects = tuple(dict.fromkeys(found))
-        yield _EqualClaims(spec, objects, *_users(context, objects))
+        yield _EqualClaims(spec, objects, *_recreate_template_users(context, objects))
 
 
-def _users(context: SearchContext, objects: tuple[tuple[str, str], ...]) -> tuple[tuple[Edit, ...], str]:
-    """Only a new Pod or PodGroup gets a claim from a new template."""
+def _recreate_template_users(
+    context: SearchContext, objects: tuple[tuple[str, str], ...]
+) -> tuple[tuple[Edit, ...], str]:
+    """Return edits and text that recreate the templates' users: only new ones get a new claim."""
     templates = {key.partition("/")[2] for kind, key in objects if kind == RESOURCE_CLAIM_TEMPLATE.name}
     of_group = any(entry.template in templates for group in context.groups for entry in group.entries)
-    if of_group and (recreated := context.all_recreated(unchanged)) is not None:
+    if of_group and (recreated := context.recreate_all_edit(unchanged)) is not None:
         return (
             recreated,
         ), f", then recreate {context.entity.kind} {context.entity.key} with all its members"
     if pods := [pod for pod in context.waiting if any(one.template in templates for one in pod.spec.entries)]:
-        return (context.recreated_pods(pods, unchanged),), f", then recreate {pods_named(pods)}"
+        return (context.recreate_pods_edit(pods, unchanged),), f", then recreate {pods_named(pods)}"
     return (), ""
 
 
-def _lower_count(claims: _EqualClaims, request: str, count: int, by: int) -> Remedy:
+def _lower_count_remedy(claims: _EqualClaims, request: str, count: int, by: int) -> Remedy:
     how = f"with {so_many(count - by, 'device')} instead of {count} in request {request}"
-    return claims.changed("lowerRequest", how, _in_request(request, lambda one: one.update(count=count - by)))
+    return claims.recreate_remedy(
+        "lowerRequest", how, _request_rewrite(request, lambda one: one.update(count=count - by))
+    )
 
 
-def _looser(claims: _EqualClaims, taints: list[Taint]) -> Iterator[Remedy]:
+def _looser_claim_remedies(claims: _EqualClaims, taints: list[Taint]) -> Iterator[Remedy]:
     for request in claims.requests:
-        for taint in [one for one in taints if not tolerated(one, request.tolerations)][:_MOST_TAINTS]:
+        for taint in [one for one in taints if not tolerated(one, request.tolerations)][:_MAX_TAINTS]:
             how = f"with a toleration of the taint {written(taint)} in request {request.name}"
-            yield claims.changed("tolerate", how, _in_request(request.name, partial(add_toleration, taint)))
+            yield claims.recreate_remedy(
+                "tolerate", how, _request_rewrite(request.name, partial(add_toleration, taint))
+            )
         for text in request.selectors:
             how = f"without the selector `{' '.join(text.split())}` in request {request.name}"
-            yield claims.changed("dropConstraint", how, _in_request(request.name, partial(_unselect, text)))
+            yield claims.recreate_remedy(
+                "dropConstraint", how, _request_rewrite(request.name, partial(_remove_selector, text))
+            )
     if claims.spec.constraints:
         how = f"without constraints on {named(one.attribute for one in claims.spec.constraints)}"
-        yield claims.changed("dropConstraint", how, lambda claim: _devices(claim).pop("constraints", None))
+        yield claims.recreate_remedy(
+            "dropConstraint", how, lambda claim: _devices_spec(claim).pop("constraints", None)
+        )
 
 
-def _taints(objects: DeviceObjects) -> list[Taint]:
-    """The taints of drivers and of rules which keep requests off devices, and report no fault."""
+def _tolerable_device_taints(objects: DeviceObjects) -> list[Taint]:
+    """Return the taints of drivers and of rules that repel requests, and report no fault."""
     devices = (device for one in objects.pools.slices.values() for device in one.devices)
     taints = {taint_of(taint) for device in devices for taint in device.get("taints") or ()}
     taints.update(rule.taint for rule in objects.taint_rules.values())
@@ -128,40 +140,42 @@ def _taints(objects: DeviceObjects) -> list[Taint]:
     return sorted(filter(may_be_tolerated, repelling), key=written)
 
 
-def _unselect(text: str, request: Manifest) -> None:
+def _remove_selector(text: str, request: Manifest) -> None:
     request["selectors"] = [one for one in request.get("selectors") or () if one["cel"]["expression"] != text]
 
 
-def _in_request(name: str, change: Rewrite) -> Rewrite:
+def _request_rewrite(name: str, change: Rewrite) -> Rewrite:
     """The rewrite of a claim or a template which makes `change` in one request or alternative."""
     parent, _, alternative = name.partition("/")
 
     def rewrite(claim: Manifest) -> None:
-        request = _by_name(_devices(claim)["requests"])[parent]
-        change(_by_name(request["firstAvailable"])[alternative] if alternative else request["exactly"])
+        request = _requests_by_name(_devices_spec(claim)["requests"])[parent]
+        change(
+            _requests_by_name(request["firstAvailable"])[alternative] if alternative else request["exactly"]
+        )
 
     return rewrite
 
 
-def _by_name(requests: list[Manifest]) -> dict[str, Manifest]:
+def _requests_by_name(requests: list[Manifest]) -> dict[str, Manifest]:
     return {request["name"]: request for request in requests}
 
 
-def _devices(claim: Manifest) -> Manifest:
+def _devices_spec(claim: Manifest) -> Manifest:
     spec = claim["spec"] if claim["kind"] == RESOURCE_CLAIM.name else claim["spec"]["spec"]
     devices: Manifest = spec["devices"]
     return devices
 
 
-def untaint_devices(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Delete as few rules as are enough."""
+def search_taint_rule_deletions(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+    """Yield a remedy that deletes as few DeviceTaintRules as are enough."""
     rules = sorted(context.state.devices.taint_rules) if context.claims.any_devices else []
-    proved = prover.fewest(rules, lambda names: _delete_rules(context, names))
+    proved = prover.find_fewest(rules, lambda names: _delete_rules_remedy(context, names))
     if proved is not None:
         yield proved
 
 
-def _delete_rules(context: SearchContext, names: Sequence[str]) -> Remedy:
+def _delete_rules_remedy(context: SearchContext, names: Sequence[str]) -> Remedy:
     rules = context.state.devices.taint_rules
     first = "repair the devices, then " if any(reports_fault(rules[name].taint) for name in names) else ""
     return Remedy(

@@ -1,4 +1,4 @@
-"""Recreate Pods and groups without a rule that keeps them off nodes, or with a corrected selector."""
+"""Recreate Pods and groups without a rule that excludes nodes, or with a corrected selector."""
 
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
 from functools import partial
@@ -13,7 +13,7 @@ from ganger.domain.kube.node_selectors import Requirement, equality, selector_te
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.state.objects import Group
-from ganger.why.counterfactuals.search_context import SearchContext, of_pods, unchanged
+from ganger.why.counterfactuals.search_context import SearchContext, unchanged, with_target_pods
 from ganger.why.counterfactuals.trials import Prover
 
 
@@ -25,24 +25,24 @@ class _Rule(NamedTuple):
     drop: Callable[[Manifest], object]
 
 
-def loosen(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """The first rule without which the object starts: rules of groups come first, then those of Pods."""
-    for candidate, as_it_was in (*_without_constraints(context), *_without_rules(context)):
+def search_dropped_rule(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+    """Yield a remedy that drops the first rule without which the object starts; group rules first."""
+    for candidate, as_it_was in (*_drop_topology_remedies(context), *_drop_pod_rule_remedies(context)):
         proved = prover.prove(candidate)
         if proved is not None and not prover.starts_with(as_it_was):
             yield proved
             return
 
 
-def _without_constraints(context: SearchContext) -> Iterator[tuple[Remedy, tuple[Edit, ...]]]:
+def _drop_topology_remedies(context: SearchContext) -> Iterator[tuple[Remedy, tuple[Edit, ...]]]:
     """Changes, each with the edits that recreate the same objects without a change."""
     for group in context.groups:
         if group.topology_key is not None:
-            recreated = context.all_recreated(partial(_unconstrain, group))
-            as_it_was = context.all_recreated(unchanged)
+            recreated = context.recreate_all_edit(partial(_drop_group_constraints, group))
+            as_it_was = context.recreate_all_edit(unchanged)
             if recreated is not None and as_it_was is not None:
                 is_made = group.foreign and bool(context.state.schedules)  # there may be no such object
-                what = "its job" if is_made else f"{group.kind} {group.key}{_and_all(context)}"
+                what = "its job" if is_made else f"{group.kind} {group.key}{_members_clause(context)}"
                 if group.foreign and not is_made and len(context.groups) > 1:
                     root = context.groups[0]
                     part = "" if group is root else f"subgroup {group.name.removeprefix(f'{root.name}.')} of "
@@ -57,27 +57,27 @@ def _without_constraints(context: SearchContext) -> Iterator[tuple[Remedy, tuple
                 yield candidate, (as_it_was,)
 
 
-def _and_all(context: SearchContext) -> str:
+def _members_clause(context: SearchContext) -> str:
     return " and its Pods" if len(context.groups) == 1 else " and its whole tree"
 
 
-def _unconstrain(group: Group, manifest: Manifest) -> None:
+def _drop_group_constraints(group: Group, manifest: Manifest) -> None:
     if manifest["kind"] == group.kind and manifest["metadata"]["name"] == group.name:
         manifest["spec"].pop("schedulingConstraints", None)
 
 
-def _without_rules(context: SearchContext) -> Iterator[tuple[Remedy, tuple[Edit, ...]]]:
-    for rule in (_own_selector(context.imposed), *_RULES):
+def _drop_pod_rule_remedies(context: SearchContext) -> Iterator[tuple[Remedy, tuple[Edit, ...]]]:
+    for rule in (_node_selector_rule(context.imposed), *_RULES):
         pods = [pod for pod in context.waiting if rule.has(pod.spec.shape)]
         if pods:
-            words, edits = f"remove the {rule.name} from", (context.recreated_pods(pods, rule.drop),)
-            candidate = of_pods(
+            words, edits = f"remove the {rule.name} from", (context.recreate_pods_edit(pods, rule.drop),)
+            candidate = with_target_pods(
                 Remedy(kind="dropConstraint", phrase=(words,), edits=edits, before=rule.name), pods
             )
-            yield candidate, (context.recreated_pods(pods, unchanged),)
+            yield candidate, (context.recreate_pods_edit(pods, unchanged),)
 
 
-def _own_selector(imposed: Collection[tuple[str, str]]) -> _Rule:
+def _node_selector_rule(imposed: Collection[tuple[str, str]]) -> _Rule:
     """The nodeSelector without the entries that are `imposed`: a queue would add these again."""
 
     def drop(pod: Manifest) -> None:
@@ -88,7 +88,7 @@ def _own_selector(imposed: Collection[tuple[str, str]]) -> _Rule:
     return _Rule("nodeSelector", lambda shape: any(each not in imposed for each in shape.node_selector), drop)
 
 
-def _drop_required(kind: str) -> Callable[[Manifest], object]:
+def _required_affinity_dropper(kind: str) -> Callable[[Manifest], object]:
     return lambda pod: ((pod["spec"].get("affinity") or {}).get(kind) or {}).pop(REQUIRED, None)
 
 
@@ -108,27 +108,40 @@ def _drop_host_ports(pod: Manifest) -> None:
             port.pop("hostPort", None)
 
 
-def _has_terms(field: str) -> Callable[[PodShape], bool]:
+def _has_terms_predicate(field: str) -> Callable[[PodShape], bool]:
     return lambda shape: bool(
         shape.peer is not None and shape.peer.terms is not None and getattr(shape.peer.terms, field)
     )
 
 
 _RULES = (
-    _Rule("required node affinity", lambda shape: shape.required is not None, _drop_required("nodeAffinity")),
+    _Rule(
+        "required node affinity",
+        lambda shape: shape.required is not None,
+        _required_affinity_dropper("nodeAffinity"),
+    ),
     _Rule(
         "topology spread constraints that say DoNotSchedule",
         lambda shape: any(constraint.hard for constraint in shape.spread),
         _drop_hard_spread,
     ),
-    _Rule("required pod affinity", _has_terms("affinity"), _drop_required("podAffinity")),
-    _Rule("required pod anti-affinity", _has_terms("anti_affinity"), _drop_required("podAntiAffinity")),
+    _Rule(
+        "required pod affinity", _has_terms_predicate("affinity"), _required_affinity_dropper("podAffinity")
+    ),
+    _Rule(
+        "required pod anti-affinity",
+        _has_terms_predicate("anti_affinity"),
+        _required_affinity_dropper("podAntiAffinity"),
+    ),
     _Rule("host ports", lambda shape: bool(shape.host_ports), _drop_host_ports),
 )
 
 
-def correct_selector(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """A requirement is only removed if others remain. `loosen` removes a whole selector."""
+def search_selector_fix(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+    """Yield a remedy that corrects or removes the label requirements that no node meets.
+
+    A requirement is only removed if others remain. `search_dropped_rule` removes a whole selector.
+    """
     nodes = context.state.nodes
     changes: dict[Requirement, Requirement | None] = {}
     shapes = set()
@@ -147,22 +160,22 @@ def correct_selector(context: SearchContext, prover: Prover) -> Iterator[Remedy]
     if any(changes.values()):
         remedy = Remedy(kind="correctValue", phrase=(f"replace {old} with {new} in",), before=old, after=new)
     pods = [pod for pod in context.waiting if pod.spec.shape in shapes]
-    edits = (context.recreated_pods(pods, partial(_rewrite, changes)),)
-    if (proved := prover.prove(of_pods(replace(remedy, edits=edits), pods))) is not None:
+    edits = (context.recreate_pods_edit(pods, partial(_replace_requirements, changes)),)
+    if (proved := prover.prove(with_target_pods(replace(remedy, edits=edits), pods))) is not None:
         yield proved
 
 
-def _rewrite(changes: Mapping[Requirement, Requirement | None], pod: Manifest) -> None:
-    def changed(asked: Iterable[Requirement]) -> list[Requirement]:
+def _replace_requirements(changes: Mapping[Requirement, Requirement | None], pod: Manifest) -> None:
+    def apply_changes(asked: Iterable[Requirement]) -> list[Requirement]:
         return [new for old in asked if (new := changes.get(old, old)) is not None]
 
     spec = pod["spec"]
     if selector := spec.get("nodeSelector"):
-        kept = changed(equality(key, value) for key, value in selector.items())
+        kept = apply_changes(equality(key, value) for key, value in selector.items())
         spec["nodeSelector"] = {one.key: one.values[0] for one in kept}
     affinity = (spec.get("affinity") or {}).get("nodeAffinity") or {}
     for term in (affinity.get(REQUIRED) or {}).get("nodeSelectorTerms") or ():
-        was, kept = term_of(term).labels, changed(term_of(term).labels)
+        was, kept = term_of(term).labels, apply_changes(term_of(term).labels)
         term["matchExpressions"] = [
             {"key": one.key, "operator": one.operator, "values": [*one.values]} for one in kept
         ]

@@ -10,34 +10,36 @@ from ganger.why.counterfactuals.search_context import SearchContext
 from ganger.why.counterfactuals.trials import Prover
 
 _FIELDS = {POD_GROUP: "minCount", "CompositePodGroup": "minGroupCount"}
-_MOST_GROUPS = 8
+_MAX_GROUPS = 8
 
 
-def lower_minimum(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+def search_lower_minimum(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """The highest lower minimum that is enough. Of several groups, the lowest ones in the tree are tried
     first. In the alpha versions of 1.35 and 1.36, minCount cannot change."""
-    if len(context.to_place) > len(context.waiting):
+    if len(context.pods_to_place) > len(context.waiting):
         return  # the leader would start without room for its followers
     leaves_first = sorted(context.groups, key=lambda group: group.kind != POD_GROUP)
     gangs = [group for group in leaves_first if group.min_count > 1 and group.alpha is None]
-    for group in gangs[:_MOST_GROUPS]:
-        if _edit(context, group, 1) is None:
+    for group in gangs[:_MAX_GROUPS]:
+        if _set_minimum_edit(context, group, 1) is None:
             continue
         guess = context.shortfall.missing if len(context.groups) == 1 else 0
-        found = prover.least(group.min_count - 1, partial(_lower, context, group), guess=guess)
+        found = prover.find_smallest(
+            group.min_count - 1, partial(_lower_minimum_remedy, context, group), guess=guess
+        )
         if found is not None:
             yield found[1]
             return
 
 
-def _lower(context: SearchContext, group: Group, by: int) -> Remedy:
+def _lower_minimum_remedy(context: SearchContext, group: Group, by: int) -> Remedy:
     minimum = group.min_count - by
     field = _FIELDS[group.kind]
     alone = len(context.groups) == 1
     what = f"lower {field}" if alone else f"lower {field} of {group.kind} {group.key}"
     if group.kind != POD_GROUP:
         what = f"recreate the tree of {context.entity.kind} {context.entity.key} with {field} of {group.name}"
-    edit = _edit(context, group, minimum)
+    edit = _set_minimum_edit(context, group, minimum)
     assert edit is not None, "whether it can be recreated does not depend on the minimum"
     return Remedy(
         kind="lowerMinimum",
@@ -49,11 +51,11 @@ def _lower(context: SearchContext, group: Group, by: int) -> Remedy:
     )
 
 
-def _edit(context: SearchContext, group: Group, minimum: int) -> Edit | None:
-    def lower(manifest: Manifest) -> None:
+def _set_minimum_edit(context: SearchContext, group: Group, minimum: int) -> Edit | None:
+    def set_minimum(manifest: Manifest) -> None:
         if manifest["kind"] == group.kind and manifest["metadata"]["name"] == group.name:
             manifest["spec"]["schedulingPolicy"]["gang"][_FIELDS[group.kind]] = minimum
 
     if group.kind == POD_GROUP:
-        return ChangeObject(group.kind, group.key, lower)
-    return context.all_recreated(lower)
+        return ChangeObject(group.kind, group.key, set_minimum)
+    return context.recreate_all_edit(set_minimum)

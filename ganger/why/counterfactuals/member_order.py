@@ -10,10 +10,10 @@ from ganger.domain.state.objects import COMPOSITE
 from ganger.why.counterfactuals.search_context import SearchContext, unchanged
 from ganger.why.counterfactuals.trials import Prover
 
-_MOST_SHAPES = 4
+_MAX_SHAPES = 4
 
 
-def divide_lean(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+def search_lean_siblings(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Configure `siblings: lean`, if a tree waits and it is not set."""
     config = context.state.config
     if context.entity.kind != COMPOSITE or config.siblings == "lean":
@@ -33,16 +33,16 @@ def divide_lean(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
         yield proved
 
 
-def reorder(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """The Pods of one shape that must be tried after the others."""
+def search_member_order(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+    """Yield a remedy that recreates the Pods of one shape, so that they are tried after the others."""
     if len(context.shapes) < 2:
         return
-    for shape in context.shapes[:_MOST_SHAPES]:
+    for shape in context.shapes[:_MAX_SHAPES]:
         pods = [pod for pod in context.waiting if pod.spec.shape == shape]
         candidate = Remedy(
             kind="reorder",
             phrase=(f"recreate {pods_named(pods)}, to be tried after the others",),
-            edits=(context.recreated_pods(pods, unchanged),),
+            edits=(context.recreate_pods_edit(pods, unchanged),),
             subjects=tuple(pod.subject for pod in pods),
         )
         proved = prover.prove(candidate)

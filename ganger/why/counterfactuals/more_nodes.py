@@ -23,17 +23,17 @@ from ganger.domain.state.asks import count_missing_pods
 from ganger.domain.state.state import State
 from ganger.domain.volumes.topology import ZONE
 from ganger.why.counterfactuals.cordons import remove_cordon, remove_problem_taints
-from ganger.why.counterfactuals.node_labels import labels_for
+from ganger.why.counterfactuals.node_labels import labels_selected_by
 from ganger.why.counterfactuals.protected_pods import is_on_every_node
 from ganger.why.counterfactuals.search_context import SearchContext
 from ganger.why.counterfactuals.shortfall import RoomShortfall
 from ganger.why.counterfactuals.trials import Prover
 from ganger.why.explaining.topology_domains import kind_of_domain
 
-_MOST_TESTED: Final = 5_000
+_MAX_NEW_NODES: Final = 5_000
 """The size of the largest cluster that Kubernetes supports. No trial adds more nodes than that."""
 
-_KINDS: Final = 8
+_MAX_NODE_KINDS: Final = 8
 
 
 class _NewNodes(NamedTuple):
@@ -43,43 +43,49 @@ class _NewNodes(NamedTuple):
     guess: int
 
 
-def add_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
-    """Add as few nodes as are enough for the job itself; of kinds that need as many, the first by name."""
-    models, most = _models(context), min(len(context.to_place), _MOST_TESTED)
-    of_one_kind = (_NewNodes([each] * most, context.shortfall.nodes_like(each)) for each in models[:_KINDS])
+def search_more_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+    """Yield a remedy that adds the fewest nodes for the job; of equal kinds, the first by name."""
+    models, most = _model_nodes(context), min(len(context.pods_to_place), _MAX_NEW_NODES)
+    of_one_kind = (
+        _NewNodes([each] * most, context.shortfall.new_nodes_needed(each))
+        for each in models[:_MAX_NODE_KINDS]
+    )
     best: tuple[int, Remedy] | None = None
-    for new in (*_in_several_domains(context, models), *of_one_kind):
+    for new in (*_multi_domain_plans(context, models), *of_one_kind):
         if best is None or new.guess < best[0] or len(context.shapes) > 1 or best[1].evicts:
             limit = len(new.models) if best is None else min(len(new.models), best[0] - 1)
-            best = prover.least(limit, partial(_add, context, new.models), guess=new.guess) or best
-    if best is None and _lacks_a_kind(context):
+            best = (
+                prover.find_smallest(limit, partial(_add_nodes_remedy, context, new.models), guess=new.guess)
+                or best
+            )
+    if best is None and _needs_new_node_kind(context):
         requests = [
             Counter({name: int(amount) for name, amount in pod.spec.shape.requests})
             for pod in context.waiting
         ]
-        best = _of_new_kind(context, prover, reduce(or_, requests), most)
+        best = _search_new_node_kind(context, prover, reduce(or_, requests), most)
         if best is None and len(requests) > 1:  # the Pods may have to share one node
-            best = _of_new_kind(context, prover, reduce(add, requests), 1)
+            best = _search_new_node_kind(context, prover, reduce(add, requests), 1)
     if best is None and models and context.claims.any_volumes:
-        best = _in_other_zone(context, prover, [models[0]] * most)
+        best = _search_other_zones(context, prover, [models[0]] * most)
     if best is not None:
         yield best[1]
 
 
-def _in_several_domains(context: SearchContext, models: Sequence[str]) -> Iterator[_NewNodes]:
+def _multi_domain_plans(context: SearchContext, models: Sequence[str]) -> Iterator[_NewNodes]:
     """For a tree whose groups each need one domain: the nodes that complete the nearest domains."""
     inner = next((each for each in context.groups[1:] if each.topology_key), None)
     if inner is None:
         return
     state, root = context.state, context.groups[0]
     pods = count_missing_pods(state, state.forest.tree(inner))
-    shortfall = RoomShortfall(state, context.to_place, pods, inner.topology_key)
+    shortfall = RoomShortfall(state, context.pods_to_place, pods, inner.topology_key)
     by_outer_domain: dict[str | None, dict[str, list[str]]] = {}
-    for model in sorted(models, key=shortfall.nodes_like):
+    for model in sorted(models, key=shortfall.new_nodes_needed):
         labels = state.nodes.facts(model).labels
         if domain := labels.get(inner.topology_key or ""):
             domains = by_outer_domain.setdefault(labels.get(root.topology_key or ""), {})
-            domains.setdefault(domain, [model] * shortfall.nodes_like(model))
+            domains.setdefault(domain, [model] * shortfall.new_nodes_needed(model))
     plans = (
         [model for nodes in islice(domains.values(), root.min_count) for model in nodes]
         for domains in by_outer_domain.values()
@@ -89,26 +95,28 @@ def _in_several_domains(context: SearchContext, models: Sequence[str]) -> Iterat
         yield _NewNodes(plan, len(plan))
 
 
-def _as_new(context: SearchContext, model: str) -> NodeFacts:
+def _facts_as_new_node(context: SearchContext, model: str) -> NodeFacts:
     become_new_node(f"{model}-new", "", node := deepcopy(context.stored("Node", model)))
     return node_facts(node)
 
 
-def _in_other_zone(
+def _search_other_zones(
     context: SearchContext, prover: Prover, models: Sequence[str]
 ) -> tuple[int, Remedy] | None:
-    """Nodes like `models`, in a zone that has only other kinds."""
+    """Return the number and remedy of nodes like `models` in a zone that has only other kinds."""
     nodes = context.state.nodes
     if ZONE not in (labels := nodes.facts(models[0]).labels):
         return None
     zones = {nodes.facts(name).labels.get(ZONE, "") for name in context.state.node_records}
-    for zone in sorted(zones - {"", labels[ZONE]})[:_KINDS]:
-        if (found := prover.least(len(models), partial(_add, context, models, zone=zone))) is not None:
+    for zone in sorted(zones - {"", labels[ZONE]})[:_MAX_NODE_KINDS]:
+        if (
+            found := prover.find_smallest(len(models), partial(_add_nodes_remedy, context, models, zone=zone))
+        ) is not None:
             return found
     return None
 
 
-def _models(context: SearchContext) -> list[str]:
+def _model_nodes(context: SearchContext) -> list[str]:
     """One node of each kind on which a waiting Pod would fit if the node were empty; the best kind first.
 
     Nodes which could serve its volumes and devices come first. Those that it may not use come last: they help
@@ -116,23 +124,29 @@ def _models(context: SearchContext) -> list[str]:
     """
     serves, kinds = context.claims.could_be_served_on, dict[object, str]()
     for name in sorted(context.state.node_records, key=lambda node: (not serves(node), node)):
-        kinds.setdefault((_kind(context.state.nodes.facts(name)), NodeDrivers(context, name).kind), name)
+        kinds.setdefault(
+            (_node_kind_key(context.state.nodes.facts(name)), NodeDrivers(context, name).kind), name
+        )
     large = (
         name
         for name in kinds.values()
-        if any(_is_enough(context, context.state.nodes.facts(name), shape) for shape in context.shapes)
+        if any(_is_large_enough(context, context.state.nodes.facts(name), shape) for shape in context.shapes)
     )
     return sorted(
         large,
-        key=lambda name: (not _may_use(context, name), not serves(name), context.shortfall.nodes_like(name)),
+        key=lambda name: (
+            not _may_use_node_like(context, name),
+            not serves(name),
+            context.shortfall.new_nodes_needed(name),
+        ),
     )
 
 
-def _may_use(context: SearchContext, model: str) -> bool:
+def _may_use_node_like(context: SearchContext, model: str) -> bool:
     """Return True if a waiting Pod may use a new node like `model`, in the domain of the bound members."""
     state, node = context.state, context.state.nodes.facts(model)
     if node.taints or node.unschedulable:
-        node = _as_new(context, model)
+        node = _facts_as_new_node(context, model)
     if context.groups and (key := context.groups[0].topology_key):
         bound = state.bound_below(context.entity.kind, context.entity.key)
         taken = {
@@ -145,32 +159,34 @@ def _may_use(context: SearchContext, model: str) -> bool:
     return any(could_have(node, shape) for shape in context.shapes)
 
 
-def _lacks_a_kind(context: SearchContext) -> bool:
+def _needs_new_node_kind(context: SearchContext) -> bool:
     """Whether a waiting Pod is too large for every empty node, or its rules match no node."""
     every = [context.state.nodes.facts(name) for name in context.state.node_records]
     return any(
-        not any(_is_enough(context, facts, shape) and _has_labels(facts, shape) for facts in every)
+        not any(
+            _is_large_enough(context, facts, shape) and _matches_selector(facts, shape) for facts in every
+        )
         for shape in context.shapes
     )
 
 
-def _has_labels(facts: NodeFacts, shape: PodShape) -> bool:
+def _matches_selector(facts: NodeFacts, shape: PodShape) -> bool:
     return all(facts.labels.get(key) == value for key, value in shape.node_selector)
 
 
-def _kind(facts: NodeFacts) -> tuple[object, ...]:
+def _node_kind_key(facts: NodeFacts) -> tuple[object, ...]:
     """The properties that nodes of one kind have in common: all but their names."""
     labels = tuple(
-        (key, value) for key, value in facts.labels.items() if not _tells_name(facts.name, key, value)
+        (key, value) for key, value in facts.labels.items() if not _is_node_name_label(facts.name, key, value)
     )
     return labels, tuple(sorted(facts.allocatable.items())), facts.taints
 
 
-def _tells_name(name: str, key: str, value: str) -> bool:
+def _is_node_name_label(name: str, key: str, value: str) -> bool:
     return key == HOSTNAME or value == name
 
 
-def _is_enough(context: SearchContext, facts: NodeFacts, shape: PodShape) -> bool:
+def _is_large_enough(context: SearchContext, facts: NodeFacts, shape: PodShape) -> bool:
     asked = {PODS: 1} | {resource: int(amount) for resource, amount in shape.requests}
     devices = NodeDrivers(context, facts.name).device_count
 
@@ -181,22 +197,22 @@ def _is_enough(context: SearchContext, facts: NodeFacts, shape: PodShape) -> boo
     return all(offered(resource) >= amount for resource, amount in asked.items())
 
 
-def _add(context: SearchContext, models: Sequence[str], number: int, zone: str = "") -> Remedy:
+def _add_nodes_remedy(context: SearchContext, models: Sequence[str], number: int, zone: str = "") -> Remedy:
     """Return the remedy that adds a node like each of the first `number` of `models`."""
     numbers, edits = Counter(models[:number]), list[ChangeObject]()
     for model, copies in numbers.items():
-        drivers, left = NodeDrivers(context, model), _beside_daemon_sets(context, model)
-        for name in islice(_free_names(context, model), copies):
+        drivers, left = NodeDrivers(context, model), _left_by_daemon_sets(context, model)
+        for name in islice(_unused_node_names(context, model), copies):
             edits += [
                 ChangeObject("Node", model, partial(become_new_node, name, zone, left=left)),
-                *drivers.copied_to(name),
+                *drivers.copy_edits(name),
             ]
-    where = f", but in zone {zone}" if zone else _what_matters(context, models[0])
+    where = f", but in zone {zone}" if zone else _zone_and_devices_clause(context, models[0])
     key, nodes = _domain_key(context), context.state.nodes
     sizes = Counter(filter(None, (nodes.facts(name).labels.get(key) for name in nodes.names())))
     return Remedy(
         kind="addNodes",
-        phrase=(f"add {_nodes_and_domains(context, numbers)}{where}",),
+        phrase=(f"add {_describe_new_nodes(context, numbers)}{where}",),
         edits=tuple(edits),
         subjects=tuple(f"Node/{model}" for model in numbers),
         before="0",
@@ -206,7 +222,7 @@ def _add(context: SearchContext, models: Sequence[str], number: int, zone: str =
     )
 
 
-def _beside_daemon_sets(context: SearchContext, model: str) -> dict[str, str]:
+def _left_by_daemon_sets(context: SearchContext, model: str) -> dict[str, str]:
     """Return what the DaemonSet Pods of `model` leave of the resources that they request."""
     pods = (pod for pod in context.pods_by_node.get(model, ()) if not is_expected_to_end(pod))
     taken = Counter[str]()
@@ -222,32 +238,32 @@ def _domain_key(context: SearchContext) -> str:
     return next(filter(None, (*keys, *(each.topology_key for each in reversed(context.groups)))), HOSTNAME)
 
 
-def _free_names(context: SearchContext, stem: str) -> Iterator[str]:
+def _unused_node_names(context: SearchContext, stem: str) -> Iterator[str]:
     return (name for n in count(1) if (name := f"{stem}-{n}") not in context.state.node_records)
 
 
-def _nodes(number: int) -> str:
+def _format_node_count(number: int) -> str:
     return f"{number} nodes" if number > 1 else "a node"
 
 
-def _nodes_and_domains(context: SearchContext, numbers: Mapping[str, int]) -> str:
+def _describe_new_nodes(context: SearchContext, numbers: Mapping[str, int]) -> str:
     """Return `2 nodes like n1 to rack r1`. `numbers` are by model. A domain is named if the job needs one."""
     key = _domain_key(context)
     domains = [context.state.nodes.facts(model).labels.get(key, model) for model in numbers]
     (model, number), *others = numbers.items()
-    if _tells_name(model, key, domains[0]):
-        return f"{_nodes(sum(numbers.values()))} like {model}"
+    if _is_node_name_label(model, key, domains[0]):
+        return f"{_format_node_count(sum(numbers.values()))} like {model}"
     if not others:
-        return f"{_nodes(number)} like {model} to {kind_of_domain(key)} {domains[0]}"
+        return f"{_format_node_count(number)} like {model} to {kind_of_domain(key)} {domains[0]}"
     racks = f"{len(domains)} {plural(kind_of_domain(key))}"
     if len(set(numbers.values())) == 1:
-        return f"{_nodes(number)} to each of {racks}, such as {named(domains)}"
+        return f"{_format_node_count(number)} to each of {racks}, such as {named(domains)}"
     shares = (f"{number} to {domain}" for number, domain in zip(numbers.values(), domains, strict=True))
     return f"{sum(numbers.values())} nodes to {racks}: {named(shares)}"
 
 
-def _what_matters(context: SearchContext, model: str) -> str:
-    """What a node has for the claims of the waiting Pods: ` (zone a, 8 devices)`."""
+def _zone_and_devices_clause(context: SearchContext, model: str) -> str:
+    """Describe what a node has for the claims of the waiting Pods: ` (zone a, 8 devices)`."""
     zone, drivers = context.state.nodes.facts(model).labels.get(ZONE), NodeDrivers(context, model)
     parts = [f"zone {zone}"] if zone and context.claims.any_volumes else []
     parts += [so_many(drivers.device_count, "device")] if drivers.device_count else []
@@ -266,7 +282,7 @@ def become_new_node(name: str, zone: str, node: Manifest, left: Mapping[str, str
         labels |= {key: zone for key in labels if key.endswith("/zone")}  # drivers have keys of their own
     old = node["metadata"]
     labels = {
-        key: name if _tells_name(old["name"], key, value) else value
+        key: name if _is_node_name_label(old["name"], key, value) else value
         for key, value in (old.get("labels") or {}).items()
     }
     node["metadata"] = {"name": name, "labels": labels}
@@ -274,25 +290,25 @@ def become_new_node(name: str, zone: str, node: Manifest, left: Mapping[str, str
     remove_problem_taints(node)
 
 
-def _of_new_kind(
-    context: SearchContext, prover: Prover, asked: Counter[str], most: int
+def _search_new_node_kind(
+    context: SearchContext, prover: Prover, requests: Counter[str], most: int
 ) -> tuple[int, Remedy] | None:
-    """Nodes like the node that lacks least of what is `asked`, with what it lacks and the selected labels."""
+    """Try nodes like the one nearest to `requests`, plus what it lacks and the selected labels."""
     labels: dict[str, str] = {}
     for shape in context.shapes:
-        labels |= labels_for(shape)
+        labels |= labels_selected_by(shape)
     every = [context.state.nodes.facts(name) for name in context.state.nodes.names()]
     every = [each for each in every if labels.items() <= each.labels.items()] or every
     sizes = [Counter({name: int(amount) for name, amount in each.allocatable.items()}) for each in every]
-    size = min(sizes, key=lambda each: _distance(asked, each), default=Counter({PODS: most}))
-    lacking = {name: round_quota(name, asked[name]) for name in sorted(asked - size, key=scarce_first)}
+    size = min(sizes, key=lambda each: _size_sort_key(requests, each), default=Counter({PODS: most}))
+    lacking = {name: round_quota(name, requests[name]) for name in sorted(requests - size, key=scarce_first)}
     amounts = {name: quantity_of(name, amount) for name, amount in {**size, **lacking}.items()}
     words = ", ".join(f"{readable(name, amount)} {name}" for name, amount in lacking.items())
     words = f" with {words}" if words else ""
     words += f" labelled {', '.join(f'{key}={value}' for key, value in labels.items())}" if labels else ""
 
-    def new_nodes(number: int) -> Remedy:
-        names = list(islice(_free_names(context, "new"), number))
+    def add_nodes_remedy(number: int) -> Remedy:
+        names = list(islice(_unused_node_names(context, "new"), number))
         nodes = (
             {
                 "apiVersion": "v1",
@@ -304,7 +320,7 @@ def _of_new_kind(
         )
         return Remedy(
             kind="addNodes",
-            phrase=(f"add {_nodes(number)}{words}",),
+            phrase=(f"add {_format_node_count(number)}{words}",),
             edits=tuple(map(PutObject, nodes)),
             subjects=(f"Node/{names[0]}",),
             before="0",
@@ -312,10 +328,10 @@ def _of_new_kind(
             for_job=number,
         )
 
-    return prover.least(most, new_nodes)
+    return prover.find_smallest(most, add_nodes_remedy)
 
 
-def _distance(asked: Counter[str], size: Counter[str]) -> tuple[int, list[int]]:
+def _size_sort_key(asked: Counter[str], size: Counter[str]) -> tuple[int, list[int]]:
     """The sort key of node sizes: few resources are lacking, and it has much of the scarcest ones."""
     return len(asked - size), [-size[name] for name in sorted(asked, key=scarce_first)]
 
@@ -339,15 +355,15 @@ class NodeDrivers:
         """Equal for nodes with as many devices and the same limits of volumes."""
         return self.device_count, self._csi_node and tuple(sorted(self._csi_node.limits.items()))
 
-    def copied_to(self, node: str) -> Iterator[ChangeObject]:
+    def copy_edits(self, node: str) -> Iterator[ChangeObject]:
         for one in self._slices:
             yield ChangeObject("ResourceSlice", one.name, partial(_move_slice, node))
         if self._csi_node is not None:
             yield ChangeObject("CSINode", self._model, partial(_move_csi_node, node))
 
 
-def all_drivers_copied(state: State, model: str, node: str) -> Iterator[ChangeObject]:
-    """All that the drivers of `model` would publish on `node`, whichever Pods wait."""
+def driver_copy_edits(state: State, model: str, node: str) -> Iterator[ChangeObject]:
+    """Yield edits that copy the ResourceSlices and CSINode of `model` to `node`, whichever Pods wait."""
     for pool in state.devices.pools.near(model):
         for one in pool.slices if pool.is_only_for(model) else ():
             yield ChangeObject("ResourceSlice", one.name, partial(_move_slice, node))

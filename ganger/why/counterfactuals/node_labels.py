@@ -7,54 +7,55 @@ from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import named, number_of
-from ganger.why.counterfactuals.cordons import fewest_nodes
+from ganger.why.counterfactuals.cordons import search_fewest_nodes
 from ganger.why.counterfactuals.search_context import SearchContext
 from ganger.why.counterfactuals.trials import Prover
 
-_MOST_VALUES = 4
-_ONLY_VALUE = "a"
+_MAX_VALUES = 4
+_PLACEHOLDER_VALUE = "a"
 """The value for a label that no node has yet. Any value is possible."""
 
 
-def label_nodes(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
+def search_node_labels(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
     """Add the missing labels to as few nodes as are enough."""
-    for labels in _wanted(context):
-        nodes = (name for name in context.state.node_records if _lacks(context, name, labels))
-        for proved in fewest_nodes(context, prover, nodes, partial(_with_missing, context, labels)):
+    for labels in _candidate_label_sets(context):
+        nodes = (name for name in context.state.node_records if _can_add_labels(context, name, labels))
+        for proved in search_fewest_nodes(
+            context, prover, nodes, partial(_missing_labels_remedy, context, labels)
+        ):
             yield proved
             return
 
 
-def _wanted(context: SearchContext) -> Iterator[dict[str, str]]:
-    """Sets of labels that nodes may lack."""
+def _candidate_label_sets(context: SearchContext) -> Iterator[dict[str, str]]:
     for shape in context.shapes:
-        selected = labels_for(shape)
+        selected = labels_selected_by(shape)
         if selected:
             yield selected
-    for key in _divided_by(context):
+    for key in _topology_keys(context):
         values = sorted(
             {
                 context.state.nodes.facts(name).labels[key]
                 for name in context.state.node_records
-                if _has(context, name, key)
+                if _node_has_label(context, name, key)
             }
         )
-        for value in values[:_MOST_VALUES] or [_ONLY_VALUE]:
+        for value in values[:_MAX_VALUES] or [_PLACEHOLDER_VALUE]:
             yield {key: value}
 
 
-def labels_for(shape: PodShape) -> dict[str, str]:
+def labels_selected_by(shape: PodShape) -> dict[str, str]:
     """Labels with which `shape` selects a node; none if there is nothing that a label could fix."""
     labels = dict(shape.node_selector)
     for requirement in shape.required[0].labels if shape.required else ():
         if requirement.operator == "In":
             labels.setdefault(requirement.key, requirement.values[0])
         elif requirement.operator == "Exists":
-            labels.setdefault(requirement.key, _ONLY_VALUE)
+            labels.setdefault(requirement.key, _PLACEHOLDER_VALUE)
     return labels
 
 
-def _divided_by(context: SearchContext) -> list[str]:
+def _topology_keys(context: SearchContext) -> list[str]:
     """The labels that define topology domains for the waiting groups and Pods."""
     keys = [group.topology_key for group in context.groups]
     for shape in context.shapes:
@@ -64,11 +65,11 @@ def _divided_by(context: SearchContext) -> list[str]:
     return list(dict.fromkeys(key for key in keys if key is not None))
 
 
-def _has(context: SearchContext, name: str, key: str) -> bool:
+def _node_has_label(context: SearchContext, name: str, key: str) -> bool:
     return key in context.state.nodes.facts(name).labels
 
 
-def _lacks(context: SearchContext, name: str, labels: Mapping[str, str]) -> bool:
+def _can_add_labels(context: SearchContext, name: str, labels: Mapping[str, str]) -> bool:
     """Whether a node lacks some of `labels`, and has no other value for any of them."""
     has = context.state.nodes.facts(name).labels
     return any(key not in has for key in labels) and all(
@@ -76,22 +77,21 @@ def _lacks(context: SearchContext, name: str, labels: Mapping[str, str]) -> bool
     )
 
 
-def _with_missing(context: SearchContext, labels: Mapping[str, str], names: Sequence[str]) -> Remedy:
-    missing = (key for key in labels if not all(_has(context, name, key) for name in names))
-    return with_labels({key: labels[key] for key in missing}, names)
+def _missing_labels_remedy(context: SearchContext, labels: Mapping[str, str], names: Sequence[str]) -> Remedy:
+    missing = (key for key in labels if not all(_node_has_label(context, name, key) for name in names))
+    return label_nodes_remedy({key: labels[key] for key in missing}, names)
 
 
-def with_labels(labels: Mapping[str, str], names: Sequence[str]) -> Remedy:
-    """The change that sets labels of nodes."""
+def label_nodes_remedy(labels: Mapping[str, str], names: Sequence[str]) -> Remedy:
     written = " ".join(f"{key}={value}" for key, value in labels.items())
 
-    def add(node: Manifest) -> None:
+    def add_labels(node: Manifest) -> None:
         node["metadata"]["labels"] = {**(node["metadata"].get("labels") or {}), **labels}
 
     return Remedy(
         kind="labelNodes",
         phrase=(f"label {number_of(len(names), 'node', 'nodes')} {named(names)} {written}",),
-        edits=tuple(ChangeObject("Node", name, add) for name in names),
+        edits=tuple(ChangeObject("Node", name, add_labels) for name in names),
         subjects=tuple(f"Node/{name}" for name in names),
         after=written,
     )

@@ -13,10 +13,13 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.registry import READERS, kind_names
 from ganger.why.counterfactuals.waiting_claims import WaitingClaims
 
-_OF_NODES: Final = ("DaemonSet", "Node")
+_PER_NODE_OWNERS: Final = ("DaemonSet", "Node")
 """The owners of Pods that come back on the same node. A static Pod is owned by its Node."""
 
-SERVICES: Final = {"ReplicationController", *kind_names(each for each in READERS if each.replaces_succeeded)}
+SERVICE_OWNERS: Final = {
+    "ReplicationController",
+    *kind_names(each for each in READERS if each.replaces_succeeded),
+}
 """The owners of Pods that serve others: operators, webhooks, databases, the head of a cluster."""
 
 HIGHEST_USER_PRIORITY: Final = 1_000_000_000
@@ -24,7 +27,10 @@ HIGHEST_USER_PRIORITY: Final = 1_000_000_000
 
 
 class ProtectedPods:
-    """What must go on running while `waiting` get room. `workload_of` gives `Job/default/llama`."""
+    """The Pods that must go on running while `waiting` get room.
+
+    `workload_of` returns the owner of a Pod, as `Job/default/llama`.
+    """
 
     def __init__(
         self, state: State, waiting: Iterable[Pod], workload_of: Callable[[Pod], str | None]
@@ -37,7 +43,7 @@ class ProtectedPods:
         self._devices = {name for name in requested if "/" in name}
         self._daemons: set[object] = set()
 
-    def include(self, pods: Sequence[Pod], *, are_idle: bool = False) -> bool:
+    def must_stay(self, pods: Sequence[Pod], *, are_idle: bool = False) -> bool:
         """Whether `pods`, which are of one job, must stay. Pods that `are_idle` serve no others.
 
         This reads a manifest, but only one for a DaemonSet: that owns all Pods with its labels.
@@ -47,21 +53,22 @@ class ProtectedPods:
             return True
         made_by = self._workload_of(first)
         kind = _kind_of(made_by)
-        if kind in _OF_NODES and first.labels:
+        if kind in _PER_NODE_OWNERS and first.labels:
             self._daemons.add((first.namespace, first.labels))
-        if kind in _OF_NODES or made_by in self._workloads:
+        if kind in _PER_NODE_OWNERS or made_by in self._workloads:
             return True
-        return kind in SERVICES and not (are_idle or self._hold_devices(pods))
+        return kind in SERVICE_OWNERS and not (are_idle or self._use_wanted_devices(pods))
 
-    def _hold_devices(self, pods: Sequence[Pod]) -> bool:
+    def _use_wanted_devices(self, pods: Sequence[Pod]) -> bool:
         requested = (pod.spec.shape.requested(name) for pod in pods for name in self._devices)
-        return any(requested) or self._claims.held_by(pods)
+        return any(requested) or self._claims.are_used_by(pods)
 
     def _may_be_needed(self, other: Pod) -> bool:
         is_tied = any(
-            _is_tied(pod, other, self._state.nodes.pods_on_nodes.namespaces) for pod in self._waiting
+            _has_affinity_link(pod, other, self._state.nodes.pods_on_nodes.namespaces)
+            for pod in self._waiting
         )
-        return is_tied or other.subject in self._workloads or is_of_system(other)
+        return is_tied or other.subject in self._workloads or is_system_pod(other)
 
 
 def _kind_of(workload: str | None) -> str:
@@ -73,7 +80,7 @@ def is_on_every_node(workload: str | None) -> bool:
     return _kind_of(workload) == "DaemonSet"
 
 
-def _is_tied(pod: Pod, other: Pod, namespaces: Namespaces) -> bool:
+def _has_affinity_link(pod: Pod, other: Pod, namespaces: Namespaces) -> bool:
     """Whether `pod` wants `other` near, or has a rule for its peers: one that selects both of them."""
     both, terms = (pod.spec.peer, other.spec.peer), pod.spec.peer.terms or PodTerms()
     liked = (*terms.affinity, *(each.term for each in terms.preferred if each.weight > 0))
@@ -87,8 +94,8 @@ def _is_tied(pod: Pod, other: Pod, namespaces: Namespaces) -> bool:
     )
 
 
-def is_of_system(pod: Pod) -> bool:
-    """By the priorities that Kubernetes keeps for itself, and by the usual names of such namespaces."""
+def is_system_pod(pod: Pod) -> bool:
+    """Return True if the Pod has a system priority, or its namespace is named like a system one."""
     return (
         pod.spec.priority > HIGHEST_USER_PRIORITY
         or pod.namespace.startswith(("kube-", "openshift-"))

@@ -29,30 +29,30 @@ from ganger.domain.state.state import State
 
 Amounts: TypeAlias = tuple[int, ...]
 """One amount for each resource that the job's Pods request, always in the same order."""
-_WHOLE: Final = 2**64
-"""The denominator of fractions. They are rounded up, which can only lower the bound."""
-_MOST_KEPT: Final = 8
+_DENOMINATOR: Final = 2**64
+"""Fractions are rounded up, which can only lower the bound."""
+_MAX_K: Final = 8
 """The second bound is computed for each `k` up to this."""
 
 
 def waiting_rivals(state: State, own: Entity) -> Iterator[tuple[Entity | Pod, Demand]]:
     """Yield all that wait beside `own`: entities, and the Pods that the queue of `ganger schedule` lacks."""
     for entity in state.queue.entities.values():
-        if entity is not own and (demand := _demand(state, entity)) is not None:
+        if entity is not own and (demand := _rival_demand(state, entity)) is not None:
             yield entity, demand
     for pod in state.pods.values() if state.schedules else ():
         is_waiting = pod.node is None and pod.deletion is None and not pod.spec.gates
         if is_waiting and state.stage_of(pod) is PodStage.FOREIGN:
-            yield pod, single_pods(pod.spec.shape, 1, pod.spec.priority, pod.spec.scheduler)
+            yield pod, single_pods_demand(pod.spec.shape, 1, pod.spec.priority, pod.spec.scheduler)
 
 
-def single_pods(shape: PodShape, count: int, priority: int, scheduler: str) -> Demand:
+def single_pods_demand(shape: PodShape, count: int, priority: int, scheduler: str) -> Demand:
     """The demand of Pods that are bound one by one."""
     return Demand(((shape, count),), 1, priority, scheduler)
 
 
-def _demand(state: State, entity: Entity) -> Demand | None:
-    """Some gangs take capacity before they fit as a whole.
+def _rival_demand(state: State, entity: Entity) -> Demand | None:
+    """Return the entity's demand. Some gangs take capacity before they fit as a whole.
 
     The policy `gpu` reserves nodes for them, and kube-scheduler binds the Pods of a Workload one by one.
     """
@@ -63,7 +63,7 @@ def _demand(state: State, entity: Entity) -> Demand | None:
 
 
 def needs_only_resources(state: State, pod: Pod) -> bool:
-    """Whether other Pods can keep `pod` off a node by their requests alone."""
+    """Return True if other Pods can exclude `pod` from a node only by their requests."""
     spec, terms = pod.spec, pod.spec.peer.terms
     has_rules = terms is not None and bool(terms.affinity or terms.anti_affinity)
     has_devices = spec.entries or state.requests_served_by_devices(spec)
@@ -87,59 +87,63 @@ class Rivalry:
         self._capacity = CapacityBound(state)
 
     @cached_property
-    def _can_count(self) -> bool:
-        """Whether counting resources tells if the job fits."""
+    def _is_countable(self) -> bool:
+        """Return True if counting resources determines whether the job fits."""
         if self._state.config.added_plugins:
             return False  # a filter of another package can read more of a Pod than a Demand has
         if any(each.followers or (each.parent and each.topology_key) for each in self._groups):
             return False
         return bool(self._pods) and all(needs_only_resources(self._state, pod) for pod in self._pods)
 
-    def takers(self, rivals: Mapping[Demand, int]) -> list[Demand]:
+    def rivals_taking_room(self, rivals: Mapping[Demand, int]) -> list[Demand]:
         """Return the rivals that can take the job's room; none if the job fits in any order.
 
         Where counting cannot tell, these are all rivals that fit on a node with room for the job.
         """
-        rivals = self._that_may_fit(rivals)
-        if not rivals or (self._can_count and any(self._fits(domain, rivals) for domain in self._rows)):
+        rivals = self._rivals_that_may_fit(rivals)
+        if not rivals or (
+            self._is_countable and any(self._job_fits(domain, rivals) for domain in self._rows_with_room)
+        ):
             return []
-        rows = [row for by_shape in self._rows.values() for some in by_shape.values() for row in some]
-        nodes = rows if rows and self._can_count else slice(None)
+        rows = [
+            row for by_shape in self._rows_with_room.values() for some in by_shape.values() for row in some
+        ]
+        nodes = rows if rows and self._is_countable else slice(None)
         return [
             rival
             for rival in rivals
             if any(
-                (self._capacity.max_pods_by_node(shape, rival) * self._allowed)[nodes].any()
+                (self._capacity.max_pods_by_node(shape, rival) * self._allowed_nodes)[nodes].any()
                 for shape, _ in rival.counts
             )
         ]
 
     def nodes_needed(self, rivals: Mapping[Demand, int], new: NodeFacts, most: int) -> int | None:
-        """With how many empty nodes like `new` the job fits in any order; None if `most` are not enough.
+        """Count the nodes like `new` with which the job fits in any order; None if over `most`.
 
         More nodes can let a rival gang fit, which then needs further nodes. So the number is raised until it
         lets no further rival in.
         """
-        if (domain := self._domain_of(new)) is None or not self._can_count:
+        if (domain := self._domain_of(new)) is None or not self._is_countable:
             return None
         fitting: Mapping[Demand, int] = {}
 
         def is_enough(number: int) -> bool:
-            return self._fits(domain, fitting, new, number)
+            return self._job_fits(domain, fitting, new, number)
 
         while (number := bisect_left(range(most + 1), True, lo=1, key=is_enough)) <= most:
-            if len(more := self._that_may_fit(rivals, new, number)) <= len(fitting):
+            if len(more := self._rivals_that_may_fit(rivals, new, number)) <= len(fitting):
                 return number
             fitting = more
         return None
 
     @cached_property
-    def _allowed(self) -> Mask:
+    def _allowed_nodes(self) -> Mask:
         """The nodes that one of the job's Pods may use."""
         return reduce(np.logical_or, (eligibility(self._usage, shape).allowed for shape in self._shapes))
 
     def _domain_of(self, node: NodeFacts) -> str | None:
-        """None if the job cannot use that domain. Without a constraint, all nodes are in one domain."""
+        """Return the node's topology domain: "" without a constraint, None if the job cannot use it."""
         if self._topology_key is None:
             return ""
         domain = node.labels.get(self._topology_key)
@@ -152,7 +156,7 @@ class Rivalry:
         return {each.labels.get(str(self._topology_key)) for each in facts}
 
     @cached_property
-    def _rows(self) -> dict[str, dict[PodShape, list[int]]]:
+    def _rows_with_room(self) -> dict[str, dict[PodShape, list[int]]]:
         """By topology domain and shape, the nodes that have room for one of the job's Pods."""
         usage, rows = self._usage, dict[str, dict[PodShape, list[int]]]()
         for shape in self._shapes if len(usage) else ():
@@ -162,7 +166,7 @@ class Rivalry:
                     rows.setdefault(domain, {}).setdefault(shape, []).append(row)
         return rows
 
-    def _that_may_fit(
+    def _rivals_that_may_fit(
         self, rivals: Mapping[Demand, int], new: NodeFacts | None = None, number: int = 0
     ) -> dict[Demand, int]:
         """The rivals that may come first, and may get their minimum with `number` more nodes like `new`.
@@ -179,56 +183,59 @@ class Rivalry:
             if new is None:
                 return self._capacity.may_fit(rival)
             return rival.needed <= sum(
-                min(count, self._capacity.max_pods(shape, rival) + number * _places_on(new, shape))
+                min(count, self._capacity.max_pods(shape, rival) + number * _pods_fitting_on(new, shape))
                 for shape, count in rival.counts
             )
 
         return {each: count for each, count in rivals.items() if may_come_first(each) and may_fit(each)}
 
-    def _fits(
+    def _job_fits(
         self, domain: str, rivals: Mapping[Demand, int], new: NodeFacts | None = None, number: int = 0
     ) -> bool:
         """Whether enough of the job's Pods have a place in `domain`, with `number` more nodes like `new`."""
-        places = (min(self._places(each, domain, rivals, new, number), n) for each, n in self._shapes.items())
+        places = (
+            min(self._count_safe_places(each, domain, rivals, new, number), n)
+            for each, n in self._shapes.items()
+        )
         return sum(places) >= self._needed
 
-    def _places(
+    def _count_safe_places(
         self, shape: PodShape, domain: str, rivals: Mapping[Demand, int], new: NodeFacts | None, number: int
     ) -> int:
-        usage, rows = self._usage, self._rows.get(domain, {}).get(shape, [])
+        usage, rows = self._usage, self._rows_with_room.get(domain, {}).get(shape, [])
         names = [name for name, _ in shape.requests if name in usage.columns.column]
-        new = new if new is not None and _places_on(new, shape) else None
+        new = new if new is not None and _pods_fitting_on(new, shape) else None
         pods: Counter[Amounts] = Counter()
         on_rows, on_new = [set[Amounts]() for _ in rows], set[Amounts]()
 
         def amounts(of: PodShape) -> Amounts:
             return (1, *map(of.requested, names))
 
-        def count_in(rival: Demand, times: int) -> None:
+        def add_rival(rival: Demand, times: int) -> None:
             for other, count in rival.counts:
                 fitting = np.flatnonzero(self._capacity.max_pods_by_node(other, rival)[rows]).tolist()
                 targets = [on_rows[index] for index in fitting]
-                targets += [on_new] if new is not None and _places_on(new, other) else []
+                targets += [on_new] if new is not None and _pods_fitting_on(new, other) else []
                 if targets:
                     pods[request := amounts(other)] += count * times
                     for target in targets:
                         target.add(request)
 
         for rival, times in rivals.items():
-            count_in(rival, times)
+            add_rival(rival, times)
         if pods:  # without rivals, a trial shows exactly how the job's unlike Pods fit beside each other
             unlike = tuple(each for each in self._shapes.items() if each[0] != shape)
-            count_in(Demand(unlike, 1, self._own.priority, self._pods[0].spec.scheduler), 1)
+            add_rival(Demand(unlike, 1, self._own.priority, self._pods[0].spec.scheduler), 1)
         free = zip(*(usage.free(usage.columns.column[n])[rows].tolist() for n in (PODS, *names)), strict=True)
         nodes = Counter(map(FreeNode, free, map(frozenset, on_rows)))
         if new is not None:
             whole = tuple(int(new.allocatable[name]) for name in (PODS, *names))
             nodes[FreeNode(whole, frozenset(on_new))] += number
-        return places_left(amounts(shape), nodes, pods)
+        return min_places_left(amounts(shape), nodes, pods)
 
 
-def _places_on(node: NodeFacts, shape: PodShape) -> int:
-    """How many Pods of `shape` fit on `node` if it is empty."""
+def _pods_fitting_on(node: NodeFacts, shape: PodShape) -> int:
+    """Count the Pods of `shape` that fit on `node` if it is empty."""
     if not could_have(node, shape):
         return 0
     requests = ((PODS, 1), *shape.requests)
@@ -242,7 +249,7 @@ def _places_on(node: NodeFacts, shape: PodShape) -> int:
 #
 # 1. By places. A rival Pod takes no more places than its requests, rounded up to whole places. This is tight
 #    for rivals that are as large as the job's Pods, or larger.
-# 2. By nodes. A node keeps `k` places until rivals use more than its spare amount of a resource. Each rival
+# 2. By nodes. A node retains `k` places until rivals use more than its spare amount of a resource. Each rival
 #    Pod does a fraction of that, so the sum of these fractions limits how many nodes fall below `k` places.
 #    This is tight for small rivals.
 
@@ -254,12 +261,12 @@ class FreeNode(NamedTuple):
     rivals: frozenset[Amounts]
 
 
-def places_left(request: Amounts, nodes: Mapping[FreeNode, int], rivals: Mapping[Amounts, int]) -> int:
-    """At least so many Pods with `request` fit. `nodes` and the Pods of `rivals` come with their numbers."""
+def min_places_left(request: Amounts, nodes: Mapping[FreeNode, int], rivals: Mapping[Amounts, int]) -> int:
+    """Return how many Pods with `request` surely fit. `nodes` and `rivals` map to their numbers."""
     places = {node: pods_that_fit(zip(node.free, request, strict=True)) for node in nodes}
     contested = {node: count for node, count in nodes.items() if node.rivals}
 
-    def by_places() -> int:
+    def bound_by_places() -> int:
         left = sum(places[node] * count for node, count in contested.items())
         for rival, pods in rivals.items():
             rounded_up = max(-(-amount // own) for amount, own in zip(rival, request, strict=True))
@@ -267,17 +274,23 @@ def places_left(request: Amounts, nodes: Mapping[FreeNode, int], rivals: Mapping
             left -= pods * min(rounded_up, most)
         return left
 
-    def by_nodes(kept: int) -> int:
+    def bound_by_nodes(kept: int) -> int:
         large = [node for node in contested if places[node] >= kept]
         lost = sum(
-            pods * max((fraction(rival, node, kept) for node in large if rival in node.rivals), default=0)
+            pods
+            * max(
+                (spare_fraction_used(rival, node, kept) for node in large if rival in node.rivals), default=0
+            )
             for rival, pods in rivals.items()
         )
-        return kept * (sum(contested[node] for node in large) - lost // _WHOLE)
+        return kept * (sum(contested[node] for node in large) - lost // _DENOMINATOR)
 
-    def fraction(rival: Amounts, node: FreeNode, kept: int) -> int:
+    def spare_fraction_used(rival: Amounts, node: FreeNode, kept: int) -> int:
         amounts = zip(rival, node.free, request, strict=True)
-        return min(max(-(-used * _WHOLE // (free - kept * own + 1)) for used, free, own in amounts), _WHOLE)
+        return min(
+            max(-(-used * _DENOMINATOR // (free - kept * own + 1)) for used, free, own in amounts),
+            _DENOMINATOR,
+        )
 
     uncontested = sum(places[node] * count for node, count in nodes.items() if not node.rivals)
-    return uncontested + max(0, by_places(), *map(by_nodes, range(1, _MOST_KEPT + 1)))
+    return uncontested + max(0, bound_by_places(), *map(bound_by_nodes, range(1, _MAX_K + 1)))

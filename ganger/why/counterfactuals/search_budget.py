@@ -10,7 +10,7 @@ from ganger.domain.state.state import State
 DECISIONS: Final = 4_000
 """The most attempts on forks for a search with a deadline. Creating a fork counts as one."""
 
-_FEWEST: Final = 300
+_MIN_DECISIONS: Final = 300
 """Enough to try each kind of change."""
 
 _OBJECTS_IN_ALL_DECISIONS: Final = 10_000_000
@@ -23,18 +23,18 @@ SURVIVED_ERRORS: tuple[type[Exception], ...] = (Exception,)
 
 def decisions_for(objects: int) -> int:
     """The decisions for a search without a deadline. Each takes longer with more Pods and nodes."""
-    return max(_OBJECTS_IN_ALL_DECISIONS // (objects + _OVERHEAD), _FEWEST)
+    return max(_OBJECTS_IN_ALL_DECISIONS // (objects + _OVERHEAD), _MIN_DECISIONS)
 
 
-class CutOff(Exception):
+class BudgetExhausted(Exception):
     """The search has used its budget."""
 
 
 class SearchBudget:
     """A number of `decisions`. Before each one `stop` is called, and ends the search if it returns True.
 
-    With None, the number follows from the size of the cluster, which `fit_to` tells it. `failures` has the
-    error of each search that has failed, by the name of the search.
+    With None, the number follows from the size of the cluster, which `scale_to_cluster` reads. `failures` has
+    the error of each search that has failed, by the name of the search.
     """
 
     def __init__(self, decisions: int | None = DECISIONS, stop: Callable[[], bool] = lambda: False) -> None:
@@ -43,28 +43,28 @@ class SearchBudget:
         self.failures: dict[str, str] = {}
 
     @contextmanager
-    def searching(self, name: str) -> Iterator[None]:
-        """Keep an error of the search `name` in `failures`, so that the rest of the answer is not lost."""
+    def catching_errors(self, name: str) -> Iterator[None]:
+        """Record an error of the search `name` in `failures`, so that the rest of the answer is not lost."""
         try:
             yield
-        except (CutOff, PluginError):
+        except (BudgetExhausted, PluginError):
             raise
         except SURVIVED_ERRORS as error:
             self.failures[name] = type(error).__name__
 
-    def fit_to(self, state: State) -> None:
+    def scale_to_cluster(self, state: State) -> None:
         """Take the number of decisions for a cluster of this size, unless one was given."""
         if self._left is None:
             self._left = decisions_for(len(state.node_records) + len(state.pods))
 
     def check_stop(self) -> None:
-        """Raises CutOff if `stop` says so. It uses no decision."""
+        """Raise `BudgetExhausted` if `stop` returns True. This uses no decision."""
         if self._stop():
-            raise CutOff
+            raise BudgetExhausted
 
     def spend(self, decisions: int = 1) -> None:
         """Use so many decisions. Raises CutOff if none is left."""
         assert self._left is not None, "it does not know the size of the cluster"
         if self._left <= 0 or self._stop():
-            raise CutOff
+            raise BudgetExhausted
         self._left -= decisions

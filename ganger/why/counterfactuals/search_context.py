@@ -1,4 +1,4 @@
-"""What all searches for helpful changes share: their input, and the makers of their edits and remedies."""
+"""The input that all searches for helpful changes share, and builders of their edits and remedies."""
 
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from copy import deepcopy
@@ -23,11 +23,11 @@ from ganger.why.counterfactuals.protected_pods import ProtectedPods
 from ganger.why.counterfactuals.shortfall import RoomShortfall
 from ganger.why.counterfactuals.waiting_claims import WaitingClaims
 
-_ASKED_METADATA = ("name", "namespace", "labels", "annotations")
+_USER_METADATA = ("name", "namespace", "labels", "annotations")
 
 
 class OtherJob(NamedTuple):
-    """A job that runs, with all its `pods`. `can_end` tells whether waiting for it makes sense."""
+    """A job that runs, with all its `pods`. `can_end` returns whether waiting for it makes sense."""
 
     subject: str
     pods: Sequence[Pod]
@@ -56,7 +56,7 @@ class SearchContext:
         return [pod for pod in self.state.pending_of(self.entity) if pod.deletion is None]
 
     @cached_property
-    def to_place(self) -> list[Pod]:
+    def pods_to_place(self) -> list[Pod]:
         """`waiting`, and the followers with which a leader is tried."""
         return with_stand_ins(self.state, self.groups[0] if self.groups else None, self.waiting)
 
@@ -68,7 +68,9 @@ class SearchContext:
             if root is None
             else count_missing_pods(self.state, self.state.forest.tree(root))
         )
-        return RoomShortfall(self.state, self.to_place, needed, None if root is None else root.topology_key)
+        return RoomShortfall(
+            self.state, self.pods_to_place, needed, None if root is None else root.topology_key
+        )
 
     @cached_property
     def nodes_by_taints(self) -> dict[tuple[tuple[Taint, ...], bool], list[str]]:
@@ -99,9 +101,9 @@ class SearchContext:
     @cached_property
     def groups(self) -> list[Group]:
         """The groups of the entity, parents first; none for a single Pod or below a missing group."""
-        return self.groups_as(self.entity.name)
+        return self.groups_of_entity(self.entity.name)
 
-    def groups_as(self, subject: str) -> list[Group]:
+    def groups_of_entity(self, subject: str) -> list[Group]:
         """The groups of the entity `subject`, parents first; none for a Pod or below a missing group."""
         root = None if subject.startswith("Pod/") else self.state.group_of(subject)
         return [] if root is None else list(self.state.forest.tree(root).groups())
@@ -121,13 +123,13 @@ class SearchContext:
 
     def may_delete(self, pod: Pod) -> bool:
         """Whether `pod` is of another job, not terminating, and not needed by this job or the cluster."""
-        return pod.deletion is None and not (self.is_own(pod) or self._protected.include([pod]))
+        return pod.deletion is None and not (self.is_own(pod) or self._protected.must_stay([pod]))
 
-    def recreated_pods(self, pods: Iterable[Pod], rewrite: Rewrite) -> RecreateObjects:
+    def recreate_pods_edit(self, pods: Iterable[Pod], rewrite: Rewrite) -> RecreateObjects:
         """The edit that deletes `pods` and creates them again, changed by `rewrite`."""
         return RecreateObjects(tuple(pod.key for pod in pods), (), rewrite)
 
-    def all_recreated(self, rewrite: Rewrite) -> RecreateObjects | None:
+    def recreate_all_edit(self, rewrite: Rewrite) -> RecreateObjects | None:
         """The edit that deletes the whole entity and creates it again, each part changed by `rewrite`.
 
         None if that would delete running Pods.
@@ -141,7 +143,7 @@ class SearchContext:
 
     def copy_of(self, kind: str, key: str, name: str) -> Manifest:
         """The manifest of a new object `name` that is like an existing one, without a node."""
-        made = as_asked(self.stored(kind, key))
+        made = as_user_manifest(self.stored(kind, key))
         made["metadata"]["name"] = name
         made["spec"].pop("nodeName", None)
         return made
@@ -151,8 +153,8 @@ def unchanged(manifest: Manifest) -> None:
     """The Rewrite for objects that are created again without a change."""
 
 
-def together(*remedies: Remedy) -> Remedy:
-    """All of `remedies` as one, with the victims of the first."""
+def combine_remedies(*remedies: Remedy) -> Remedy:
+    """Combine `remedies` into one, with the victims of the first."""
     parts = tuple(part for each in remedies for part in each.parts or (each,))
     if len(parts) == 1:
         return parts[0]
@@ -169,8 +171,8 @@ def together(*remedies: Remedy) -> Remedy:
     )
 
 
-def of_pods(remedy: Remedy, pods: Sequence[Pod]) -> Remedy:
-    """`remedy` for the spec of `pods`. Its phrase lacks their names: `remove the nodeSelector from`."""
+def with_target_pods(remedy: Remedy, pods: Sequence[Pod]) -> Remedy:
+    """Return `remedy` for `pods`, with their names added to its phrase: `remove the nodeSelector from`."""
     is_recreated = any(isinstance(each, RecreateObjects) for each in remedy.edits)
     again = f", and create {number_of(len(pods), 'it', 'them')} again" if is_recreated else ""
     return replace(
@@ -187,9 +189,9 @@ def subject_of(manifest: Mapping[str, Any]) -> str:
     return f"{manifest['kind']}/{metadata['namespace']}/{metadata['name']}"
 
 
-def as_asked(stored: Mapping[str, Any]) -> Manifest:
+def as_user_manifest(stored: Mapping[str, Any]) -> Manifest:
     """The manifest of an object as its user would write it, without the fields that the cluster has set."""
     made: Manifest = deepcopy(dict(stored))
-    made["metadata"] = {name: value for name, value in made["metadata"].items() if name in _ASKED_METADATA}
+    made["metadata"] = {name: value for name, value in made["metadata"].items() if name in _USER_METADATA}
     made.pop("status", None)
     return made

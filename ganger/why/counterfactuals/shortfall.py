@@ -1,4 +1,4 @@
-"""For how many of the waiting Pods there is no room, and which nodes are nearest to having it.
+"""Estimates how many waiting Pods have no room, and which nodes are nearest to having it.
 
 Only requests and the filters that read a node count here, and only for the most frequent shape. So these
 answers choose what is tried first. A fork decides whether a change helps.
@@ -37,26 +37,26 @@ class RoomShortfall:
         self._free = {name: np.maximum(usage.free(column[name]), 0) for name in asked_by_any}
         self._whole = {name: usage.allocatable[column[name]] for name in asked_by_any}
         self._is_mixed = len(shapes) > 1
-        self._room, self._room_if_empty = self._room_in(self._free), self._room_in(self._whole)
+        self._room, self._room_if_empty = self._room_per_node(self._free), self._room_per_node(self._whole)
         self._allowed = self._preferred = eligibility(usage, shape).allowed
         self._needed, self._needed_of_shape = needed, needed - (len(pods) - count)
         self._domains = [
             each.labels.get(topology_key) if topology_key else "" for each in usage.columns.facts
         ]
-        self._room_by_domain = self._by_domain(self._room)
+        self._room_by_domain = self._sum_by_domain(self._room)
         if topology_key is not None:
             self._preferred = self._allowed & self._best_domain()
         self.missing = max(needed - int(self._room[self._preferred].sum()), 1)
 
     def room_on(self, node: str, freed: Mapping[str, int] = {}) -> int:
-        """For how many Pods `node` has room, with `freed` more of its resources."""
+        """Count the Pods for which `node` has room, with `freed` more of its resources."""
         row = self._row[node]
         return pods_that_fit(
             (int(self._free[name][row]) + freed.get(name, 0), asked) for name, asked in self._asked.items()
         )
 
-    def nodes_like(self, model: str) -> int:
-        """How many empty nodes like `model` give the domain of `model` enough room; 0 if it has that."""
+    def new_nodes_needed(self, model: str) -> int:
+        """Count the empty nodes like `model` that give its domain enough room; 0 if it has that."""
         row = self._row[model]
         missing = max(self._needed - self._room_by_domain[self._domains[row]], 0)
         return -(-missing // max(int(self._room_if_empty[row]), 1))
@@ -73,27 +73,27 @@ class RoomShortfall:
                 more += (self.room_on(node, there) - before) * bool(self._allowed[self._row[node]])
         return more
 
-    def surely_needed(self, jobs: Sequence[Sequence[Pod]]) -> list[bool]:
-        """Tell for each of `jobs` whether the room is too small if all jobs but that one end."""
+    def jobs_that_must_end(self, jobs: Sequence[Sequence[Pod]]) -> list[bool]:
+        """Return for each of `jobs` whether the room is too small if all jobs but that one end."""
         freed: dict[str, Counter[str]] = {}
         room = Counter(self._room_by_domain)
 
-        def end(pods: Sequence[Pod], times: int) -> None:
+        def add_freed_room(pods: Sequence[Pod], times: int) -> None:
             for pod in pods:
                 if more := self.add_freed(freed, [pod], times):
                     room[self._domains[self._row[str(pod.node)]]] += more
 
         for pods in jobs:
-            end(pods, 1)
+            add_freed_room(pods, 1)
         enough = [domain for domain in room if domain is not None and room[domain] >= self._needed_of_shape]
         needed = []
         for pods in jobs:
-            end(pods, -1)
+            add_freed_room(pods, -1)
             needed.append(bool(enough) and all(room[domain] < self._needed_of_shape for domain in enough))
-            end(pods, 1)
+            add_freed_room(pods, 1)
         return needed
 
-    def roomiest(self, nodes: Iterable[str], most: int) -> tuple[list[str], int]:
+    def nodes_by_room(self, nodes: Iterable[str], most: int) -> tuple[list[str], int]:
         """`nodes`, those with the most room first, and how many of them have room for the `missing` Pods.
 
         No more than `most` are returned, unless more are needed.
@@ -108,7 +108,7 @@ class RoomShortfall:
         """Whether the Pods may use `node`, and it is in the topology domain that is nearest to enough."""
         return bool(self._preferred[self._row[node]])
 
-    def nearest(self) -> Iterator[str]:
+    def nearest_nodes(self) -> Iterator[str]:
         """All nodes: first those that the Pods may use, and of these the nearest to room for one more Pod."""
         percent: Whole = np.zeros(len(self._names), dtype=np.int64)
         for name, asked in self._asked.items():
@@ -117,18 +117,18 @@ class RoomShortfall:
         order = np.lexsort((percent, ~self._allowed, ~self._preferred, self._room_if_empty <= self._room))
         return (self._names[row] for row in order.tolist())
 
-    def lacking_on(self, node: str) -> list[str]:
+    def lacking_resources(self, node: str) -> list[str]:
         """The resources of which `node` has too little free for as many Pods as it could have if empty."""
         row = self._row[node]
         if self._is_mixed or not (most := int(self._room_if_empty[row])):
             return [name for name in self._free if name != PODS or not self._free[name][row]]
         return [name for name, asked in self._asked.items() if int(self._free[name][row]) < most * asked]
 
-    def _room_in(self, amounts: Mapping[str, Whole]) -> Whole:
+    def _room_per_node(self, amounts: Mapping[str, Whole]) -> Whole:
         resources = ((amounts[name], asked) for name, asked in self._asked.items())
         return pods_that_fit_each(resources, np.full(len(self._names), 2**31))
 
-    def _by_domain(self, room: Whole) -> Counter[str | None]:
+    def _sum_by_domain(self, room: Whole) -> Counter[str | None]:
         sums: Counter[str | None] = Counter()
         for row in np.flatnonzero(self._allowed).tolist():
             sums[self._domains[row]] += int(room[row])
@@ -136,7 +136,7 @@ class RoomShortfall:
 
     def _best_domain(self) -> Mask:
         """The nodes of the domain with the most room, among those that are large enough."""
-        now, if_empty = self._room_by_domain, self._by_domain(self._room_if_empty)
+        now, if_empty = self._room_by_domain, self._sum_by_domain(self._room_if_empty)
         domains = sorted(each for each in now if each is not None)
         best = max(domains, key=lambda each: (min(if_empty[each], self._needed), now[each]), default=None)
         return np.array([each == best for each in self._domains], dtype=np.bool_)

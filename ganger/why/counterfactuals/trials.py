@@ -39,7 +39,7 @@ class TrialFork(Protocol):
     def __call__(self, edits: Sequence[Edit]) -> TrialResult: ...
 
 
-def least_enough(most: int, is_enough: Callable[[int], bool], guess: int = 0) -> int | None:
+def smallest_sufficient(most: int, is_enough: Callable[[int], bool], guess: int = 0) -> int | None:
     """Return the smallest number from 1 to `most` that is enough. A right `guess` takes two calls."""
     low, high = 1, most + 1  # below `low` no number is enough; from `high` on, all are
     for number in (guess, guess - 1, most):
@@ -49,7 +49,7 @@ def least_enough(most: int, is_enough: Callable[[int], bool], guess: int = 0) ->
     return least if least <= most else None
 
 
-def fewest_enough(
+def minimal_subset(
     items: Sequence[T],
     is_enough: Callable[[tuple[T, ...]], bool],
     guess: int = 0,
@@ -59,19 +59,19 @@ def fewest_enough(
 
     Earlier items are preferred. The first `guess` items are likely to be enough.
     """
-    count = least_enough(len(items), lambda count: is_enough(tuple(items[:count])), guess)
-    kept = tuple(items[: count or 0])
-    parts, needed = [kept[:-1]], surely_needed(kept)  # the items before the last were not enough
+    count = smallest_sufficient(len(items), lambda count: is_enough(tuple(items[:count])), guess)
+    subset = tuple(items[: count or 0])
+    parts, needed = [subset[:-1]], surely_needed(subset)  # the items before the last were not enough
     while parts:
         spare = dict.fromkeys(each for each in parts.pop() if each not in needed)
         if not spare:
             continue
-        if is_enough(rest := tuple(each for each in kept if each not in spare)):
-            kept, needed = rest, surely_needed(rest)
+        if is_enough(rest := tuple(each for each in subset if each not in spare)):
+            subset, needed = rest, surely_needed(rest)
         elif len(part := tuple(spare)) > 1:
             size = 1 if len(part) <= _FEW_ITEMS else -(-len(part) // 2)
             parts += (part[start : start + size] for start in range(0, len(part), size))
-    return kept
+    return subset
 
 
 class Prover:
@@ -87,27 +87,29 @@ class Prover:
         self.not_helpful: list[Remedy] = []
 
     def prove(self, candidate: Remedy) -> Remedy | None:
-        """`candidate`, if the object starts with it."""
-        proved = self._proved(candidate)
+        """Return `candidate` if the object starts with it on a fork, else None."""
+        proved = self._test_candidate(candidate)
         if proved is None:
             self.not_helpful.append(candidate)
         return proved
 
     def starts_with(self, edits: Sequence[Edit]) -> bool:
         """Whether `edits` alone are enough, so that further changes are not needed."""
-        return self._run(edits).started
+        return self._run_trial(edits).started
 
-    def least(self, most: int, make: Callable[[int], Remedy], *, guess: int = 0) -> tuple[int, Remedy] | None:
+    def find_smallest(
+        self, most: int, make: Callable[[int], Remedy], *, guess: int = 0
+    ) -> tuple[int, Remedy] | None:
         """The smallest number from 1 to `most` for which the change `make(number)` helps, or None."""
-        proved = cache(lambda number: self._proved(make(number)))
-        number = least_enough(most, lambda number: proved(number) is not None, guess)
+        proved = cache(lambda number: self._test_candidate(make(number)))
+        number = smallest_sufficient(most, lambda number: proved(number) is not None, guess)
         if number is not None and (best := proved(number)) is not None:
             return number, best
         if most:
             self.not_helpful.append(make(most))
         return None
 
-    def fewest(
+    def find_fewest(
         self,
         items: Sequence[T],
         make: Callable[[Sequence[T]], Remedy],
@@ -115,17 +117,17 @@ class Prover:
         guess: int = 0,
         surely_needed: SurelyNeeded[T] = lambda items: (),
     ) -> Remedy | None:
-        """The change that helps with the `fewest_enough` of `items`, or None."""
-        proved = cache(lambda chosen: self._proved(make(chosen)))
-        if kept := fewest_enough(items, lambda chosen: proved(chosen) is not None, guess, surely_needed):
+        """Return the remedy for a minimal subset of `items` that helps, or None."""
+        proved = cache(lambda chosen: self._test_candidate(make(chosen)))
+        if kept := minimal_subset(items, lambda chosen: proved(chosen) is not None, guess, surely_needed):
             return proved(kept)
         if items:
             self.not_helpful.append(make(items))
         return None
 
-    def _proved(self, candidate: Remedy) -> Remedy | None:
-        result = self._run(candidate.edits)
+    def _test_candidate(self, candidate: Remedy) -> Remedy | None:
+        result = self._run_trial(candidate.edits)
         return replace(candidate, evicts=result.evicted) if result.started else None
 
-    def _run(self, edits: Sequence[Edit]) -> TrialResult:
+    def _run_trial(self, edits: Sequence[Edit]) -> TrialResult:
         return self._fork((*self._before, *edits, *self._after))

@@ -1,4 +1,4 @@
-"""What the waiting Pods claim: which nodes could serve that, and which Pods hold it.
+"""The volumes and devices that waiting Pods claim: the nodes that could serve them, and their users.
 
 These answers only choose what is tried first. A fork decides whether a change helps.
 """
@@ -17,7 +17,7 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import evaluable_claimant
 
-_MOST_DEMANDS = 8
+_MAX_DEMANDS = 8
 
 _Demands = tuple[tuple[ClaimCycle[Any], Hashable], ...]
 
@@ -47,16 +47,16 @@ class WaitingClaims:
         devices.usage, devices.taint_rules = DeviceUsage(), {}
         unused = ClaimCluster(self._state.volumes, devices)
         cycles = (VolumeBinding().begin(unused), VolumeZone().begin(unused), DynamicResources().begin(unused))
-        return list(dict.fromkeys(_demands_of(pod, cycles) for pod in self._claimants))[:_MOST_DEMANDS]
+        return list(dict.fromkeys(_demands_of(pod, cycles) for pod in self._claimants))[:_MAX_DEMANDS]
 
-    def held_by(self, pods: Sequence[Pod]) -> bool:
-        """Whether `pods` hold devices or a ReadWriteOncePod claim that the waiting Pods may need."""
+    def are_used_by(self, pods: Sequence[Pod]) -> bool:
+        """Return True if `pods` use devices or a ReadWriteOncePod claim that waiting Pods may need."""
         used = {key for pod in pods if pod.spec.volumes for key in pod.spec.volumes.claim_keys(pod.key)}
         devices = (device for pod in pods for device in self._devices_of(pod))
-        return not used.isdisjoint(self._for_one_pod) or (self.any_devices and any(devices))
+        return not used.isdisjoint(self._single_pod_claims) or (self.any_devices and any(devices))
 
     @cached_property
-    def _for_one_pod(self) -> set[str]:
+    def _single_pod_claims(self) -> set[str]:
         """The keys of the ReadWriteOncePod claims of the waiting Pods."""
         claims = self._state.volumes.claims
         keys = (key for pod in self._claimants if pod.volumes for key in pod.volumes.claim_keys(pod.key))
@@ -77,7 +77,7 @@ class WaitingClaims:
 
 
 def _demands_of(pod: Claimant, cycles: Sequence[ClaimCycle[Any]]) -> _Demands:
-    """Empty if `pod` is refused for all nodes alike."""
+    """Return the Pod's PreFilter result for each cycle; empty if it is refused for all nodes alike."""
     try:
         return tuple((cycle, demand) for cycle in cycles if (demand := cycle.pre_filter(pod)) is not None)
     except PodRefused:

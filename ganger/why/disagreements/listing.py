@@ -58,7 +58,7 @@ class DisagreementList(msgspec.Struct, frozen=True, kw_only=True, rename="camel"
     more: bool
 
 
-def disagreements(
+def find_disagreements(
     cluster: Cluster,
     *,
     since: Moment | None = None,
@@ -80,31 +80,31 @@ def disagreements(
     last = cluster.position if until is None else until.position
     items: list[SchedulerDisagreement] = []
     explained = 0
-    for advice in _differing(cluster, first, last):
+    for advice in _differing_advice(cluster, first, last):
         if entity not in (None, advice.entity) or (since is not None and advice.at < since.now):
             continue
         if len(items) == limit:
             return DisagreementList(items=tuple(items), explained=explained, more=True)
-        if (found := _confirmed(cluster, advice)) is None:
+        if (found := _confirmed_disagreement(cluster, advice)) is None:
             explained += 1
         else:
             items.append(found)
     return DisagreementList(items=tuple(items), explained=explained, more=False)
 
 
-def _differing(cluster: Cluster, first: int, last: int) -> Iterator[Advised]:
+def _differing_advice(cluster: Cluster, first: int, last: int) -> Iterator[Advised]:
     """The advice that differs between two positions, newest first. Without a recorder, it is made now."""
     found: Iterable[Advised]
     if _is_recorded(cluster):
         logged = cluster.log.history(DIFFERING_ADVICE, after=first, newest_first=True)
-        found = chain(map(advice_in, logged), _lasting_from_before(cluster, first))
+        found = chain(map(advice_in, logged), _advice_surviving_prune(cluster, first))
     else:
-        made = {finding_digest(each): each for each in _advice_now(cluster) if each.agreement == DIFFERS}
+        made = {finding_digest(each): each for each in _compute_advice(cluster) if each.agreement == DIFFERS}
         found = sorted(made.values(), key=lambda advice: -advice.snapshot)
     return (advice for advice in found if first <= advice.snapshot <= last)
 
 
-def _lasting_from_before(cluster: Cluster, first: int) -> Iterator[Advised]:
+def _advice_surviving_prune(cluster: Cluster, first: int) -> Iterator[Advised]:
     """The differences whose State was pruned, and which ganger still finds on the first State of the log."""
     begins = cluster.log.begins_after()
     if first > begins:
@@ -124,7 +124,7 @@ def _is_recorded(cluster: Cluster) -> bool:
     return any(cluster.log.history(ALL_ADVICE, limit=1))
 
 
-def _advice_now(cluster: Cluster) -> Iterator[Advised]:
+def _compute_advice(cluster: Cluster) -> Iterator[Advised]:
     if is_list(cluster.state):
         scheduler = SecondScheduler(cluster, cluster.state_at(cluster.position))
         yield from filter(None, map(scheduler.on_listed, scheduler.refused()))
@@ -134,10 +134,10 @@ def _advice_now(cluster: Cluster) -> Iterator[Advised]:
     yield from filter(None, scheduler.follow(events))
 
 
-def _confirmed(cluster: Cluster, advice: Advised) -> SchedulerDisagreement | None:
+def _confirmed_disagreement(cluster: Cluster, advice: Advised) -> SchedulerDisagreement | None:
     """The disagreement in `advice`; None if the moments around it explain the difference."""
     state = cluster.state_at(advice.snapshot)
-    words = (_refusal if advice.binding is None else _binding)(cluster, state, advice)
+    words = (_confirm_refusal if advice.binding is None else _confirm_binding)(cluster, state, advice)
     if words is None:
         return None
     manifests, note = smallest_example(cluster, state, advice)
@@ -154,9 +154,12 @@ def _confirmed(cluster: Cluster, advice: Advised) -> SchedulerDisagreement | Non
     )
 
 
-def _refusal(cluster: Cluster, state: State, advice: Advised) -> tuple[str, str] | None:
-    """The scheduler and its message. None if ganger refuses on a State that the scheduler may have seen, or
-    if a later verdict of the attempt names what ganger does not model."""
+def _confirm_refusal(cluster: Cluster, state: State, advice: Advised) -> tuple[str, str] | None:
+    """Return the scheduler and its message, or None if the difference has an explanation.
+
+    It has one if ganger also refuses on a State that the scheduler may have seen, or if a later verdict of
+    the attempt names what ganger does not model.
+    """
     record = record_of(state, *advice.entity.split("/", 1))
     assert isinstance(record, Pod | Group)
     refusal = refusal_of(cluster, state, record)
@@ -167,13 +170,15 @@ def _refusal(cluster: Cluster, state: State, advice: Advised) -> tuple[str, str]
     if unjudged_reasons_for(state, pods, messages_about(cluster, later, record)):
         return None
     soon = state if advice.listed else _state_at_time(cluster, advice.at + SECOND)
-    if DryRunScheduler(cluster, advice.entity, advice.at).refused(soon, refusal, listed=advice.listed):
+    if DryRunScheduler(cluster, advice.entity, advice.at).confirms_refusal(
+        soon, refusal, listed=advice.listed
+    ):
         return None
     return refusal.words.scheduler, refusal.words.message
 
 
-def _binding(cluster: Cluster, state: State, advice: Advised) -> tuple[str, str] | None:
-    """The scheduler and what it did. None if the Pod fits there a second earlier or later.
+def _confirm_binding(cluster: Cluster, state: State, advice: Advised) -> tuple[str, str] | None:
+    """Return the scheduler and what it did; None if the Pod fits there a second earlier or later.
 
     A node can change while a binding is on its way, and bindings arrive in another order than they were
     decided in.

@@ -1,7 +1,7 @@
 """Objects of an observed cluster as manifests that an empty cluster admits.
 
-They keep what filters read. They have no priorities, so that no Pod is preempted, and no scheduler name.
-A gang of another system becomes a PodGroup of Kubernetes.
+They are trimmed to what filters read. They have no priorities, so that no Pod is preempted, and no scheduler
+name. A gang of another system becomes a PodGroup of Kubernetes.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -16,24 +16,26 @@ from ganger.domain.volumes.facts import BIND_COMPLETED, SELECTED_NODE
 
 Manifest: TypeAlias = dict[str, Any]
 
-_OF_POD: Final = "affinity hostNetwork nodeSelector overhead resources tolerations topologySpreadConstraints"
+_POD_FIELDS: Final = (
+    "affinity hostNetwork nodeSelector overhead resources tolerations topologySpreadConstraints"
+)
 _ANNOTATIONS: Final = (BIND_COMPLETED, SELECTED_NODE)
 
 
 def plain_node(manifest: Manifest, *, cordoned: bool) -> Manifest:
-    """The Node. With `cordoned` it takes no new Pod, but its Pods still count."""
-    spec = _only(manifest.get("spec", {}), "taints unschedulable")
+    """Return a minimal Node manifest. With `cordoned` it takes no new Pod, but its Pods still count."""
+    spec = _pick_fields(manifest.get("spec", {}), "taints unschedulable")
     if cordoned:
         spec["unschedulable"] = True
-    status = _only(manifest.get("status", {}), "allocatable capacity")
+    status = _pick_fields(manifest.get("status", {}), "allocatable capacity")
     return {**plain_object(manifest), **({"spec": spec} if spec else {}), "status": status}
 
 
 def plain_pod(manifest: Manifest, pod: Pod, *, in_group: bool) -> Manifest:
-    """The Pod on its node, if it has one. Only with `in_group` does it name its group."""
-    spec = _only(manifest["spec"], _OF_POD)
-    for field, containers in _only(manifest["spec"], "containers initContainers").items():
-        spec[field] = list(map(_container, containers))
+    """Return a minimal Pod manifest, with its node if any. Only with `in_group` does it name its group."""
+    spec = _pick_fields(manifest["spec"], _POD_FIELDS)
+    for field, containers in _pick_fields(manifest["spec"], "containers initContainers").items():
+        spec[field] = list(map(_plain_container, containers))
     if pod.node is not None:
         spec["nodeName"] = pod.node
     if in_group and pod.group is not None:
@@ -42,8 +44,10 @@ def plain_pod(manifest: Manifest, pod: Pod, *, in_group: bool) -> Manifest:
 
 
 def plain_group(manifest: Manifest, group: Group) -> Manifest:
-    """The group. Those in a tree must name a Workload, which need not exist."""
-    spec = _only(manifest["spec"], "parentCompositePodGroupName schedulingConstraints schedulingPolicy")
+    """Return a minimal group manifest. Groups in a tree must name a Workload, which need not exist."""
+    spec = _pick_fields(
+        manifest["spec"], "parentCompositePodGroupName schedulingConstraints schedulingPolicy"
+    )
     if group.kind != POD_GROUP or group.parent is not None:
         spec["workloadRef"] = {"workloadName": "example", "templateName": "example"}
     return {**plain_object(manifest), "spec": spec}
@@ -52,17 +56,17 @@ def plain_group(manifest: Manifest, group: Group) -> Manifest:
 def plain_object(manifest: Manifest) -> Manifest:
     """Kind, name and labels of an object."""
     return {
-        **_only(manifest, "apiVersion kind"),
-        "metadata": _only(manifest["metadata"], "name namespace labels"),
+        **_pick_fields(manifest, "apiVersion kind"),
+        "metadata": _pick_fields(manifest["metadata"], "name namespace labels"),
     }
 
 
-def _container(container: Manifest) -> Manifest:
-    resources = _only(container.get("resources") or {}, "limits requests")
-    return _only({**container, "resources": resources}, "name image ports resources restartPolicy")
+def _plain_container(container: Manifest) -> Manifest:
+    resources = _pick_fields(container.get("resources") or {}, "limits requests")
+    return _pick_fields({**container, "resources": resources}, "name image ports resources restartPolicy")
 
 
-def _only(fields: Mapping[str, Any], names: str) -> Manifest:
+def _pick_fields(fields: Mapping[str, Any], names: str) -> Manifest:
     return {name: fields[name] for name in names.split() if fields.get(name)}
 
 
@@ -76,7 +80,7 @@ def with_claims(state: State, pod: Pod, manifest: Manifest) -> Manifest:
     """The plain `manifest` of `pod` with its claims. The devices of a Pod on a node are allocated already."""
     volumes = [
         {"name": f"volume-{number}", "persistentVolumeClaim": {"claimName": key.partition("/")[2]}}
-        for number, key in enumerate(_volume_claims(state, pod))
+        for number, key in enumerate(_volume_claim_keys(state, pod))
     ]
     claims = [{"name": entry, "resourceClaimName": name} for entry, name in _resource_claims(state, pod)]
     fields = {"volumes": volumes, "resourceClaims": claims}
@@ -86,7 +90,7 @@ def with_claims(state: State, pod: Pod, manifest: Manifest) -> Manifest:
 def volume_manifests(state: State, pods: Sequence[Pod], nodes: Collection[str]) -> Iterator[Manifest]:
     """The claims of `pods`, with all that decides whether they can be used on `nodes`."""
     objects = state.volumes
-    claims = [objects.claims[key] for pod in pods for key in _volume_claims(state, pod)]
+    claims = [objects.claims[key] for pod in pods for key in _volume_claim_keys(state, pod)]
     if not claims:
         return
     unbound = {claim.request.storage_class for claim in claims if not claim.is_bound}
@@ -96,13 +100,13 @@ def volume_manifests(state: State, pods: Sequence[Pod], nodes: Collection[str]) 
     attachments = [name for node in nodes for name in objects.attachments_on(node)]
     volumes += [objects.attachments[name].volume for name in attachments]
     capacities = (key for key, each in objects.capacities.items() if each.storage_class in unbound)
-    yield from _plain(state, kinds.CSI_DRIVER, objects.drivers)
-    yield from _plain(state, kinds.CSI_NODE, nodes)
-    yield from _plain(state, kinds.CSI_STORAGE_CAPACITY, capacities)
-    yield from _plain(state, kinds.STORAGE_CLASS, unbound)
-    yield from _plain(state, kinds.PERSISTENT_VOLUME, volumes)
-    yield from _plain(state, kinds.PERSISTENT_VOLUME_CLAIM, (claim.key for claim in claims))
-    yield from _plain(state, kinds.VOLUME_ATTACHMENT, attachments)
+    yield from _plain_manifests(state, kinds.CSI_DRIVER, objects.drivers)
+    yield from _plain_manifests(state, kinds.CSI_NODE, nodes)
+    yield from _plain_manifests(state, kinds.CSI_STORAGE_CAPACITY, capacities)
+    yield from _plain_manifests(state, kinds.STORAGE_CLASS, unbound)
+    yield from _plain_manifests(state, kinds.PERSISTENT_VOLUME, volumes)
+    yield from _plain_manifests(state, kinds.PERSISTENT_VOLUME_CLAIM, (claim.key for claim in claims))
+    yield from _plain_manifests(state, kinds.VOLUME_ATTACHMENT, attachments)
 
 
 def device_manifests(state: State, pods: Sequence[Pod], nodes: Collection[str]) -> Iterator[Manifest]:
@@ -120,13 +124,13 @@ def device_manifests(state: State, pods: Sequence[Pod], nodes: Collection[str]) 
         if claim.allocation is not None
         and any(each.device_id.pool_id in pools for each in claim.allocation.devices)
     )
-    yield from _plain(state, kinds.DEVICE_CLASS, objects.classes)
-    yield from _plain(state, kinds.DEVICE_TAINT_RULE, objects.taint_rules)
-    yield from _plain(state, kinds.RESOURCE_SLICE, slices)
-    yield from _plain(state, kinds.RESOURCE_CLAIM, (*own, *others))
+    yield from _plain_manifests(state, kinds.DEVICE_CLASS, objects.classes)
+    yield from _plain_manifests(state, kinds.DEVICE_TAINT_RULE, objects.taint_rules)
+    yield from _plain_manifests(state, kinds.RESOURCE_SLICE, slices)
+    yield from _plain_manifests(state, kinds.RESOURCE_CLAIM, (*own, *others))
 
 
-def _volume_claims(state: State, pod: Pod) -> list[str]:
+def _volume_claim_keys(state: State, pod: Pod) -> list[str]:
     keys = () if pod.spec.volumes is None else pod.spec.volumes.claim_keys(pod.key)
     return [key for key in keys if key in state.volumes.claims]
 
@@ -137,8 +141,8 @@ def _resource_claims(state: State, pod: Pod) -> list[tuple[str, str]]:
     return [(entry, name) for entry, name in named.items() if name is not None]
 
 
-def _plain(state: State, kind: kinds.Kind, keys: Iterable[str]) -> Iterator[Manifest]:
-    """Those of the objects that exist, sorted and each once."""
+def _plain_manifests(state: State, kind: kinds.Kind, keys: Iterable[str]) -> Iterator[Manifest]:
+    """Yield the manifests of those `keys` that exist, sorted and each once."""
     stored = state.other_objects.get(kind.name, {})
     for key in sorted(stored.keys() & keys):
         manifest = stored[key].current_manifest()
@@ -148,12 +152,12 @@ def _plain(state: State, kind: kinds.Kind, keys: Iterable[str]) -> Iterator[Mani
             plain["metadata"]["annotations"] = annotations
         (plain.get("status") or {}).pop("reservedFor", None)
         ((plain.get("spec") or {}).get("claimRef") or {}).pop("uid", None)
-        _complete(kind, plain.get("spec") or {})
+        _add_required_fields(kind, plain.get("spec") or {})
         yield plain
 
 
-def _complete(kind: kinds.Kind, spec: Manifest) -> None:
-    """Add the fields that admission requires, and that a log does not keep since no filter reads them."""
+def _add_required_fields(kind: kinds.Kind, spec: Manifest) -> None:
+    """Add the fields that admission requires, and that a log does not store since no filter reads them."""
     if kind is kinds.CSI_NODE:
         for driver in spec.get("drivers", ()):
             driver.setdefault("nodeID", "example")

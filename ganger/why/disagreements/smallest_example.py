@@ -1,9 +1,9 @@
 """The smallest manifests that show a disagreement.
 
-ganger can check its own side only. So an object is left out only if that keeps the other side, too:
+ganger can check its own side only. So an object is left out only if that preserves the other side, too:
 
 - ganger would start what the scheduler refused. With fewer nodes, the scheduler still refuses. With fewer
-  Pods on a node it might not. So nodes are left out, and each node that stays keeps all its Pods.
+  Pods on a node it might not. So nodes are left out, and each node that stays retains all its Pods.
 - ganger refuses a binding. With fewer Pods on the node, the scheduler still binds. So Pods are left out for
   as long as ganger gives the same reason.
 
@@ -38,7 +38,7 @@ from ganger.worker.batch import Batch
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import records_of
 
-MOST_ADMISSIONS: Final = 10_000
+MAX_ADMISSIONS: Final = 10_000
 """The search for a smaller example ends when it has admitted so many objects, which takes seconds."""
 
 
@@ -49,15 +49,19 @@ def smallest_example(cluster: Cluster, state: State, advice: Advised) -> tuple[t
     """
     example = _Example(cluster, state, advice)
     try:
-        if not example.shows(example.optional):
+        if not example.reproduces(example.optional):
             return (), "no manifests: the difference depends on what manifests cannot say, such as a deletion"
     except Refused as error:
         return (), f"no manifests: ganger does not admit the objects: {error}"
-    needed = _fewest(example.optional, lambda kept: not example.is_spent and example.shows(kept))
-    return tuple(example.manifests(needed)), "fewer manifests may show it, too" if example.is_spent else ""
+    needed = _minimize_names(
+        example.optional, lambda kept: not example.is_over_budget and example.reproduces(kept)
+    )
+    return tuple(
+        example.manifests(needed)
+    ), "fewer manifests may show it, too" if example.is_over_budget else ""
 
 
-def _fewest(names: Sequence[str], enough: Callable[[Sequence[str]], bool]) -> Sequence[str]:
+def _minimize_names(names: Sequence[str], enough: Callable[[Sequence[str]], bool]) -> Sequence[str]:
     """`names` without all that need not stay: large parts are tried first, single names last."""
     size = len(names)
     while size:
@@ -80,18 +84,17 @@ class _Example:
         self._groups = [group for found in advice.groups if (group := state.group_of(found.group))]
         self._leaves = {group.key for group in self._groups}
         bound = [pod for pod in state.pods.values() if state.stage_of(pod) is PodStage.BOUND]
-        self._needed = _counted_by_rules(state, self._waiting, bound)
+        self._needed = _pods_counted_by_rules(state, self._waiting, bound)
         self._needed.update(pod.key for pod in bound if pod.group in self._leaves)
         self._bound = [pod for pod in bound if pod.node in self._chosen or pod.key in self._needed]
         others = {pod.key for pod in self._bound} - self._needed
         self.optional = sorted(self._chosen if advice.binding is None else others)
 
     @property
-    def is_spent(self) -> bool:
-        """Whether the search has to end."""
-        return self._admitted > MOST_ADMISSIONS
+    def is_over_budget(self) -> bool:
+        return self._admitted > MAX_ADMISSIONS
 
-    def shows(self, kept: Collection[str]) -> bool:
+    def reproduces(self, kept: Collection[str]) -> bool:
         """Whether ganger finds the same with these of the optional objects. Raises a Refused."""
         state, uids, advice = State(), map(str, count(1)), self._advice
         state.config = self._state.config
@@ -103,11 +106,15 @@ class _Example:
         found = advice_again(state, advice)
         return found is not None and (found.agreement, found.message) == (advice.agreement, advice.message)
 
-    def manifests(self, kept: Collection[str]) -> list[Manifest]:
+    def manifests(self, included: Collection[str]) -> list[Manifest]:
         """The example with these of the optional objects. Nodes that are only counted are cordoned."""
-        state, kept = self._state, set(kept)
-        usable = kept if self._advice.binding is None else self._chosen
-        bound = [pod for pod in self._bound if pod.key in self._needed or pod.key in kept or pod.node in kept]
+        state, included = self._state, set(included)
+        usable = included if self._advice.binding is None else self._chosen
+        bound = [
+            pod
+            for pod in self._bound
+            if pod.key in self._needed or pod.key in included or pod.node in included
+        ]
         pods = [*bound, *self._waiting]
         spreads = any(rule.hard for pod in self._waiting for rule in pod.spec.shape.spread)
         used, names = {*usable, *(pod.node for pod in bound)}, {pod.namespace for pod in pods}
@@ -131,7 +138,7 @@ class _Example:
         ]
 
 
-def _counted_by_rules(state: State, waiting: Sequence[Pod], bound: Sequence[Pod]) -> set[str]:
+def _pods_counted_by_rules(state: State, waiting: Sequence[Pod], bound: Sequence[Pod]) -> set[str]:
     """The keys of those of `bound` that affinity or spread rules count for one of `waiting`."""
     usage = state.nodes.for_cycle(state.profile_for(waiting))
     shapes = {shape for _, shape in pods_with_shapes(state, waiting)}

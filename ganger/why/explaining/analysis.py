@@ -32,7 +32,7 @@ from ganger.domain.findings.phrase import Audience, Phrase, joined
 
 
 class RootCause(msgspec.Struct, frozen=True, kw_only=True):
-    """What caused a tree to be gated or refused. Each of `clauses` is one fact.
+    """The reason why a tree was gated or refused. Each of `clauses` is one fact.
 
     `absent` are objects that its Pods need and that do not exist. The rest is as in Cause.
     """
@@ -51,7 +51,7 @@ class RootCause(msgspec.Struct, frozen=True, kw_only=True):
     def phrase(self) -> Phrase:
         return joined(self.clauses, "; ")
 
-    def shown(self, audience: Audience) -> Cause:
+    def render_for(self, audience: Audience) -> Cause:
         return Cause(
             kind=self.kind,
             path=self.path,
@@ -71,7 +71,7 @@ class RefusedShape(NamedTuple):
     shape: Shape
     obstacles: tuple[Phrase, ...]
 
-    def shown(self, audience: Audience) -> Shape:
+    def render_for(self, audience: Audience) -> Shape:
         return msgspec.structs.replace(self.shape, obstacles=tuple(map(audience.text, self.obstacles)))
 
 
@@ -134,7 +134,7 @@ class Analysis(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class ClaimObstacle(NamedTuple):
-    """What is said about the volumes or devices of a refused Pod.
+    """An explanation about the volumes or devices of a refused Pod.
 
     `objects` are the subjects in its `text`, and `resource` is short where a volume is.
     `absent` are the objects that it needs and that do not exist, as in `DeviceClass gpu`.

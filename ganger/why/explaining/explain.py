@@ -1,8 +1,8 @@
 """Explains why an object is placed, waits or is gated, from the State and its last attempt.
 
 A pure function: the same State, time and attempt give the same analysis. The caller reads from the log
-what is not in the State: the attempt that the verdict comes from (at position `attempt_at`) and the binding
-of a Pod.
+what is not in the State: the attempt that the verdict comes from (at position `last_attempt_position`) and
+the binding of a Pod.
 """
 
 from collections.abc import Mapping
@@ -18,13 +18,13 @@ from ganger.domain.state.objects import NodeRecord, StoredObject
 from ganger.domain.state.state import State
 from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.groups import explain_group
-from ganger.why.explaining.misfits.volumes import binding_of
+from ganger.why.explaining.misfits.volumes import describe_claim_binding
 from ganger.why.explaining.pods import explain_pod
 from ganger.why.explaining.question import Binding, Evicted, Question, ref_of
 from ganger.why.explaining.recorded_attempt import RecordedAttempt, attempt_part
 
 
-def attempt_at(state: State, kind: str, key: str) -> int | None:
+def last_attempt_position(state: State, kind: str, key: str) -> int | None:
     """The position of the attempt that explains why an object waits; None if there is none.
 
     A Pod that was created after the last attempt of its group was not part of it.
@@ -53,9 +53,9 @@ def explain(
 ) -> Analysis:
     """The analysis of the object at `now` (microseconds). Raises KeyError if it does not exist.
 
-    `attempt` is the one at `attempt_at`, or else the one that bound the object. `binding` is that of a Pod;
-    without it the Pod counts as created on its node. `next_step` says what comes next if another scheduler
-    decides that. `unread_nodes` are missing from the State, but not from the cluster.
+    `attempt` is the one at `last_attempt_position`, or else the one that bound the object. `binding` is that
+    of a Pod; without it the Pod counts as created on its node. `next_step` says what comes next if another
+    scheduler decides that. `unread_nodes` are missing from the State, but not from the cluster.
     """
     question = Question(state, now, attempt, binding, eviction, next_step, unread_nodes)
     match kind:
@@ -66,7 +66,7 @@ def explain(
         case "Node":
             return _explain_node(question, state.node_records[key])
         case _:
-            return _explain_kept(question, kind, state.other_objects[kind][key])
+            return _explain_stored_object(question, kind, state.other_objects[kind][key])
 
 
 def explain_system_class(state: State, name: str, body: Mapping[str, Any], *, now: int) -> Analysis:
@@ -82,7 +82,7 @@ def explain_system_class(state: State, name: str, body: Mapping[str, Any], *, no
 def explain_deleted(
     ref: ObjectRef, *, at: LogMoment, position: int, gone_us: int, attempt: RecordedAttempt | None
 ) -> Analysis:
-    """An object that the event at `position` has deleted. `attempt` is the last one that concerned it."""
+    """Explain an object that the event at `position` deleted. `attempt` is the last that concerned it."""
     return Analysis(
         object=ref,
         at=at,
@@ -114,11 +114,11 @@ def _explain_node(question: Question, record: NodeRecord) -> Analysis:
         note=note,
         bound=(OnNode(node=record.key, pods=tuple(pod.key for pod in pods)),) if pods else (),
         since=rfc3339_micro(record.created_us),
-        capacity=_capacity(state, facts),
+        capacity=_node_capacities(state, facts),
     )
 
 
-def _capacity(state: State, facts: NodeFacts) -> tuple[Capacity, ...]:
+def _node_capacities(state: State, facts: NodeFacts) -> tuple[Capacity, ...]:
     """Each resource of a node, `pods` first."""
     used = state.nodes.used(facts.name)
     capacity = []
@@ -135,24 +135,24 @@ def _capacity(state: State, facts: NodeFacts) -> tuple[Capacity, ...]:
     return tuple(capacity)
 
 
-def _explain_kept(question: Question, kind: str, kept: StoredObject) -> Analysis:
-    """An object that is not scheduled."""
+def _explain_stored_object(question: Question, kind: str, stored: StoredObject) -> Analysis:
+    """Explain an object of a kind that is not scheduled."""
     note = "it exists; this kind of object is not scheduled"
     if kind == "PriorityClass":
-        note = f"it gives priority {question.state.priority_classes[kept.key].value}"
+        note = f"it gives priority {question.state.priority_classes[stored.key].value}"
     if kind == "PersistentVolumeClaim":
-        note = _volume_claim_note(question.state, kept.key)
+        note = _volume_claim_note(question.state, stored.key)
     return Analysis(
-        object=ref_of(kind, kept.key, kept.uid),
+        object=ref_of(kind, stored.key, stored.uid),
         at=question.at,
         verdict=VerdictKind.PRESENT,
         note=note,
-        since=rfc3339_micro(kept.created_us),
+        since=rfc3339_micro(stored.created_us),
     )
 
 
 def _volume_claim_note(state: State, key: str) -> str:
-    note = f"it {binding_of(state, state.volumes.claims[key])}"
+    note = f"it {describe_claim_binding(state, state.volumes.claims[key])}"
     pods = {
         *state.claims.cluster.users.get(key, ()),
         *state.claims.pending_pods_of(f"PersistentVolumeClaim/{key}"),

@@ -18,25 +18,29 @@ from ganger.why.explaining.question import (
     Question,
     assumed_below,
     binding_note,
-    ended_below,
+    describe_running_members,
+    ended_pods_by_group,
     eviction_part,
     group_verdict,
-    in_queue,
-    members_on_nodes,
     quorum_part,
     ref_of,
-    refused,
+    with_queue_state,
+    with_refusal_details,
 )
-from ganger.why.explaining.recorded_attempt import attempt_part, finding_of, names, refused_shapes
-from ganger.why.explaining.trees import in_tree
+from ganger.why.explaining.recorded_attempt import (
+    attempt_part,
+    group_finding_of,
+    names_without_namespace,
+    refused_shapes,
+)
+from ganger.why.explaining.trees import with_tree_details
 
 
 def explain_group(question: Question, group: Group) -> Analysis:
-    """The analysis of a PodGroup or a CompositePodGroup."""
     state = question.state
     bound = state.bound_below(group.kind, group.key)
     entity = state.entity_of_group(group.kind, group.key)
-    ended = ended_below(state) if entity is None else Counter[str | None]()
+    ended = ended_pods_by_group(state) if entity is None else Counter[str | None]()
     analysis = Analysis(
         object=ref_of(group.kind, group.key, group.uid),
         at=question.at,
@@ -44,35 +48,37 @@ def explain_group(question: Question, group: Group) -> Analysis:
         attempts=0 if question.attempt is None else question.attempt.attempt.number,
         quorum=quorum_part(question, group),
         attempt=None if question.attempt is None else attempt_part(question.attempt),
-        bound=_by_node(question, bound),
-        since=_since(bound),
+        bound=_pods_by_node(question, bound),
+        since=_last_binding_time(bound),
         evicted=eviction_part(question, whole=group.disruption is not None),
     )
     if entity is None:
-        return in_tree(question, _without_waiting(question, analysis, group, ended), group)
-    return in_tree(question, _waiting(question, analysis, group, entity), group)
+        return with_tree_details(question, _explain_settled_group(question, analysis, group, ended), group)
+    return with_tree_details(question, _explain_waiting_group(question, analysis, group, entity), group)
 
 
-def _without_waiting(
+def _explain_settled_group(
     question: Question, analysis: Analysis, group: Group, ended: Counter[str | None]
 ) -> Analysis:
-    """A group without waiting members: all are placed or have ended, or there are none."""
+    """Explain a group without waiting members: all are placed or have ended, or there are none."""
     state = question.state
     leaves = state.leaves_of(group.kind, group.key)
     on_nodes, over = sum(len(each.pods) for each in analysis.bound), sum(ended[leaf] for leaf in leaves)
     if on_nodes or over:
-        short = "" if over else below_minimum(state, group)
-        parts = [f"{members_on_nodes(on_nodes, assumed_below(state, group))}{short}"] if on_nodes else []
+        short = "" if over else below_minimum_note(state, group)
+        parts = (
+            [f"{describe_running_members(on_nodes, assumed_below(state, group))}{short}"] if on_nodes else []
+        )
         parts += [f"{over} finished"] if over else []
         return replace(
             analysis,
             note=f"{', '.join(parts)}, none pending{_members_note(state, group)}{_deletion_note(group)}",
         )
-    return replace(analysis, note=f"{_without_members(state, group)}{_deletion_note(group)}")
+    return replace(analysis, note=f"{_describe_empty_group(state, group)}{_deletion_note(group)}")
 
 
-def _without_members(state: State, group: Group) -> str:
-    """Why a group has no members that could wait."""
+def _describe_empty_group(state: State, group: Group) -> str:
+    """Describe why a group has no members that could wait."""
     leaves = state.leaves_of(group.kind, group.key)
     foreign = sum(len(state.members_of(leaf).foreign) for leaf in leaves)
     if foreign:
@@ -82,39 +88,39 @@ def _without_members(state: State, group: Group) -> str:
     return "its groups have no Pods" if leaves else "it has no PodGroups"
 
 
-def _waiting(question: Question, analysis: Analysis, group: Group, entity: Entity) -> Analysis:
+def _explain_waiting_group(question: Question, analysis: Analysis, group: Group, entity: Entity) -> Analysis:
     state = question.state
     stands = question.next_step or next_step_of(state, entity, question.now)
     if analysis.bound:
         on_nodes = sum(len(each.pods) for each in analysis.bound)
         leaves = state.leaves_of(group.kind, group.key)
         waiting = sum(len(state.members_of(leaf).pending) for leaf in leaves)
-        running = members_on_nodes(on_nodes, assumed_below(state, group))
+        running = describe_running_members(on_nodes, assumed_below(state, group))
         stands = f"{running}, {waiting} pending{_members_note(state, group)}; {stands}"
     analysis = replace(
-        in_queue(question, analysis, entity),
-        summary=_summary(question, group, entity),
+        with_queue_state(question, analysis, entity),
+        summary=_scheduler_message(question, group, entity),
         note=f"{stands}{_deletion_note(group)}",
     )
-    found = finding_of(question.attempt, group.subject)
-    if entity.gate is not None or question.attempt is None or found is None:
+    finding = group_finding_of(question.attempt, group.subject)
+    if entity.gate is not None or question.attempt is None or finding is None:
         return analysis
-    fitted, untried = given_up(found)
+    fitted, untried = given_up(finding)
     analysis = replace(
         analysis,
         refused=refused_shapes(state, question.attempt.findings.shapes, question.now),
-        fitted=names(fitted),
-        untried=names(untried),
+        fitted=names_without_namespace(fitted),
+        untried=names_without_namespace(untried),
     )
-    return refused(question, analysis, entity)
+    return with_refusal_details(question, analysis, entity)
 
 
-def _summary(question: Question, group: Group, entity: Entity) -> str:
+def _scheduler_message(question: Question, group: Group, entity: Entity) -> str:
     if entity.gate is not None:
         return entity.gate.text
     if entity.verdict is LastOutcome.UNTRIED:
         return ""
-    found = finding_of(question.attempt, group.subject)
+    found = group_finding_of(question.attempt, group.subject)
     if found is not None and found.message:
         return found.message
     if group.kind != POD_GROUP:
@@ -123,7 +129,7 @@ def _summary(question: Question, group: Group, entity: Entity) -> str:
     return next((pod.condition.message for pod in pods if pod.condition is not None), "")  # a failed binding
 
 
-def below_minimum(state: State, group: Group) -> str:
+def below_minimum_note(state: State, group: Group) -> str:
     """The note that fewer members run than the minimum; empty if there are enough."""
     if group.kind != POD_GROUP:
         return ""
@@ -132,12 +138,12 @@ def below_minimum(state: State, group: Group) -> str:
 
 
 def _members_note(state: State, group: Group) -> str:
-    """What the first assumed member waits for, and which members are being deleted."""
+    """Describe what the first assumed member waits for, and which members are being deleted."""
     waits = (f"; {pod.name} {binding_note(state, pod)}" for pod in assumed_below(state, group))
-    return next(waits, "") + _being_deleted(state, group)
+    return next(waits, "") + _terminating_note(state, group)
 
 
-def _being_deleted(state: State, group: Group) -> str:
+def _terminating_note(state: State, group: Group) -> str:
     """The members on nodes that are being deleted, as a note; empty if there are none."""
     leaving = [pod for pod in state.bound_below(group.kind, group.key) if pod.deletion is not None]
     if not leaving:
@@ -151,18 +157,18 @@ def _deletion_note(group: Group) -> str:
     return f"; it was deleted at {rfc3339(group.deletion.at)} and stays until its Pods have ended"
 
 
-def _by_node(question: Question, pods: Iterable[Pod]) -> tuple[OnNode, ...]:
+def _pods_by_node(question: Question, pods: Iterable[Pod]) -> tuple[OnNode, ...]:
     """Pods of one namespace by node, nodes by name."""
     found: dict[str, list[str]] = {}
     for pod in pods:
         found.setdefault(str(pod.node), []).append(pod.key)
     return tuple(
-        OnNode(node=node, pods=names(keys), gone=question.is_gone(node))
+        OnNode(node=node, pods=names_without_namespace(keys), gone=question.is_node_deleted(node))
         for node, keys in sorted(found.items())
     )
 
 
-def _since(bound: Iterable[Pod]) -> str | None:
-    """When the last one of the members on nodes was bound."""
+def _last_binding_time(bound: Iterable[Pod]) -> str | None:
+    """Return when the last member was bound, or None."""
     moments = [pod.condition.since for pod in bound if pod.condition is not None and pod.assumed is None]
     return rfc3339_micro(max(moments)) if moments else None

@@ -40,16 +40,21 @@ from ganger.domain.scheduling.victims import DisruptionUnit as Evicted
 from ganger.domain.scheduling.victims import budget_allowances, count_budget_violations, subject_of
 from ganger.domain.state.objects import Pod
 from ganger.why.explaining.analysis import Analysis
-from ganger.why.explaining.attempt_again import (
+from ganger.why.explaining.causes import cause_of_refusal
+from ganger.why.explaining.recorded_attempt import (
+    findings_by_group,
+    names_without_namespace,
+    preemption_part,
+    refused_shapes,
+)
+from ganger.why.explaining.repeated_attempt import (
     RepeatedAttempt,
     lean_could_help,
-    nothing_more_fits,
+    only_extras_refused,
 )
-from ganger.why.explaining.causes import cause_of_refusal
-from ganger.why.explaining.recorded_attempt import found_in, names, preemption_part, refused_shapes
 
 
-def decided_again(analysis: Analysis, again: RepeatedAttempt, level: int) -> Analysis:
+def add_repeated_details(analysis: Analysis, again: RepeatedAttempt, level: int) -> Analysis:
     """`analysis` with the details that its repeated attempt, `again`, has for `level`.
 
     At level 1 that is only whether `siblings: lean` would have started the tree, and why members of groups
@@ -57,18 +62,20 @@ def decided_again(analysis: Analysis, again: RepeatedAttempt, level: int) -> Ana
     """
     greedy = again.state.config.siblings == "greedy"
     analysis = replace(analysis, lean=greedy and lean_could_help(analysis) and again.starts_lean())
-    if nothing_more_fits(analysis):
+    if only_extras_refused(analysis):
         analysis = _with_misfits(analysis, again)
     if level == 1:
         return analysis
     return replace(
         analysis,
-        looks=tuple(_looks(analysis, again, every_node=level > 2)),
-        preemption=None if analysis.preemption is None else _in_detail(again, analysis.preemption),
+        looks=tuple(_node_overviews(analysis, again, every_node=level > 2)),
+        preemption=None
+        if analysis.preemption is None
+        else _with_preemption_details(again, analysis.preemption),
     )
 
 
-def as_logged(analysis: Analysis, again: RepeatedAttempt) -> Analysis:
+def with_not_repeated_note(analysis: Analysis, again: RepeatedAttempt) -> Analysis:
     """`analysis` without details, since its attempt, `again`, has another result when it is repeated."""
     scheduler = again.attempt.scheduler
     rules = "earlier rules" if has_earlier_rules(scheduler) else "other rules"
@@ -81,10 +88,10 @@ def as_logged(analysis: Analysis, again: RepeatedAttempt) -> Analysis:
 
 def _with_misfits(analysis: Analysis, again: RepeatedAttempt) -> Analysis:
     """`analysis` of a tree that has its minimum, with the reasons why further members do not fit."""
-    state, now, misfits = again.state, again.attempt.at, again.misfits()
+    state, now, misfits = again.state, again.attempt.at, again.unfit_shapes()
     root = state.group_of(again.attempt.entity)
     recorded = again.recorded._replace(findings=replace(again.recorded.findings, shapes=misfits))
-    found = found_in(state, recorded)
+    found = findings_by_group(state, recorded)
     if root is None or found is None:
         return analysis
     own = [shape for shape in misfits if f"{analysis.object.namespace}/{analysis.object.name}" in shape.pods]
@@ -92,21 +99,23 @@ def _with_misfits(analysis: Analysis, again: RepeatedAttempt) -> Analysis:
     return replace(analysis, cause=cause_of_refusal(state, found, root, now), refused=shapes)
 
 
-def eviction_in_detail(analysis: Analysis, again: RepeatedAttempt) -> Analysis:
+def with_eviction_details(analysis: Analysis, again: RepeatedAttempt) -> Analysis:
     """`analysis` of an evicted object, with the other candidates for eviction in the attempt `again`."""
     assert analysis.evicted is not None
     preemption = preemption_part(again.recorded)
     if preemption is None:
         return analysis
-    preemption = _in_detail(again, preemption)
+    preemption = _with_preemption_details(again, preemption)
     because = (
-        "" if analysis.evicted.released else _because(preemption, reprieves=policy_of(again.state).reprieves)
+        ""
+        if analysis.evicted.released
+        else _describe_victim_choice(preemption, reprieves=policy_of(again.state).reprieves)
     )
     return replace(analysis, evicted=replace(analysis.evicted, because=because, preemption=preemption))
 
 
-def _because(preemption: Preemption, *, reprieves: bool) -> str:
-    """Why these Pods were evicted and no others, in a sentence."""
+def _describe_victim_choice(preemption: Preemption, *, reprieves: bool) -> str:
+    """Describe in a sentence why these Pods were evicted and no others."""
     if preemption.candidates:
         best, *others = preemption.candidates
         if not others:
@@ -121,27 +130,29 @@ def _because(preemption: Preemption, *, reprieves: bool) -> str:
     return f"{count} candidates have a lower priority than the preemptor; {how}, {gone} preempted"
 
 
-def _looks(analysis: Analysis, again: RepeatedAttempt, *, every_node: bool) -> Iterator[NodeOverview]:
+def _node_overviews(
+    analysis: Analysis, again: RepeatedAttempt, *, every_node: bool
+) -> Iterator[NodeOverview]:
     """The nodes as they were for some Pods of the attempt.
 
     These are the Pod that the question is about, or the first of each shape that does not fit, or, in a group
     that was placed, the first of each shape.
     """
-    wanted = _wanted(analysis)
+    wanted = _pods_to_show(analysis)
     decided = analysis.verdict in (VerdictKind.SCHEDULED, VerdictKind.WAITING_ON_BINDING)
     placed = decided and analysis.object.kind != "Pod"
     seen: set[PodShape] = set()
-    for turn in again.turns():
+    for turn in again.tried_pods():
         if placed:
-            if not _is_in(analysis, turn) or turn.shape in seen:
+            if not _is_placed(analysis, turn) or turn.shape in seen:
                 continue
             seen.add(turn.shape)
         elif turn.pod.key not in wanted:
             continue
-        yield look(turn, every_node=every_node)
+        yield node_overview(turn, every_node=every_node)
 
 
-def _wanted(analysis: Analysis) -> set[str]:
+def _pods_to_show(analysis: Analysis) -> set[str]:
     """The keys of the Pods for which the nodes are shown."""
     first = {each.shape.pods[0] for each in analysis.refused}
     if analysis.object.kind == "Pod":
@@ -149,24 +160,24 @@ def _wanted(analysis: Analysis) -> set[str]:
     return {f"{analysis.object.namespace}/{name}" for name in first}
 
 
-def _is_in(analysis: Analysis, turn: TriedPod) -> bool:
+def _is_placed(analysis: Analysis, turn: TriedPod) -> bool:
     """Whether the Pod of `turn` is on a node according to `analysis`."""
     name = turn.pod.name
     return any(name in place.pods for place in analysis.bound)
 
 
-# What filters and scores said about each node when a Pod was tried.
+# The results of filters and scores for each node when a Pod was tried.
 
 
-def look(turn: TriedPod, *, every_node: bool) -> NodeOverview:
+def node_overview(turn: TriedPod, *, every_node: bool) -> NodeOverview:
     """The nodes as they were for a Pod; with `every_node`, also each node by itself."""
     usage, shape = turn.usage, turn.shape
     evaluation = evaluate(usage, shape)
     rows = np.flatnonzero(evaluation.feasible)
-    scored = _scored(turn, score(usage, shape, rows)) if len(rows) else {}
+    scored = _scored_nodes(turn, score(usage, shape, rows)) if len(rows) else {}
     chosen = scored.get(turn.node or "")
     others = [each for each in scored.values() if each is not chosen]
-    said = _Said(turn, evaluation)
+    said = _FilterResults(turn, evaluation)
     return NodeOverview(
         pod=turn.pod.name,
         requests={name: quantity_of(name, amount) for name, amount in shape.stated_requests},
@@ -174,15 +185,15 @@ def look(turn: TriedPod, *, every_node: bool) -> NodeOverview:
         total_nodes=len(usage),
         chosen=chosen,
         by=None if chosen is None else "nomination" if turn.pod.nominated == turn.node else "score",
-        second_best=None if chosen is None else min(others, key=_rank, default=None),
-        alike=said.alike(),
-        weights=_weights(usage.profile, next(iter(scored.values()), None)),
-        nodes=said.each(scored) if every_node else (),
+        second_best=None if chosen is None else min(others, key=_score_sort_key, default=None),
+        alike=said.grouped_by_verdict(),
+        weights=_score_weights(usage.profile, next(iter(scored.values()), None)),
+        nodes=said.node_verdicts(scored) if every_node else (),
     )
 
 
-def _weights(profile: Profile, example: ScoredNode | None) -> dict[str, int]:
-    """What a point of each score counts. The scores about claims rate only Pods with claims."""
+def _score_weights(profile: Profile, example: ScoredNode | None) -> dict[str, int]:
+    """Return the weight of each score plugin. The scores about claims rate only Pods with claims."""
     rated = () if example is None else example.scores
     scoring = (plugin for plugin in SCORES if plugin not in CLAIM_SCORES or plugin.name in rated)
     own = {plugin.name: weight_of(plugin, profile.weights) for plugin in scoring}
@@ -190,7 +201,7 @@ def _weights(profile: Profile, example: ScoredNode | None) -> dict[str, int]:
     return own | ({gpu_packing.NAME: gpu_packing.WEIGHT} if profile.packs_gpus else {})
 
 
-def _scored(turn: TriedPod, scores: Scores) -> dict[str, ScoredNode]:
+def _scored_nodes(turn: TriedPod, scores: Scores) -> dict[str, ScoredNode]:
     """The nodes on which the Pod fits, by name, in the order of their names."""
     points = {plugin: each.tolist() for plugin, each in scores.points.items()}
     names = turn.usage.names
@@ -202,36 +213,36 @@ def _scored(turn: TriedPod, scores: Scores) -> dict[str, ScoredNode]:
     }
 
 
-def _rank(scored: ScoredNode) -> tuple[int, str]:
+def _score_sort_key(scored: ScoredNode) -> tuple[int, str]:
     return (-scored.total, scored.node)
 
 
-class _Said:
+class _FilterResults:
     """The results of the filters for N nodes, and the free amounts of the resources that the Pod requests."""
 
     def __init__(self, turn: TriedPod, evaluation: Evaluation) -> None:
         self._names = turn.usage.names
-        self._rulings = list(_rulings(evaluation, len(turn.usage)))
+        self._rulings = list(_filter_rejections(evaluation, len(turn.usage)))
         said = [mask for _, mask in self._rulings]
         self._said = np.array(said, dtype=np.bool_).reshape(len(said), len(self._names))
         self._hopeless = evaluation.unresolvable
-        self._free = {name: _free(turn, name) for name, _ in turn.shape.requests}
+        self._free = {name: _free_per_node(turn, name) for name, _ in turn.shape.requests}
 
-    def alike(self) -> tuple[AlikeNodes, ...]:
+    def grouped_by_verdict(self) -> tuple[AlikeNodes, ...]:
         """The nodes by result: first those on which the Pod fits, then the larger groups."""
         columns = np.concatenate([self._said, self._hopeless[np.newaxis]])
         by_verdict: dict[bytes, list[int]] = {}
         for row, column in enumerate(columns.T):
             by_verdict.setdefault(column.tobytes(), []).append(row)
-        groups = [self._group(rows) for rows in by_verdict.values()]
+        groups = [self._summarize_nodes(rows) for rows in by_verdict.values()]
         return tuple(sorted(groups, key=lambda group: (bool(group.verdict), -group.count, group.nodes)))
 
-    def each(self, scored: dict[str, ScoredNode]) -> tuple[NodeVerdict, ...]:
-        """Every node by itself, by name."""
-        found = []
+    def node_verdicts(self, scored: dict[str, ScoredNode]) -> tuple[NodeVerdict, ...]:
+        """Return the verdict for each node, sorted by name."""
+        verdicts = []
         for row, name in enumerate(self._names):
             points = scored.get(name)
-            found.append(
+            verdicts.append(
                 NodeVerdict(
                     node=name,
                     verdict=self._verdict(row),
@@ -240,20 +251,24 @@ class _Said:
                     total=None if points is None else points.total,
                 )
             )
-        return tuple(found)
+        return tuple(verdicts)
 
-    def _group(self, rows: Sequence[int]) -> AlikeNodes:
+    def _summarize_nodes(self, rows: Sequence[int]) -> AlikeNodes:
         return AlikeNodes(
             nodes=compressed(self._names[row] for row in rows),
             count=len(rows),
             verdict=self._verdict(rows[0]),
             free=tuple(
-                FreeRange(name=name, least=self._least(min, name, rows), most=self._least(max, name, rows))
+                FreeRange(
+                    name=name,
+                    least=self._format_free_bound(min, name, rows),
+                    most=self._format_free_bound(max, name, rows),
+                )
                 for name in self._free
             ),
         )
 
-    def _least(self, choose: Callable[[list[int]], int], name: str, rows: Sequence[int]) -> str:
+    def _format_free_bound(self, choose: Callable[[list[int]], int], name: str, rows: Sequence[int]) -> str:
         return quantity_of(name, choose([self._free[name][row] for row in rows]))
 
     def _verdict(self, row: int) -> tuple[Ruling, ...]:
@@ -265,7 +280,7 @@ class _Said:
         )
 
 
-def _rulings(evaluation: Evaluation, count: int) -> list[tuple[tuple[str, str], Mask]]:
+def _filter_rejections(evaluation: Evaluation, count: int) -> list[tuple[tuple[str, str], Mask]]:
     """Filters with their reasons, and the nodes that they rule out."""
     if evaluation.prefilter is not None and evaluation.prefilter_by is not None:
         return [((evaluation.prefilter_by, evaluation.prefilter), np.ones(count, dtype=np.bool_))]
@@ -276,7 +291,7 @@ def _rulings(evaluation: Evaluation, count: int) -> list[tuple[tuple[str, str], 
     ]
 
 
-def _free(turn: TriedPod, resource: str) -> list[int]:
+def _free_per_node(turn: TriedPod, resource: str) -> list[int]:
     """The free amount of a resource on each node; 0 if more is used than the node has."""
     usage = turn.usage
     column = usage.columns.column.get(resource)
@@ -288,7 +303,7 @@ def _free(turn: TriedPod, resource: str) -> list[int]:
 # Preemption in detail: which Pods could have been evicted, which were, and why.
 
 
-def _in_detail(again: RepeatedAttempt, preemption: Preemption) -> Preemption:
+def _with_preemption_details(again: RepeatedAttempt, preemption: Preemption) -> Preemption:
     """`preemption` of an attempt, with the units that could have been evicted, and the candidate nodes."""
     if not preemption.tried:
         return preemption
@@ -305,7 +320,7 @@ def _in_detail(again: RepeatedAttempt, preemption: Preemption) -> Preemption:
         ranked = sorted(
             policy.preemption_nodes_for_pod(entity, units, nodes, at)[0], key=lambda each: each.sort_key()
         )
-        candidates = tuple(_candidates(ranked))
+        candidates = tuple(_preemption_candidates(ranked))
         cleared = units_by_node(units, nodes).get(ranked[0].node, []) if ranked else []
     if not policy.reprieves:
         cleared = [unit for unit in cleared if any(pod.key in victims for pod in unit.pods)]
@@ -315,9 +330,9 @@ def _in_detail(again: RepeatedAttempt, preemption: Preemption) -> Preemption:
             unit=subject_of(state, unit),
             order=order,
             priority=unit.priority,
-            pods=names(pod.key for pod in unit.pods),
+            pods=names_without_namespace(pod.key for pod in unit.pods),
             nodes=compressed(sorted({str(pod.node) for pod in unit.pods})),
-            fate=_victims_outcome(unit, victims, cleared),
+            fate=_unit_fate(unit, victims, cleared),
             breaks_budget=unit.name in broken,
         )
         for order, unit in enumerate(units, 1)
@@ -331,13 +346,13 @@ def _in_detail(again: RepeatedAttempt, preemption: Preemption) -> Preemption:
     )
 
 
-def _victims_outcome(unit: Evicted, victims: frozenset[str], cleared: Sequence[Evicted]) -> str:
+def _unit_fate(unit: Evicted, victims: frozenset[str], cleared: Sequence[Evicted]) -> str:
     if any(pod.key in victims for pod in unit.pods):
         return "victim"
     return "reprieved" if unit in cleared else "spared"
 
 
-def _candidates(ranked: Sequence[Node]) -> Iterator[PreemptionCandidate]:
+def _preemption_candidates(ranked: Sequence[Node]) -> Iterator[PreemptionCandidate]:
     """The candidate nodes for a single Pod, the best first."""
     before: Node | None = None
     for node in ranked:
@@ -348,11 +363,11 @@ def _candidates(ranked: Sequence[Node]) -> Iterator[PreemptionCandidate]:
             broken_budgets=node.violations,
             highest_priority=max(unit.priority for unit in node.victims),
             pods=len(pods),
-            worse_by=None if before is None else _worse_by(before, node),
+            worse_by=None if before is None else _describe_why_worse(before, node),
         )
         before = node
 
 
-def _worse_by(better: Node, worse: Node) -> str:
+def _describe_why_worse(better: Node, worse: Node) -> str:
     pairs = zip(better.compared, better.sort_key(), worse.sort_key(), strict=True)
     return next(text for text, first, second in pairs if first != second)

@@ -48,25 +48,25 @@ class NeededPods(NamedTuple):
 
 
 def _needed_pods(state: State, explanation: Explained, waiting: Sequence[Pod]) -> NeededPods:
-    """What needs room for the cause in `explanation` to go away. `waiting` are the Pods of its object."""
-    pod = _deciding(state, explanation, waiting)
+    """Return the Pods that need room for the cause to go away. `waiting` are the Pods of its object."""
+    pod = _deciding_pod(state, explanation, waiting)
     chain = () if pod.group is None else state.chain_to_root(pod.group).groups
     if chain and state.chain_to_root(chain[0].key).root is None:
         chain = chain[:1]  # the groups above it are no tree, and may be a ring
     if not chain:
         return NeededPods(pod, [pod])
     group = next((each for each in chain if each.topology_key is not None), chain[0])
-    others = len(_waiting_below(state, chain[-1])) - len(_waiting_below(state, group))
-    return NeededPods(pod, _minimum(state, group, pod, chain), group, chain, others)
+    others = len(_pending_pods_below(state, chain[-1])) - len(_pending_pods_below(state, group))
+    return NeededPods(pod, _pods_for_minimum(state, group, pod, chain), group, chain, others)
 
 
-def _waiting_below(state: State, group: Group) -> list[Pod]:
+def _pending_pods_below(state: State, group: Group) -> list[Pod]:
     """The pending Pods of a PodGroup, or of all those below a composite."""
     leaves = state.leaves_of(group.kind, group.key)
     return [state.pods[key] for leaf in leaves for key in state.members_of(leaf).pending]
 
 
-def _deciding(state: State, explanation: Explained, waiting: Sequence[Pod]) -> Pod:
+def _deciding_pod(state: State, explanation: Explained, waiting: Sequence[Pod]) -> Pod:
     """The first Pod that the cause names, or else the last one of the group that it names."""
     cause = explanation.cause
     if cause is None:
@@ -78,12 +78,16 @@ def _deciding(state: State, explanation: Explained, waiting: Sequence[Pod]) -> P
     return next((pod for pod in below if pod.name in named), below[-1])
 
 
-def _minimum(state: State, group: Group, pod: Pod, chain: Sequence[Group]) -> list[Pod]:
+def _pods_for_minimum(state: State, group: Group, pod: Pod, chain: Sequence[Group]) -> list[Pod]:
     """The Pods that bring `group` to its minimum, with `pod` if that is below it."""
     if group.kind != POD_GROUP:
         children = sorted(state.forest.children(group.key), key=lambda child: child not in chain)
-        return [each for child in children[: group.min_count] for each in _minimum(state, child, pod, chain)]
-    waiting = sorted(_waiting_below(state, group), key=lambda each: each is not pod)
+        return [
+            each
+            for child in children[: group.min_count]
+            for each in _pods_for_minimum(state, child, pod, chain)
+        ]
+    waiting = sorted(_pending_pods_below(state, group), key=lambda each: each is not pod)
     missing = group.min_count - len(state.members_of(group.key).bound)
     if missing <= 0:
         return waiting if group in chain else []
@@ -93,8 +97,8 @@ def _minimum(state: State, group: Group, pod: Pod, chain: Sequence[Group]) -> li
 # How many of the needed Pods each node takes, or why it takes none.
 #
 # The Pods are placed as in a cycle, in each topology domain on its own. So rules among them count, and so
-# does a leader which takes the room of a worker. The filters then say what one more Pod finds on the other
-# nodes.
+# does a leader which takes the room of a worker. The filters then determine what one more Pod finds on the
+# other nodes.
 
 
 class RoomOnNode(NamedTuple):
@@ -112,9 +116,9 @@ def _room_on_nodes(state: State, needed: NeededPods, now: int) -> dict[str, Room
     entity = state.entity_of(needed.pod)
     assert entity is not None, "the Pod waits"
     own = list(state.pending_of(entity))
-    room = _room_in(state, needed, policy_of(state).node_usage_for(entity, own, now))
+    room = _room_by_domain(state, needed, policy_of(state).node_usage_for(entity, own, now))
     if held := {node for each in reservations_for_others(state, entity, now) for node in each.nodes}:
-        otherwise = _room_in(state, needed, usage_with_nominated(state, entity.priority, own))
+        otherwise = _room_by_domain(state, needed, usage_with_nominated(state, entity.priority, own))
         for name, each in otherwise.items():
             if name in held and each.takes and not room[name].takes:
                 room[name] = room[name]._replace(finding=NodeFit.HELD, reason="")
@@ -124,23 +128,27 @@ def _room_on_nodes(state: State, needed: NeededPods, now: int) -> dict[str, Room
     return room
 
 
-def _room_in(state: State, needed: NeededPods, usage: NodeUsage) -> dict[str, RoomOnNode]:
+def _room_by_domain(state: State, needed: NeededPods, usage: NodeUsage) -> dict[str, RoomOnNode]:
     shapes = {
         pod.key: shape for pod, shape in pods_with_shapes(state, sorted(needed.pods, key=lambda p: p.arrival))
     }
     counts, shape = Counter(shapes.values()), shapes[needed.pod.key]
     key = None if needed.group is None else needed.group.topology_key
     if key is None:
-        return dict(_room(usage, counts, shape))
+        return dict(_place_and_measure(usage, counts, shape))
     domains = (usage.within(key, number) for number in range(len(usage.columns.domains(key))))
-    found = {name: room for domain in domains for name, room in _room(domain, counts, shape)}
-    return found | {name: RoomOnNode(NodeFit.RULED_OUT, reason=why) for name, why in _outside(state, needed)}
+    found = {name: room for domain in domains for name, room in _place_and_measure(domain, counts, shape)}
+    return found | {
+        name: RoomOnNode(NodeFit.RULED_OUT, reason=why)
+        for name, why in _nodes_outside_topology(state, needed)
+    }
 
 
-def _room(
+def _place_and_measure(
     usage: NodeUsage, counts: Mapping[PodShape, int], shape: PodShape
 ) -> Iterator[tuple[str, RoomOnNode]]:
-    # A Pod which is placed has its claims. Then the filters say nothing about a further Pod.
+    """Place `counts` Pods in `usage`, then yield each node's name with its room for `shape`."""
+    # A Pod which is placed has its claims. Then the filters cannot judge a further Pod.
     unplaced = None if shape.claimant is None else evaluate(usage, shape)
     placed = Counter(row for each, count in counts.items() for row in place(usage, each, count))
     evaluation, total = unplaced or evaluate(usage, shape), sum(counts.values())
@@ -153,32 +161,33 @@ def _room(
         if takes:
             yield node.name, RoomOnNode(NodeFit.FITS, takes, placed[row])
         else:
-            yield node.name, _refusal(evaluation, row, node, shape)
+            yield node.name, _explain_refused_node(evaluation, row, node, shape)
 
 
-def _refusal(evaluation: Evaluation, row: int, node: NodeFacts, shape: PodShape) -> RoomOnNode:
-    """What the first filter that refuses `node` says."""
+def _explain_refused_node(evaluation: Evaluation, row: int, node: NodeFacts, shape: PodShape) -> RoomOnNode:
+    """Return the reason of the first filter that refuses `node`."""
     if evaluation.prefilter is not None:
         return RoomOnNode(NodeFit.RULED_OUT, reason=evaluation.prefilter)
-    said = {
+    filter_by_reason = {
         reason: verdict.filter
         for verdict in evaluation.verdicts
         for reason, nodes in verdict.reasons.items()
         if nodes[row]
     }
     lacks = sorted(
-        (name for name in (*dict(shape.requests), PODS) if shortage(name) in said), key=scarce_first
+        (name for name in (*dict(shape.requests), PODS) if shortage(name) in filter_by_reason),
+        key=scarce_first,
     )
     if lacks:
         finding = NodeFit.TOO_SMALL if evaluation.unresolvable[row] else NodeFit.FULL
         return RoomOnNode(finding, reason=", ".join(map(shortage, lacks)), lacks=tuple(lacks))
-    reason, name = next(iter(said.items()))
+    reason, name = next(iter(filter_by_reason.items()))
     plugin = filter_named(name)
     obstacle = plugin.obstacle(node, shape) if isinstance(plugin, NodeFilter) else None
     return RoomOnNode(NodeFit.RULED_OUT, reason=str(obstacle or reason))
 
 
-def _outside(state: State, needed: NeededPods) -> Iterator[tuple[str, str]]:
+def _nodes_outside_topology(state: State, needed: NeededPods) -> Iterator[tuple[str, str]]:
     """The nodes that the topology constraints of the groups rule out, each with the reason."""
     labels = {name: state.nodes.facts(name).labels for name in state.nodes.names()}
     for group in needed.chain:
@@ -192,8 +201,8 @@ def _outside(state: State, needed: NeededPods) -> Iterator[tuple[str, str]]:
                 yield name, f"is not in the {kind_of_domain(key)} of the running members"
 
 
-def node_map(state: State, explanation: Explained) -> NodeMap:
-    """What the object of `explanation` finds on each node of `state`, without preemption.
+def build_node_map(state: State, explanation: Explained) -> NodeMap:
+    """Map each node of `state` to its room for the object of `explanation`, without preemption.
 
     Raises PluginError if a plugin of another package is enabled and cannot be used.
     """
@@ -203,14 +212,16 @@ def node_map(state: State, explanation: Explained) -> NodeMap:
         return NodeMap(object=explanation.object, at=explanation.at)
     waiting = [pod for pod in own if pod.node is None]
     if not waiting:
-        return _where_it_runs(state, explanation, own, now)
+        return _map_of_running_pods(state, explanation, own, now)
     needed = _needed_pods(state, explanation, waiting)
     room = _room_on_nodes(state, needed, now)
     resource = _deciding_resource([needed.pod], room.values())
     key = None if needed.group is None else needed.group.topology_key
-    label = key or _usual_label(state)
+    label = key or _default_domain_label(state)
     fit = {name: each.placed if key else each.takes for name, each in room.items()}
-    domains = _domains(state, label, _nodes(state, own, room, resource, now), fit, len(needed.pods))
+    domains = _group_by_domain(
+        state, label, _mapped_nodes(state, own, room, resource, now), fit, len(needed.pods)
+    )
     best = max((each.fit for each in domains), default=0)
     return NodeMap(
         object=explanation.object,
@@ -218,7 +229,7 @@ def node_map(state: State, explanation: Explained) -> NodeMap:
         group=None if needed.group is None else needed.group.subject,
         pod=needed.pod.subject,
         resource=resource,
-        asked=quantity_of(resource, _requested(needed.pod, resource)),
+        asked=quantity_of(resource, _requested_amount(needed.pod, resource)),
         needed=len(needed.pods),
         fit=best if key else sum(each.placed for each in room.values()),
         other_pods=needed.others,
@@ -234,16 +245,20 @@ def _own_pods(state: State, subject: str) -> list[Pod]:
     if kind == "Pod" and (pod := state.pods.get(key)) is not None:
         return [pod] if state.stage_of(pod) in (PodStage.PENDING, PodStage.BOUND) else []
     if kind in (POD_GROUP, COMPOSITE) and (group := state.group_of(subject)) is not None:
-        return [*state.bound_below(kind, key), *_waiting_below(state, group)]
+        return [*state.bound_below(kind, key), *_pending_pods_below(state, group)]
     return []
 
 
-def _where_it_runs(state: State, explanation: Explained, own: Sequence[Pod], now: int) -> NodeMap:
+def _map_of_running_pods(state: State, explanation: Explained, own: Sequence[Pod], now: int) -> NodeMap:
     resource = _deciding_resource(own, ())
     chain = () if own[0].group is None else state.chain_to_root(own[0].group).groups
-    label = next((each.topology_key for each in chain if each.topology_key), None) or _usual_label(state)
+    label = next((each.topology_key for each in chain if each.topology_key), None) or _default_domain_label(
+        state
+    )
     room = dict.fromkeys(state.nodes.names(), RoomOnNode(NodeFit.UNUSED))
-    domains = _domains(state, label, _nodes(state, own, room, resource, now), dict.fromkeys(room, 0), 0)
+    domains = _group_by_domain(
+        state, label, _mapped_nodes(state, own, room, resource, now), dict.fromkeys(room, 0), 0
+    )
     return NodeMap(
         object=explanation.object, at=explanation.at, resource=resource, label=label, domains=domains
     )
@@ -264,19 +279,19 @@ def _deciding_resource(pods: Iterable[Pod], room: Iterable[RoomOnNode]) -> str:
     )
 
 
-def _usual_label(state: State) -> str | None:
+def _default_domain_label(state: State) -> str | None:
     """The label for racks, or else for zones, that most nodes have."""
     keys = Counter(key for name in state.nodes.names() for key in state.nodes.facts(name).labels)
     ranked = sorted(keys, key=lambda key: (-keys[key], key))
     return next((key for kind in _KINDS_OF_DOMAINS for key in ranked if kind_of_domain(key) == kind), None)
 
 
-def _nodes(
+def _mapped_nodes(
     state: State, own: Sequence[Pod], room: Mapping[str, RoomOnNode], resource: str, now: int
 ) -> list[MappedNode]:
     running = Counter(pod.node for pod in own)
     nominated = Counter(pod.nominated for pod in own if pod.node is None)
-    holders = _holders(state, state.entity_name(own[0]), room, resource)
+    users = _resource_users_by_node(state, state.entity_name(own[0]), room, resource)
     held_for: dict[str, tuple[str, ...]] = {}
     for reservation in active_reservations(state, now):
         held_for |= {node: (*held_for.get(node, ()), reservation.entity) for node in reservation.nodes}
@@ -287,17 +302,17 @@ def _nodes(
             takes=each.takes,
             running=running[name],
             nominated=nominated[name],
-            free=quantity_of(resource, _free(state, name, resource)),
+            free=quantity_of(resource, _free_amount(state, name, resource)),
             allocatable=quantity_of(resource, _allocatable(state, name, resource)),
             reason=each.reason,
-            holders=holders.get(name, ()),
+            holders=users.get(name, ()),
             held_for=held_for.get(name, UNSET),
         )
         for name, each in room.items()
     ]
 
 
-def _free(state: State, node: str, resource: str) -> int:
+def _free_amount(state: State, node: str, resource: str) -> int:
     return max(_allocatable(state, node, resource) - state.nodes.used(node).get(resource, 0), 0)
 
 
@@ -305,10 +320,10 @@ def _allocatable(state: State, node: str, resource: str) -> int:
     return int(state.nodes.facts(node).allocatable.get(resource, 0))
 
 
-def _holders(
+def _resource_users_by_node(
     state: State, entity: str, room: Mapping[str, RoomOnNode], resource: str
 ) -> dict[str, tuple[str, ...]]:
-    """By node, the other jobs which have what it lacks, or else `resource`. Nominated Pods count, too."""
+    """Return, by node, the other jobs that use what it lacks, or else `resource`. Nominated Pods count."""
     amounts: dict[str, Counter[str]] = {}
     for pod in state.pods.values():
         node = pod.node or pod.nominated
@@ -317,17 +332,17 @@ def _holders(
         if room[node].finding in (NodeFit.TOO_SMALL, NodeFit.RULED_OUT):
             continue  # free resources would not help there
         lacks = room[node].lacks
-        amount = _requested(pod, lacks[0] if lacks and resource not in lacks else resource)
+        amount = _requested_amount(pod, lacks[0] if lacks and resource not in lacks else resource)
         if amount and (job := state.entity_name(pod)) != entity:
             amounts.setdefault(node, Counter())[job] += amount
     return {node: tuple(sorted(jobs, key=lambda job: (-jobs[job], job))) for node, jobs in amounts.items()}
 
 
-def _requested(pod: Pod, resource: str) -> int:
+def _requested_amount(pod: Pod, resource: str) -> int:
     return 1 if resource == PODS else pod.spec.shape.requested(resource)
 
 
-def _domains(
+def _group_by_domain(
     state: State, label: str | None, nodes: Iterable[MappedNode], fit: Mapping[str, int], needed: int
 ) -> tuple[MappedDomain, ...]:
     """`nodes` by `label`, the best first. `fit` is how many of the `needed` Pods fit on each node."""
@@ -344,8 +359,8 @@ def _domains(
         )
         for name, members in grouped.items()
     ]
-    return tuple(sorted(domains, key=_best_first))
+    return tuple(sorted(domains, key=_domain_sort_key))
 
 
-def _best_first(domain: MappedDomain) -> tuple[int, int, bool, str]:
+def _domain_sort_key(domain: MappedDomain) -> tuple[int, int, bool, str]:
     return _RANKS[domain.nodes[0].finding], -domain.fit, domain.name is None, domain.name or ""

@@ -23,7 +23,7 @@ from ganger.why.explaining.topology_domains import kind_of_domain
 
 
 def cause_of_error(state: State, entity: Entity, broken: TreeRule) -> RootCause | None:
-    """What must change so that `entity`, which has groups, no longer breaks the rule `broken`.
+    """Explain how `entity`, which has groups, breaks the rule `broken`.
 
     None if it no longer breaks the rule.
     """
@@ -35,14 +35,14 @@ def cause_of_error(state: State, entity: Entity, broken: TreeRule) -> RootCause 
         fault = find_tree_fault(state, tree, members)
         if fault is None or fault.rule is not broken:
             return None
-        odd = _too_deep(tree) or _differing_groups(state, tree.group)
-        return odd or _differing_pods(state, tree.group, members)
-    causes = (_scattered(state, group, broken) for group in tree.groups())
+        odd = _too_deep_cause(tree) or _differing_groups_cause(state, tree.group)
+        return odd or _differing_pods_cause(state, tree.group, members)
+    causes = (_split_domains_cause(state, group, broken) for group in tree.groups())
     return next((cause for cause in causes if cause is not None), None)
 
 
 def cause_of_difference(state: State, entity: Entity) -> RootCause | None:
-    """How members of `entity`, which has groups, differ although they must not; None if they do not."""
+    """Explain how members of `entity` differ although they must not; None if they do not."""
     tree = state.tree_of(entity)
     members = [pod for leaf in tree.leaves() for pod in sorted_pending_pods(state, leaf)]
     fault = find_tree_fault(state, tree, members) if members else None
@@ -67,15 +67,15 @@ def differing_pods(state: State, root: Group, members: Sequence[Pod]) -> list[Po
     pods = (*members, *state.bound_below(root.kind, root.key))
     if root.alpha is not None:
         return [pod for pod in pods if pod.spec.scheduler != first]
-    return [pod for pod in pods if _rank(pod) != (first, root.priority, root.preemption_policy)]
+    return [pod for pod in pods if _must_match_fields(pod) != (first, root.priority, root.preemption_policy)]
 
 
-def _rank(pod: Pod) -> tuple[str, int, str]:
+def _must_match_fields(pod: Pod) -> tuple[str, int, str]:
     spec = pod.spec
     return (spec.scheduler, spec.priority, spec.preemption_policy)
 
 
-def _too_deep(tree: Tree) -> RootCause | None:
+def _too_deep_cause(tree: Tree) -> RootCause | None:
     """The path to the first of the deepest groups, if the tree has too many levels."""
     if tree.levels <= MAX_TREE_LEVELS:
         return None
@@ -91,33 +91,33 @@ def _too_deep(tree: Tree) -> RootCause | None:
     )
 
 
-def _differing_groups(state: State, root: Group) -> RootCause | None:
+def _differing_groups_cause(state: State, root: Group) -> RootCause | None:
     odd = differing_groups(state, root)
     if not odd:
         return None
     first = odd[0]
     if first.priority != root.priority:
-        whose = f"has priority {_priority(state, first.priority)}, the root {root.name} has "
-        text = f"{first.kind} {first.name} {whose}{_priority(state, root.priority)}"
+        whose = f"has priority {_describe_priority(state, first.priority)}, the root {root.name} has "
+        text = f"{first.kind} {first.name} {whose}{_describe_priority(state, root.priority)}"
     else:
         whose = f"has the preemption policy {first.preemption_policy}, the root {root.name} has "
         text = f"{first.kind} {first.name} {whose}{root.preemption_policy}"
     if len(odd) > 1:
         more = len(odd) - 1
         text += f"; {more} more {number_of(more, 'group differs', 'groups differ')} from it"
-    return RootCause(kind=CauseKind.MEMBERS, path=_path(state, first), clauses=((text,),))
+    return RootCause(kind=CauseKind.MEMBERS, path=_path_from_root(state, first), clauses=((text,),))
 
 
-def _differing_pods(state: State, root: Group, members: Sequence[Pod]) -> RootCause:
+def _differing_pods_cause(state: State, root: Group, members: Sequence[Pod]) -> RootCause:
     odd = differing_pods(state, root, members)
     first, *_ = odd
-    alike = [pod for pod in odd if _rank(pod) == _rank(first)]
+    alike = [pod for pod in odd if _must_match_fields(pod) == _must_match_fields(first)]
     this, main = first.spec, members[0].spec
     if this.scheduler != main.scheduler:
         what = f"scheduler {this.scheduler}, {members[0].name} has {main.scheduler}"
     elif this.priority != root.priority:
-        has = _priority(state, root.priority)
-        what = f"priority {_priority(state, this.priority)}, {root.kind} {root.name} has {has}"
+        has = _describe_priority(state, root.priority)
+        what = f"priority {_describe_priority(state, this.priority)}, {root.kind} {root.name} has {has}"
     else:
         what = f"preemption policy {this.preemption_policy}, {root.kind} {root.name} has "
         what += root.preemption_policy
@@ -126,17 +126,17 @@ def _differing_pods(state: State, root: Group, members: Sequence[Pod]) -> RootCa
     leaf = state.groups[str(first.group)]
     return RootCause(
         kind=CauseKind.MEMBERS,
-        path=_path(state, leaf),
+        path=_path_from_root(state, leaf),
         clauses=((f"{who} {what}",),),
         pods=tuple(pod.name for pod in alike),
     )
 
 
-def _scattered(state: State, group: Group, broken: TreeRule) -> RootCause | None:
+def _split_domains_cause(state: State, group: Group, broken: TreeRule) -> RootCause | None:
     """The error that members of `group` run in more than one domain, or on a node without a domain."""
     if group.topology_key is None:
         return None
-    places = places_of(state, group)
+    places = bound_pods_by_domain(state, group)
     lost = places.pop(None, [])
     if broken is TreeRule.NO_DOMAIN and lost:
         first = next(pod for pod in bound_members_in_order(state, state.forest.tree(group)) if pod in lost)
@@ -147,11 +147,14 @@ def _scattered(state: State, group: Group, broken: TreeRule) -> RootCause | None
     else:
         return None
     return RootCause(
-        kind=CauseKind.MEMBERS, path=_path(state, group), clauses=((text,),), topology_key=group.topology_key
+        kind=CauseKind.MEMBERS,
+        path=_path_from_root(state, group),
+        clauses=((text,),),
+        topology_key=group.topology_key,
     )
 
 
-def places_of(state: State, group: Group) -> dict[str | None, list[Pod]]:
+def bound_pods_by_domain(state: State, group: Group) -> dict[str | None, list[Pod]]:
     """The Pods of `group` on nodes, by domain; the domain with most Pods comes first.
 
     None is the domain of deleted nodes and of nodes without the label.
@@ -164,7 +167,7 @@ def places_of(state: State, group: Group) -> dict[str | None, list[Pod]]:
     return dict(sorted(found.items(), key=lambda item: (-len(item[1]), item[0] or "")))
 
 
-def _path(state: State, group: Group) -> tuple[str, ...]:
+def _path_from_root(state: State, group: Group) -> tuple[str, ...]:
     """The subjects of the groups from the root down to `group`."""
     path = [group.subject]
     while group.parent_key is not None:
@@ -173,7 +176,7 @@ def _path(state: State, group: Group) -> tuple[str, ...]:
     return tuple(reversed(path))
 
 
-def _priority(state: State, value: int) -> str:
+def _describe_priority(state: State, value: int) -> str:
     """A priority, with its PriorityClass if there is exactly one."""
     classes = [name for name, facts in state.priority_classes.items() if facts.value == value]
     return f"{value} (PriorityClass {classes[0]})" if len(classes) == 1 else str(value)

@@ -16,23 +16,22 @@ from ganger.why.explaining.question import (
     Question,
     binding_note,
     eviction_part,
-    in_queue,
     quorum_part,
     ref_of,
-    refused,
+    with_queue_state,
+    with_refusal_details,
 )
 from ganger.why.explaining.recorded_attempt import (
     attempt_part,
-    names,
+    names_without_namespace,
     refused_shapes,
 )
-from ganger.why.explaining.trees import in_tree
+from ganger.why.explaining.trees import with_tree_details
 
 _REJECTED = (VerdictKind.UNSCHEDULABLE, VerdictKind.WAITING_ON_PREEMPTION)
 
 
 def explain_pod(question: Question, pod: Pod) -> Analysis:
-    """The analysis of `pod`."""
     state = question.state
     group = None if pod.group is None else state.groups.get(pod.group)
     analysis = Analysis(
@@ -45,19 +44,19 @@ def explain_pod(question: Question, pod: Pod) -> Analysis:
         evicted=eviction_part(question),
         group=None if group is None else group.subject,
     )
-    analysis = _explained(question, analysis, pod)
-    return analysis if group is None else in_tree(question, analysis, group)
+    analysis = _explain_by_pod_state(question, analysis, pod)
+    return analysis if group is None else with_tree_details(question, analysis, group)
 
 
-def _explained(question: Question, analysis: Analysis, pod: Pod) -> Analysis:
+def _explain_by_pod_state(question: Question, analysis: Analysis, pod: Pod) -> Analysis:
     state = question.state
     standing = state.stage_of(pod)
     if standing is PodStage.PENDING:
-        return _waiting(question, analysis, pod)
+        return _explain_pending_pod(question, analysis, pod)
     if pod.key in state.assumed:
-        return _assumed(question, analysis, pod)
+        return _explain_assumed_pod(question, analysis, pod)
     if pod.node is not None:
-        return _placed(question, analysis, pod)
+        return _explain_bound_pod(question, analysis, pod)
     if standing is PodStage.ENDED:
         return replace(analysis, note=f"it finished ({pod.phase}) and never had a node")
     scheduler = pod.spec.scheduler
@@ -66,7 +65,7 @@ def _explained(question: Question, analysis: Analysis, pod: Pod) -> Analysis:
     )
 
 
-def _placed(question: Question, analysis: Analysis, pod: Pod) -> Analysis:
+def _explain_bound_pod(question: Question, analysis: Analysis, pod: Pod) -> Analysis:
     binding, attempt = question.binding, question.attempt
     node = str(pod.node)
     is_observed = question.state.observed is not None
@@ -75,30 +74,30 @@ def _placed(question: Question, analysis: Analysis, pod: Pod) -> Analysis:
     else:
         since = None if pod.condition is None or is_observed else pod.condition.since
     note = f"it finished ({pod.phase}) on {node}" if pod.terminal else f"it is on {node}"
-    if question.is_gone(node):
+    if question.is_node_deleted(node):
         note += " (no longer in the cluster)"
     return replace(
         analysis,
         verdict=VerdictKind.SCHEDULED,
         summary="" if binding is None else successfully_assigned(pod.key, node),
-        note=f"{note}{_bound_by(question)}{_deletion_note(pod)}",
+        note=f"{note}{_binding_clause(question)}{_deletion_note(pod)}",
         attempt=None if attempt is None else attempt_part(attempt),
-        bound=(OnNode(node=node, pods=names([pod.key])),),
+        bound=(OnNode(node=node, pods=names_without_namespace([pod.key])),),
         since=None if since is None else rfc3339_micro(since),
     )
 
 
-def _assumed(question: Question, analysis: Analysis, pod: Pod) -> Analysis:
+def _explain_assumed_pod(question: Question, analysis: Analysis, pod: Pod) -> Analysis:
     return replace(
-        _placed(question, analysis, pod),
+        _explain_bound_pod(question, analysis, pod),
         verdict=VerdictKind.WAITING_ON_BINDING,
         summary="",
         note=f"the scheduler chose {pod.node}; it {binding_note(question.state, pod)}{_deletion_note(pod)}",
     )
 
 
-def _bound_by(question: Question) -> str:
-    """How a Pod got its node. Without a binding, a Pod of an observed cluster had it before the log began."""
+def _binding_clause(question: Question) -> str:
+    """Describe how a Pod got its node; empty if an observed Pod had it before the log began."""
     attempt, binding = question.attempt, question.binding
     if binding is None:
         return "" if question.state.observed is not None else ", set by spec.nodeName of its manifest"
@@ -114,16 +113,16 @@ def _deletion_note(pod: Pod) -> str:
     return f"; it was deleted at {rfc3339(deletion.at)}, with a grace period of {deletion.grace}s"
 
 
-def _waiting(question: Question, analysis: Analysis, pod: Pod) -> Analysis:
+def _explain_pending_pod(question: Question, analysis: Analysis, pod: Pod) -> Analysis:
     state, attempt = question.state, question.attempt
     entity = state.entity_of(pod)
     assert entity is not None, "a pending Pod waits as an entity"
-    verdict = _verdict(pod, entity)
+    verdict = _pending_verdict(pod, entity)
     analysis = replace(
-        in_queue(question, analysis, entity),
+        with_queue_state(question, analysis, entity),
         verdict=verdict,
-        summary=_summary(pod, entity),
-        note=f"{_note(question, pod, entity, verdict)}{_deletion_note(pod)}",
+        summary=_scheduler_message(pod, entity),
+        note=f"{_pending_note(question, pod, entity, verdict)}{_deletion_note(pod)}",
         attempts=pod.attempts,
     )
     if attempt is None or verdict not in (*_REJECTED, VerdictKind.SCHEDULER_ERROR):
@@ -132,10 +131,10 @@ def _waiting(question: Question, analysis: Analysis, pod: Pod) -> Analysis:
     analysis = replace(analysis, refused=refused_shapes(state, own or attempt.findings.shapes, question.now))
     if entity.is_pod and own:
         analysis = replace(analysis, cause=cause_of_misfit(state, own[0], question.now))
-    return refused(question, analysis, entity)
+    return with_refusal_details(question, analysis, entity)
 
 
-def _verdict(pod: Pod, entity: Entity) -> VerdictKind:
+def _pending_verdict(pod: Pod, entity: Entity) -> VerdictKind:
     if entity.gate is not None:
         return VerdictKind.GATED
     if pod.condition is None or pod.condition.status == "True":
@@ -149,13 +148,13 @@ def _verdict(pod: Pod, entity: Entity) -> VerdictKind:
     )
 
 
-def _summary(pod: Pod, entity: Entity) -> str:
+def _scheduler_message(pod: Pod, entity: Entity) -> str:
     if entity.gate is not None:
         return GATED_MESSAGE if pod.spec.gates else entity.gate.text
     return "" if pod.condition is None else pod.condition.message
 
 
-def _note(question: Question, pod: Pod, entity: Entity, verdict: VerdictKind) -> str:
+def _pending_note(question: Question, pod: Pod, entity: Entity, verdict: VerdictKind) -> str:
     stands = question.next_step or next_step_of(question.state, entity, question.now)
     if entity.is_pod or entity.gate is not None:
         return stands

@@ -26,15 +26,15 @@ from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
 from ganger.why.explaining.analysis import Analysis
 from ganger.why.explaining.misfits.devices import cause_of_claim_gate
-from ganger.why.explaining.proofs.feasibility import feasibility
+from ganger.why.explaining.proofs.feasibility import check_feasibility
 from ganger.why.explaining.recorded_attempt import (
     RecordedAttempt,
     attempt_part,
-    finding_of,
+    group_finding_of,
     preemption_part,
 )
 
-_FATES = {
+_VERDICT_BY_OUTCOME = {
     LastOutcome.UNTRIED: VerdictKind.PENDING,
     LastOutcome.REJECTED: VerdictKind.UNSCHEDULABLE,
     LastOutcome.WAITING: VerdictKind.WAITING_ON_PREEMPTION,
@@ -69,8 +69,7 @@ class Question(NamedTuple):
     next_step: str = ""
     unread_nodes: frozenset[str] = frozenset()
 
-    def is_gone(self, node: str) -> bool:
-        """Whether the Node of a Pod was deleted."""
+    def is_node_deleted(self, node: str) -> bool:
         return node not in self.state.node_records and node not in self.unread_nodes
 
     @property
@@ -85,18 +84,18 @@ def ref_of(kind: str, key: str, uid: str) -> ObjectRef:
 
 
 def quorum_part(question: Question, group: Group) -> Quorum:
-    """How many members `group` needs and has. The members of a composite are the groups directly below it."""
+    """Return how many members `group` needs and has. Those of a composite are its direct groups."""
     state = question.state
-    created, scheduled = _counts(state, group)
+    created, scheduled = _member_counts(state, group)
     entity = state.entity_of_group(group.kind, group.key)
     lacking: tuple[str, ...] = ()
     placeable = None
     if entity is not None:
         lacking = missing(state, entity, group)
-        found = finding_of(question.attempt, group.subject)
+        found = group_finding_of(question.attempt, group.subject)
         if found is not None and found.status == "Unschedulable":
             placeable = found.placed
-    elif not created and not _has_ended(state, group):
+    elif not created and not _has_ended_pods(state, group):
         lacking = missing_below(state, group)
     return Quorum(
         policy=group.policy,
@@ -106,12 +105,12 @@ def quorum_part(question: Question, group: Group) -> Quorum:
         placeable=placeable,
         missing=lacking,
         ready=UNSET if group.kind == POD_GROUP else state.forest.count_ready_children(group.key),
-        assumed=_assumed(state, group) or UNSET,
+        assumed=_count_assumed(state, group) or UNSET,
     )
 
 
-def _assumed(state: State, group: Group) -> int:
-    """How many of the members on nodes wait to be bound."""
+def _count_assumed(state: State, group: Group) -> int:
+    """Count the members on nodes that wait to be bound."""
     pods = assumed_below(state, group)
     if group.kind == POD_GROUP or not pods:
         return len(pods)
@@ -119,15 +118,14 @@ def _assumed(state: State, group: Group) -> int:
     return sum(is_started(state, child) for child in children if assumed_below(state, child.group))
 
 
-def _has_ended(state: State, group: Group) -> bool:
-    """Whether Pods of a PodGroup have ended."""
+def _has_ended_pods(state: State, group: Group) -> bool:
     return group.kind == POD_GROUP and any(
         pod.group == group.key and pod.terminal for pod in state.pods.values()
     )
 
 
-def _counts(state: State, group: Group) -> tuple[int, int]:
-    """How many members of `group` exist, and how many of them are on nodes or have started."""
+def _member_counts(state: State, group: Group) -> tuple[int, int]:
+    """Return how many members of `group` exist, and how many are on nodes or have started."""
     if group.kind == POD_GROUP:
         members = state.members_of(group.key)
         return members.created_count, len(members.bound)
@@ -159,15 +157,14 @@ def group_verdict(
         return VerdictKind.PARTLY_SCHEDULED
     if entity.gate is not None:
         return VerdictKind.GATED
-    return _FATES[entity.verdict]
+    return _VERDICT_BY_OUTCOME[entity.verdict]
 
 
-def ended_below(state: State) -> Counter[str | None]:
-    """How many Pods have ended, by the key of their PodGroup."""
+def ended_pods_by_group(state: State) -> Counter[str | None]:
     return Counter(pod.group for pod in state.pods.values() if pod.terminal)
 
 
-def in_queue(question: Question, analysis: Analysis, entity: Entity) -> Analysis:
+def with_queue_state(question: Question, analysis: Analysis, entity: Entity) -> Analysis:
     """`analysis` with the queue state of `entity`."""
     state, now = question.state, question.now
     due = next_try_us(state, entity, now)
@@ -186,12 +183,12 @@ def in_queue(question: Question, analysis: Analysis, entity: Entity) -> Analysis
     )
 
 
-def refused(question: Question, analysis: Analysis, entity: Entity) -> Analysis:
+def with_refusal_details(question: Question, analysis: Analysis, entity: Entity) -> Analysis:
     """`analysis` of a refused `entity`, with preemption and whether it could be placed."""
     attempt = question.attempt
     if attempt is None or not entity.rejected:
         return analysis
-    shown = feasibility(question.state, entity, question.now)
+    shown = check_feasibility(question.state, entity, question.now)
     return replace(
         analysis,
         awaited=awaited_victims(question.state, attempt.findings.victims),
@@ -203,7 +200,7 @@ def refused(question: Question, analysis: Analysis, entity: Entity) -> Analysis:
 
 
 def eviction_part(question: Question, *, whole: bool = True) -> Eviction | None:
-    """Which entity preempted the object of the question; None if none did.
+    """Return the eviction of the question's object, with its preemptor; None if there was none.
 
     For a group that runs on after an eviction (`whole` is False), this is about the Pod that was evicted
     last.
@@ -228,13 +225,13 @@ def assumed_below(state: State, group: Group) -> list[Pod]:
     return [pod for pod in on_nodes if pod.key in state.assumed]
 
 
-def members_on_nodes(on_nodes: int, assumed: Sequence[Pod]) -> str:
+def describe_running_members(on_nodes: int, assumed: Sequence[Pod]) -> str:
     running = f"{so_many(on_nodes - len(assumed), 'member')} running"
     return f"{running}, {len(assumed)} decided but not bound" if assumed else running
 
 
 def binding_note(state: State, pod: Pod) -> str:
-    """What the assumed `pod` waits for, and how long. The text follows its name."""
+    """Describe what the assumed `pod` waits for, and how long. The text follows its name."""
     if pod.deletion is not None:
         return "will not be bound"
     found = binding_blocker(state, pod)

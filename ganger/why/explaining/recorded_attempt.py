@@ -14,11 +14,11 @@ from ganger.domain.log.events import GroupAttempted, GroupFinding, NodeReason, R
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.state import State
 from ganger.why.explaining.analysis import RefusedShape
-from ganger.why.explaining.misfits.nearly_suitable import FreeAmounts, Suitability, suitability
-from ganger.why.explaining.misfits.obstacles import obstacles
-from ganger.why.explaining.topology_domains import domain_of
+from ganger.why.explaining.misfits.nearly_suitable import FreeAmounts, NodeSuitability, suitability_for_shape
+from ganger.why.explaining.misfits.obstacles import describe_obstacles
+from ganger.why.explaining.topology_domains import describe_tried_domain
 
-REFUSED_BY = ("Unschedulable", "Error")
+REFUSED_STATUSES = ("Unschedulable", "Error")
 
 
 class RecordedAttempt(NamedTuple):
@@ -48,7 +48,7 @@ def attempt_part(recorded: RecordedAttempt) -> Attempt:
     )
 
 
-def finding_of(recorded: RecordedAttempt | None, group: str | None) -> GroupFinding | None:
+def group_finding_of(recorded: RecordedAttempt | None, group: str | None) -> GroupFinding | None:
     """The finding for the group with the subject `group`; None if there is none."""
     if recorded is None:
         return None
@@ -57,18 +57,21 @@ def finding_of(recorded: RecordedAttempt | None, group: str | None) -> GroupFind
 
 def refused_shapes(state: State, shapes: Iterable[ShapeFinding], now: int) -> tuple[RefusedShape, ...]:
     """The Pods that did not fit, by shape, and which properties of the nodes in `state` rule them out."""
-    return tuple(RefusedShape(_shape(state, shape, now), obstacles(state, shape, now)) for shape in shapes)
+    return tuple(
+        RefusedShape(_shape_part(state, shape, now), describe_obstacles(state, shape, now))
+        for shape in shapes
+    )
 
 
-def _shape(state: State, shape: ShapeFinding, now: int) -> Shape:
+def _shape_part(state: State, shape: ShapeFinding, now: int) -> Shape:
     return Shape(
-        pods=names(shape.pods),
+        pods=names_without_namespace(shape.pods),
         requests={name: quantity_of(name, amount) for name, amount in shape.requests},
         message=shape.message,
         total_nodes=shape.total,
-        nodes=tuple(map(_reason, shape.nodes)),
-        resources=_figures(state, shape, now),
-        where=domain_of(state, shape),
+        nodes=tuple(map(_reason_part, shape.nodes)),
+        resources=_resource_figures(state, shape, now),
+        where=describe_tried_domain(state, shape),
     )
 
 
@@ -82,12 +85,11 @@ def preemption_part(recorded: RecordedAttempt) -> Preemption | None:
     return Preemption(tried=tried, outcome=found.message, victims=findings.victims)
 
 
-def names(keys: Iterable[str]) -> tuple[str, ...]:
-    """The names in keys of one namespace."""
+def names_without_namespace(keys: Iterable[str]) -> tuple[str, ...]:
     return tuple(key.rpartition("/")[2] for key in keys)
 
 
-def _reason(found: NodeReason) -> Reason:
+def _reason_part(found: NodeReason) -> Reason:
     return Reason(
         reason=found.reason,
         filter=found.filter,
@@ -97,21 +99,21 @@ def _reason(found: NodeReason) -> Reason:
     )
 
 
-def _figures(state: State, shape: ShapeFinding, now: int) -> tuple[Figures, ...]:
+def _resource_figures(state: State, shape: ShapeFinding, now: int) -> tuple[Figures, ...]:
     """The requested resources, GPUs and the like first."""
-    nodes = suitability(state, shape, now)
-    return tuple(_figures_of(found, nodes) for found in sorted(shape.resources, key=_scarce_first))
+    nodes = suitability_for_shape(state, shape, now)
+    return tuple(_figures_of(found, nodes) for found in sorted(shape.resources, key=_scarcity_key))
 
 
-def _scarce_first(found: ResourceFinding) -> tuple[int, str]:
+def _scarcity_key(found: ResourceFinding) -> tuple[int, str]:
     return scarce_first(found.name)
 
 
-def _figures_of(found: ResourceFinding, nodes: Suitability | None) -> Figures:
+def _figures_of(found: ResourceFinding, nodes: NodeSuitability | None) -> Figures:
     if nodes is None:
         free = FreeAmounts(int(found.free_on_best_node), int(found.free_in_cluster), 0)
     else:
-        free = nodes.left(found)
+        free = nodes.usable_free_amounts(found)
     return Figures(
         name=found.name,
         asked=quantity_of(found.name, found.asked),
@@ -128,12 +130,12 @@ class FindingsByGroup(NamedTuple):
     shapes: Mapping[str, tuple[ShapeFinding, ...]]
     """Findings for members that did not fit."""
 
-    def ancestors(self, found: GroupFinding) -> list[GroupFinding]:
+    def ancestors(self, finding: GroupFinding) -> list[GroupFinding]:
         """The groups above one, the nearest first."""
         above = []
-        while found.parent is not None:
-            found = self.groups[found.parent]
-            above.append(found)
+        while finding.parent is not None:
+            finding = self.groups[finding.parent]
+            above.append(finding)
         return above
 
     def refused_with(self, found: GroupFinding) -> GroupFinding | None:
@@ -141,7 +143,7 @@ class FindingsByGroup(NamedTuple):
         return None if found.refused_with is None else self.groups[found.refused_with]
 
 
-def lacks_places_for_more(found: GroupFinding) -> bool:
+def extra_members_do_not_fit(found: GroupFinding) -> bool:
     """Whether a PodGroup has its minimum, but none of the members that were tried fit.
 
     Then a group above was refused, and the findings for this one were dropped.
@@ -150,7 +152,7 @@ def lacks_places_for_more(found: GroupFinding) -> bool:
     return found.group.startswith(f"{POD_GROUP}/") and beyond and bool(found.untried)
 
 
-def found_in(state: State, recorded: RecordedAttempt | None) -> FindingsByGroup | None:
+def findings_by_group(state: State, recorded: RecordedAttempt | None) -> FindingsByGroup | None:
     """The findings of an attempt for a tree; None if there is no attempt, or not one for a tree."""
     if recorded is None or not recorded.findings.groups:
         return None

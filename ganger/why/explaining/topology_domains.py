@@ -11,15 +11,15 @@ from ganger.domain.log.events import GroupFinding, PlacementFinding, ShapeFindin
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.state.state import State
 
-_SAID = 3
+_MAX_REASONS = 3
 
 
-def placements_part(found: GroupFinding) -> tuple[Placement, ...]:
-    """Why a group did not fit in each of the domains that were tried."""
+def placements_part(finding: GroupFinding) -> tuple[Placement, ...]:
+    """Return, for each domain that was tried, why the group did not fit there."""
     return tuple(
         Placement(
-            group=found.group,
-            key=str(found.topology_key),
+            group=finding.group,
+            key=str(finding.topology_key),
             domain=each.domain,
             nodes=each.nodes,
             scheduled=each.scheduled,
@@ -28,33 +28,33 @@ def placements_part(found: GroupFinding) -> tuple[Placement, ...]:
             asked=quantity_of(each.resource, each.asked) if each.resource else None,
             free=quantity_of(each.resource, each.free) if each.resource else None,
         )
-        for each in found.placements
+        for each in finding.placements
     )
 
 
-def domains_line(found: GroupFinding, *, where: str = "") -> str:
+def summarize_domains(finding: GroupFinding, *, where: str = "") -> str:
     """The tried domains by reason, most frequent first, each with the best domain.
 
     Example: `0/12 racks fit: 9 Insufficient nvidia.com/gpu (best: rack-7, 56 free, 64 needed), 3 …`. `where`
     names a larger domain (` in zone z1`).
     """
     by_reason: dict[str, list[PlacementFinding]] = {}
-    for each in found.placements:
-        by_reason.setdefault(_lack(each), []).append(each)
+    for each in finding.placements:
+        by_reason.setdefault(_describe_lack(each), []).append(each)
     ranked = sorted(by_reason.items(), key=lambda item: (-len(item[1]), not item[1][0].resource, item[0]))
-    parts = [f"{len(alike)} {lack}{_best(alike)}" for lack, alike in ranked[:_SAID]]
-    left = sum(len(alike) for _, alike in ranked[_SAID:])
+    parts = [f"{len(alike)} {lack}{_best_domain_clause(alike)}" for lack, alike in ranked[:_MAX_REASONS]]
+    left = sum(len(alike) for _, alike in ranked[_MAX_REASONS:])
     parts += [f"{left} for other reasons"] if left else []
-    domains = plural(kind_of_domain(str(found.topology_key)))
-    return f"0/{len(found.placements)} {domains}{where} fit: {', '.join(parts)}"
+    domains = plural(kind_of_domain(str(finding.topology_key)))
+    return f"0/{len(finding.placements)} {domains}{where} fit: {', '.join(parts)}"
 
 
 def best_domain(found: GroupFinding) -> PlacementFinding | None:
     """The domain that came closest to having enough, of equals the first; None if none was tried."""
-    return min(found.placements, key=_nearness, default=None)
+    return min(found.placements, key=_nearness_sort_key, default=None)
 
 
-def domain_of(state: State, shape: ShapeFinding) -> str:
+def describe_tried_domain(state: State, shape: ShapeFinding) -> str:
     """The domain in which Pods were last tried, as in `rack r1`; empty if their group may use all nodes."""
     pod = state.pods.get(shape.pods[0])
     node = next((node for reason in shape.nodes for node in reason.examples), None)
@@ -72,7 +72,7 @@ def kind_of_domain(key: str) -> str:
     return f"{word} domain" if known_kind(word) else word
 
 
-def _lack(each: PlacementFinding) -> str:
+def _describe_lack(each: PlacementFinding) -> str:
     if not each.resource:
         return each.reason
     if int(each.free) < int(each.asked):
@@ -80,13 +80,13 @@ def _lack(each: PlacementFinding) -> str:
     return f"with enough {each.resource} in sum, but not node by node"
 
 
-def _best(alike: Sequence[PlacementFinding]) -> str:
-    best = min(alike, key=_nearness)
+def _best_domain_clause(alike: Sequence[PlacementFinding]) -> str:
+    best = min(alike, key=_nearness_sort_key)
     if not best.resource:
         return ""
     free, asked = readable_pair(best.resource, best.free, best.asked)
     return f" (best: {best.domain}, {free} free, {asked} needed)"
 
 
-def _nearness(each: PlacementFinding) -> tuple[int, int, str]:
+def _nearness_sort_key(each: PlacementFinding) -> tuple[int, int, str]:
     return (-each.scheduled, -int(each.free), each.domain)

@@ -11,37 +11,42 @@ from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.queue import LastOutcome
 from ganger.why.explaining.analysis import Analysis, RootCause
-from ganger.why.explaining.causes import cause_of_failed_filter, cause_of_hold, cause_of_refusal, held
+from ganger.why.explaining.causes import (
+    cause_of_failed_filter,
+    cause_of_gating,
+    cause_of_refusal,
+    describe_gated_group,
+)
 from ganger.why.explaining.members_that_differ import cause_of_error
-from ganger.why.explaining.misfits.why_none_fits import short_of
-from ganger.why.explaining.question import Question, ended_below, group_verdict, quorum_part
-from ganger.why.explaining.recorded_attempt import REFUSED_BY, FindingsByGroup, found_in
-from ganger.why.explaining.topology_domains import domains_line, placements_part
+from ganger.why.explaining.misfits.why_none_fits import describe_main_reason
+from ganger.why.explaining.question import Question, ended_pods_by_group, group_verdict, quorum_part
+from ganger.why.explaining.recorded_attempt import REFUSED_STATUSES, FindingsByGroup, findings_by_group
+from ganger.why.explaining.topology_domains import placements_part, summarize_domains
 
-_ENOUGH = "has its minimum, further members do not fit"
+_HAS_MINIMUM_TEXT = "has its minimum, further members do not fit"
 
 
-def in_tree(question: Question, analysis: Analysis, group: Group) -> Analysis:
+def with_tree_details(question: Question, analysis: Analysis, group: Group) -> Analysis:
     """`analysis` with the tree of `group`, the domains in which groups did not fit, and the cause."""
     analysis = replace(analysis, tree=tree_part(question, group))
     if analysis.hold is not None:
-        return replace(analysis, cause=analysis.cause or cause_of_hold(question, group))
+        return replace(analysis, cause=analysis.cause or cause_of_gating(question, group))
     rejected = analysis.verdict in (
         VerdictKind.UNSCHEDULABLE,
         VerdictKind.WAITING_ON_PREEMPTION,
         VerdictKind.PARTLY_SCHEDULED,
     )
-    found = found_in(question.state, question.attempt) if rejected else None
+    found = findings_by_group(question.state, question.attempt) if rejected else None
     if found is None:
         return replace(analysis, cause=_cause_of_error(question, analysis))
     cause = cause_of_refusal(question.state, found, group, question.now) or _cause_of_error(
         question, analysis
     )
-    return replace(analysis, cause=cause, placements=_placements(found, group))
+    return replace(analysis, cause=cause, placements=_refused_placements(found, group))
 
 
 def _cause_of_error(question: Question, analysis: Analysis) -> RootCause | None:
-    """What made the last attempt an error; None if it was not one."""
+    """Return the cause of the last attempt's error; None if it had none."""
     entity = None if analysis.entity is None else question.state.queue.entities[analysis.entity]
     if entity is None or question.attempt is None or entity.verdict is not LastOutcome.ERROR:
         return None
@@ -51,17 +56,17 @@ def _cause_of_error(question: Question, analysis: Analysis) -> RootCause | None:
     return None if fault is None else cause_of_error(question.state, entity, TreeRule(fault))
 
 
-def _placements(found: FindingsByGroup, group: Group) -> tuple[Placement, ...]:
+def _refused_placements(found: FindingsByGroup, group: Group) -> tuple[Placement, ...]:
     """The domains in which `group`, and the groups above and below it, did not fit."""
     own = found.groups.get(group.subject)
     if own is None:
         return ()
-    line = {each.group for each in (own, *found.ancestors(own))}
+    lineage = {each.group for each in (own, *found.ancestors(own))}
     return tuple(
         placement
         for each in found.groups.values()
         if each.placements
-        and (each.group in line or any(above.group == own.group for above in found.ancestors(each)))
+        and (each.group in lineage or any(above.group == own.group for above in found.ancestors(each)))
         for placement in placements_part(each)
     )
 
@@ -71,49 +76,49 @@ def tree_part(question: Question, group: Group) -> TreeNode | None:
     root = question.state.forest.ancestor_chain(group.kind, group.key).root
     if root is None or root.kind == POD_GROUP:
         return None
-    found = found_in(question.state, question.attempt)
+    found = findings_by_group(question.state, question.attempt)
     if found is not None and root.subject not in found.groups:
         found = None
     tree = question.state.forest.tree(root)
     idle = any(not question.state.members_of(leaf.group.key).created_count for leaf in tree.leaves())
-    return _node(question, tree, found, ended_below(question.state) if idle else Counter())
+    return _build_tree_node(question, tree, found, ended_pods_by_group(question.state) if idle else Counter())
 
 
-def _node(
-    question: Question, tree: Tree, found: FindingsByGroup | None, ended: Counter[str | None]
+def _build_tree_node(
+    question: Question, tree: Tree, findings: FindingsByGroup | None, ended: Counter[str | None]
 ) -> TreeNode:
     group = tree.group
-    children = tuple(_node(question, child, found, ended) for child in tree.children)
+    children = tuple(_build_tree_node(question, child, findings, ended) for child in tree.children)
     quorum = quorum_part(question, group)
     entity = question.state.entity_of_group(group.kind, group.key)
     verdict = group_verdict(question, group, entity, ended)
-    own = None if found is None else found.groups.get(group.subject)
-    tried = own if entity is not None and entity.gate is None else None
+    finding = None if findings is None else findings.groups.get(group.subject)
+    tried = finding if entity is not None and entity.gate is None else None
     return TreeNode(
         group=group.subject,
         verdict=verdict,
-        reason=_reason(question, group, verdict, found, tried),
+        reason=_describe_group_state(question, group, verdict, findings, tried),
         message="" if tried is None else tried.message,
         policy=group.policy,
         min_count=group.min_count,
         created=quorum.created,
         scheduled=quorum.scheduled,
-        placeable=None if tried is None else _placeable(tried),
+        placeable=None if tried is None else _count_placeable(tried),
         topology_key=group.topology_key,
-        domain=None if own is None else own.domain,
-        refused_domains=0 if tried is None or tried.status not in REFUSED_BY else len(tried.placements),
+        domain=None if finding is None else finding.domain,
+        refused_domains=0 if tried is None or tried.status not in REFUSED_STATUSES else len(tried.placements),
         children=children,
     )
 
 
-def _placeable(found: GroupFinding) -> int | None:
-    """How many members of a refused group fit: Pods of a PodGroup, groups of a composite."""
-    if found.status not in REFUSED_BY:
+def _count_placeable(found: GroupFinding) -> int | None:
+    """Count the members of a refused group that fit: Pods of a PodGroup, groups of a composite."""
+    if found.status not in REFUSED_STATUSES:
         return None
     return found.placed if found.group.startswith(f"{POD_GROUP}/") else found.scheduled
 
 
-def _reason(
+def _describe_group_state(
     question: Question,
     group: Group,
     verdict: VerdictKind,
@@ -122,10 +127,10 @@ def _reason(
 ) -> str:
     """The state of one group of a tree, in a few words."""
     if tried is not None and found is not None and verdict is not VerdictKind.SCHEDULED:
-        return _found(found, tried)
+        return _describe_group_finding(found, tried)
     match verdict:
         case VerdictKind.GATED:
-            return held(question, group)
+            return describe_gated_group(question, group)
         case VerdictKind.PENDING:
             return "not tried yet"
         case VerdictKind.WAITING_ON_BINDING:
@@ -136,23 +141,23 @@ def _reason(
             return "created after the last attempt"
 
 
-def _found(found: FindingsByGroup, tried: GroupFinding) -> str:
-    if tried.status not in REFUSED_BY:
+def _describe_group_finding(findings: FindingsByGroup, tried: GroupFinding) -> str:
+    if tried.status not in REFUSED_STATUSES:
         return "fits" if tried.placed else ""
-    above = found.refused_with(tried)
+    above = findings.refused_with(tried)
     if above is not None:
         name = above.group.rpartition("/")[2]
         if tried.placed:
             return f"fits, but {name} does not"
-        return "not tried" if tried.remaining or tried.scheduled < tried.minimum else _ENOUGH
+        return "not tried" if tried.remaining or tried.scheduled < tried.minimum else _HAS_MINIMUM_TEXT
     if tried.placements:
-        return domains_line(tried)
+        return summarize_domains(tried)
     if tried.status == "Error":
         return tried.text
-    for shape in found.shapes.get(tried.group, ()):
-        return short_of(shape)
+    for shape in findings.shapes.get(tried.group, ()):
+        return describe_main_reason(shape)
     if tried.group.startswith(f"{POD_GROUP}/"):
         return f"only {tried.scheduled + tried.remaining} of {tried.minimum} Pods can be tried"
     if tried.scheduled >= tried.minimum:
-        return _ENOUGH
+        return _HAS_MINIMUM_TEXT
     return f"{tried.scheduled} of {tried.minimum} groups fit, {tried.remaining} not tried"

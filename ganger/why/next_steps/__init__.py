@@ -1,4 +1,4 @@
-"""What a user can do about a cause, where no test on a copy of the cluster can show it.
+"""Advice for a cause, where no test on a copy of the cluster can show that it helps.
 
 Start with `adding.py`.
 """

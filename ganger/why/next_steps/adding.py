@@ -11,11 +11,11 @@ from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.kube.ages import duration
 from ganger.domain.workloads.jobs.reader import JobReader
 from ganger.why.case.case import Case
-from ganger.why.checks.awaited.examined import standstills_among
-from ganger.why.checks.common.program_logs import log_step, stalled_us
+from ganger.why.checks.awaited.blocking_jobs import stalled_jobs_among
+from ganger.why.checks.common.program_logs import stage_log_remedy, time_without_progress_us
 from ganger.why.checks.forbidden_commands import without_forbidden_commands
+from ganger.why.checks.reported_cause import with_reported_cause
 from ganger.why.checks.started import has_started
-from ganger.why.checks.told_cause import with_told_cause
 
 _AWAIT_PROGRAM: Final = (
     Code.CONTROLLER_WAITS,
@@ -31,29 +31,37 @@ def with_next_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     """`findings`, with their own steps. If no remedy may be enough, the first open cause gets a step."""
     if not (case.level and findings) or has_started(case, findings):
         return list(findings)
-    return without_forbidden_commands(case.state, _with_steps(case, findings))
+    return without_forbidden_commands(case.state, _add_next_steps(case, findings))
 
 
-def _with_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
-    found = [_with(case, each, _own_steps(case, each)) for each in findings]
-    causes = [each for each in found if (each.is_blocking or each.needs_change) and not each.repeats]
-    if any(not one.is_not_enough for each in found for one in each.remedies):
-        return found
-    from ganger.why.next_steps.by_code import STEPS, step_for, step_for_doubt
+def _add_next_steps(case: Case, findings: Sequence[Finding]) -> list[Finding]:
+    extended = [_append_steps(case, each, _specific_steps(case, each)) for each in findings]
+    causes = [each for each in extended if (each.is_blocking or each.needs_change) and not each.repeats]
+    if any(not one.is_not_enough for each in extended for one in each.remedies):
+        return extended
+    from ganger.why.next_steps.by_code import STEPS, next_step_for, step_for_doubt
 
-    if (main := found[0]).status is Effect.UNKNOWN:
-        is_told = with_told_cause(case, found)[0].status is not Effect.UNKNOWN  # that cause has its own step
-        return found if is_told else [_with(case, main, [step_for_doubt(case, main)]), *found[1:]]
+    if (main := extended[0]).status is Effect.UNKNOWN:
+        # That cause has its own step.
+        is_reported = with_reported_cause(case, extended)[0].status is not Effect.UNKNOWN
+        return (
+            extended
+            if is_reported
+            else [_append_steps(case, main, [step_for_doubt(case, main)]), *extended[1:]]
+        )
     for cause in causes:
         # A remedy after which only another cause remains has lifted its own cause.
         others = {each.summary for each in causes if each is not cause}
         is_lifted = any(each.remains in others for each in cause.remedies)
         if not cause.remedies or (cause.code in STEPS and not is_lifted):
-            return [_with(case, each, [step_for(case, each)]) if each is cause else each for each in found]
-    return found
+            return [
+                _append_steps(case, each, [next_step_for(case, each)]) if each is cause else each
+                for each in extended
+            ]
+    return extended
 
 
-def _own_steps(case: Case, finding: Finding) -> Sequence[Remedy]:
+def _specific_steps(case: Case, finding: Finding) -> Sequence[Remedy]:
     """The steps that are worth showing beside other remedies."""
     if finding.stage is not Stage.SCHEDULING or not finding.needs_change:
         return ()
@@ -69,7 +77,7 @@ def _own_steps(case: Case, finding: Finding) -> Sequence[Remedy]:
     return ()
 
 
-def _with(case: Case, finding: Finding, steps: Sequence[Remedy]) -> Finding:
+def _append_steps(case: Case, finding: Finding, steps: Sequence[Remedy]) -> Finding:
     if case.state.observed is None:  # the commands are for a real cluster
         steps = [replace(each, commands=()) for each in steps]
     return replace(finding, remedies=(*finding.remedies, *steps))
@@ -78,30 +86,30 @@ def _with(case: Case, finding: Finding, steps: Sequence[Remedy]) -> Finding:
 def with_waiting_advice(case: Case, findings: Sequence[Finding]) -> list[Finding]:
     """Return `findings`; a job without a remedy gets advice on its wait."""
     if case.level and findings and not any(each.remedies for each in findings):
-        findings = [replace(findings[0], remedies=tuple(_advice(case, findings[0]))), *findings[1:]]
+        findings = [replace(findings[0], remedies=tuple(_waiting_advice(case, findings[0]))), *findings[1:]]
     return list(findings)
 
 
-def _advice(case: Case, main: Finding) -> Iterator[Remedy]:
-    """For a job without a remedy: the holder of its lock, or else that its program is overdue."""
+def _waiting_advice(case: Case, main: Finding) -> Iterator[Remedy]:
+    """For a job without a remedy: the owner of its lock, or else that its program is overdue."""
     if main.status is not Effect.WAITS or main.code not in _AWAIT_PROGRAM:
         return
-    if holders := _lock_holders(case, main):
-        stalled = standstills_among(case, [ref for (ref,) in holders])
-        if going := [each for each in holders if each[0] not in stalled]:
+    if owners := _lock_owners(case, main):
+        stalled = stalled_jobs_among(case, [ref for (ref,) in owners])
+        if going := [each for each in owners if each[0] not in stalled]:
             yield Remedy(kind="wait", phrase=("wait until the lock is released by ", *few_of(going)))
         for each in stalled.values():
             if each.inquiry is not None:
                 yield replace(each.inquiry, phrase=("have the holder of the lock corrected: ", *each.clause))
-    elif waited := stalled_us(case, main.said):
+    elif waited := time_without_progress_us(case, main.said):
         refusal = (
             "; a webhook or policy may refuse its update of the Pods" if main.stage is Stage.QUEUE else ""
         )
-        yield log_step(case, main, after=f": ganger sees no progress for {duration(waited)}{refusal}")
+        yield stage_log_remedy(case, main, after=f": ganger sees no progress for {duration(waited)}{refusal}")
 
 
-def _lock_holders(case: Case, finding: Finding) -> list[tuple[Ref]]:
-    """The jobs of the same kind that have not ended, and hold a lock which the message names."""
+def _lock_owners(case: Case, finding: Finding) -> list[tuple[Ref]]:
+    """The jobs of the same kind that have not ended, and own a lock which the message names."""
     top = case.job.parts[0] if case.job.parts else None
     if top is None or top.reader is None or finding.said is None:
         return []

@@ -15,13 +15,18 @@ from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.workloads.read_scope import ASK_A_SERVER, forbidden_resources
 from ganger.why.case.case import Case
-from ganger.why.checks.common.job_parts import failed_probe, look_at
-from ganger.why.checks.common.operators import logs_of
-from ganger.why.checks.common.program_logs import checking_program, log_step, program_of, unless_settled
+from ganger.why.checks.common.job_parts import kubectl_describe_remedy, last_readiness_failure
+from ganger.why.checks.common.operators import kubectl_logs_command
+from ganger.why.checks.common.program_logs import (
+    check_program_runs_remedy,
+    if_it_lasts_prefix,
+    program_for_stage,
+    stage_log_remedy,
+)
 
 _MORE_ROOM: Final = "add nodes that suit its Pods, or make the job smaller"
 _AWAIT_RESERVATION: Final = "wait until the reservation expires or the job that uses it ends; or add nodes"
-_IN_LOG: Final = ""
+_READ_LOG: Final = ""
 """The step is to read the log of the program that acts next."""
 _VICTIMS: Final = "if the preempted Pods do not end, check their nodes and their finalizers"
 
@@ -30,10 +35,10 @@ STEPS: Final[Mapping[str, str]] = {
     Code.CONTROLLER_NOT_READY: (
         "find out why its Pods are not ready: check their readiness probes and their logs"
     ),
-    Code.CONTROLLER_NOT_RESUMED: _IN_LOG,
+    Code.CONTROLLER_NOT_RESUMED: _READ_LOG,
     Code.QUEUE_ADMISSION_CHECK: "check that the controller of the AdmissionCheck runs; its log may tell more",
     Code.QUEUE_FINISHED: "submit the job again, if it is still needed",
-    Code.QUEUE_HAS_QUOTA: _IN_LOG,
+    Code.QUEUE_HAS_QUOTA: _READ_LOG,
     Code.QUEUE_NO_FLAVOR: "give the Pods a selector and tolerations that suit a flavor, or use another queue",
     Code.QUEUE_NO_RECLAIM: "add nodes, or ask for a larger quota for its Queue",
     Code.QUEUE_OVER_LIMIT: "ask for a higher limit, or make the job smaller",
@@ -57,7 +62,7 @@ STEPS: Final[Mapping[str, str]] = {
     Code.SCHEDULING_RESOURCE_CLAIMS: "add devices that match its claims, or claim other devices",
     Code.SCHEDULING_RESOURCES: _MORE_ROOM,
     Code.SCHEDULING_ROOM: "change the job or the nodes, so that all its Pods fit",
-    Code.SCHEDULING_ROOM_KEPT: _IN_LOG,
+    Code.SCHEDULING_ROOM_KEPT: _READ_LOG,
     Code.SCHEDULING_TAINTS: "find out why the nodes are tainted, or add nodes without that taint",
     Code.SCHEDULING_TOPOLOGY: "add nodes where the topology constraint needs them, or loosen the constraint",
     Code.SCHEDULING_VOLUMES: "give its Pods claims whose volumes they can use on a node with free capacity",
@@ -78,27 +83,31 @@ _WITHOUT_LOG: Final[Mapping[Stage, str]] = {
 }
 
 
-def step_for(case: Case, finding: Finding) -> Remedy:
+def next_step_for(case: Case, finding: Finding) -> Remedy:
     """The step of the code, or else where to look at that stage."""
-    if finding.stage is Stage.CONTROLLER and (probe := failed_probe(case)) and probe[1] == finding.said:
+    if (
+        finding.stage is Stage.CONTROLLER
+        and (probe := last_readiness_failure(case))
+        and probe[1] == finding.said
+    ):
         pod = next(each for each in probe[0] if isinstance(each, Ref))
-        when = unless_settled(case, finding.said, "if it goes on failing, ")
+        when = if_it_lasts_prefix(case, finding.said, "if it goes on failing, ")
         phrase = (f"{when}correct the readiness probe of ", pod, ", or its image")
-        return Remedy(kind="fixProbe", phrase=phrase, commands=(logs_of(pod),))
+        return Remedy(kind="fixProbe", phrase=phrase, commands=(kubectl_logs_command(pod),))
     if finding.code == Code.SCHEDULING_HELD_FOR_ANOTHER and finding.status is Effect.WAITS:
         return Remedy(kind="nextStep", phrase=(_AWAIT_RESERVATION,))
-    when = unless_settled(case, finding.said) if finding.status is Effect.WAITS else ""
+    when = if_it_lasts_prefix(case, finding.said) if finding.status is Effect.WAITS else ""
     if text := STEPS.get(finding.code):
         return Remedy(
             kind="nextStep", phrase=(when + text if finding.code == Code.SCHEDULING_NODES_CHOSEN else text,)
         )
     if stage := _OTHER_STAGE_ACTS.get(finding.code):
-        return checking_program(case, program_of(case, stage), when)
-    return _where_to_look(case, finding, when)
+        return check_program_runs_remedy(case, program_for_stage(case, stage), when)
+    return _investigation_step(case, finding, when)
 
 
 def step_for_doubt(case: Case, doubt: Finding) -> Remedy:
-    """Where to learn what ganger cannot tell. No change is advised, since no cause is known."""
+    """Return a step to learn what ganger cannot tell. No change is advised: no cause is known."""
     is_unread = doubt.is_about_unread or doubt.topic is Topic.PODS_NOT_READ
     if is_unread or not {UNREAD_NODES, UNREAD_PODS}.isdisjoint(doubt.not_judged):
         text = (
@@ -109,19 +118,19 @@ def step_for_doubt(case: Case, doubt: Finding) -> Remedy:
     elif doubt.code in (Code.CONTROLLER_MANAGED_ELSEWHERE, Code.QUEUE_SENT_ELSEWHERE):
         text = "if the job was sent to another cluster, ask there; else check that its controller runs"
     else:
-        return _where_to_look(case, doubt)
+        return _investigation_step(case, doubt)
     return Remedy(kind="nextStep", phrase=(text,))
 
 
-def _where_to_look(case: Case, finding: Finding, when: str = "") -> Remedy:
+def _investigation_step(case: Case, finding: Finding, when: str = "") -> Remedy:
     if (text := _WITHOUT_LOG.get(finding.stage)) is None:
-        step = log_step(case, finding, when)
+        step = stage_log_remedy(case, finding, when)
         return step if step.subjects else replace(step, kind="nextStep")
-    return Remedy(kind="nextStep", phrase=(when, text), commands=_describing(case, finding))
+    return Remedy(kind="nextStep", phrase=(when, text), commands=_describe_commands(case, finding))
 
 
-def _describing(case: Case, finding: Finding) -> tuple[str, ...]:
+def _describe_commands(case: Case, finding: Finding) -> tuple[str, ...]:
     if finding.stage is Stage.CREATION and case.job.parts:
-        return look_at(case.job.parts[0]).commands
+        return kubectl_describe_remedy(case.job.parts[0]).commands
     own = {pod.subject for pod in case.job.pods}
     return tuple(kubectl_on("describe", each) for each in finding.objects[:1] if each.subject in own)

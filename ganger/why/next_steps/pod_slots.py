@@ -5,16 +5,16 @@ from itertools import islice
 
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.why.case.case import Case
-from ganger.why.case.planned_pods import planned
+from ganger.why.case.planned_pods import planned_job
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
-from ganger.why.explaining.misfits.nearly_suitable import suitability_for
+from ganger.why.explaining.misfits.nearly_suitable import suitability_for_pod
 
-_MOST_SHAPES = 4
+_MAX_SHAPES = 4
 
 
 def steps_for_pod_slots(case: Case, finding: Finding) -> list[Remedy]:
-    """None is tested: addresses may limit a node's Pods, and only a user knows which Pods can go."""
-    if case.state.observed is None or not _lacks_slots(case):
+    """Return untested steps: addresses may limit maxPods, and only a user knows which Pods can go."""
+    if case.state.observed is None or not _lacks_pod_slots(case):
         return []
     more = "add Pod slots: raise maxPods in the kubelet's configuration, if the node has spare IP addresses"
     free = "free Pod slots: remove Pods that are not needed; Pods that have ended use no slot"
@@ -22,13 +22,13 @@ def steps_for_pod_slots(case: Case, finding: Finding) -> list[Remedy]:
     return [raising] if finding.never else [raising, Remedy(kind="delete", phrase=(free,))]
 
 
-def _lacks_slots(case: Case) -> bool:
+def _lacks_pod_slots(case: Case) -> bool:
     """Whether Pod slots are what limits the job's Pods of some shape."""
     for pods, is_ahead in unplaced_pods(case):
-        state = planned(case).trial.state if is_ahead else case.state
+        state = planned_job(case).trial.state if is_ahead else case.state
         counts = Counter(pod.spec.shape for pod in pods)
-        for shape, pod in islice({pod.spec.shape: pod for pod in pods}.items(), _MOST_SHAPES):
-            nodes = suitability_for(state, pod, case.now)
+        for shape, pod in islice({pod.spec.shape: pod for pod in pods}.items(), _MAX_SHAPES):
+            nodes = suitability_for_pod(state, pod, case.now)
             if nodes is not None and nodes.lacks_pod_slots(counts[shape]):
                 return True
     return False

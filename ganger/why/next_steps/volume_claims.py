@@ -26,33 +26,35 @@ def steps_for_claims(case: Case) -> list[Remedy]:
     pods = (pod for each in unplaced_pods(case) for pod in each.pods)
     keys = (key for pod in pods if pod.spec.volumes for key in pod.spec.volumes.claim_keys(pod.key))
     claims = filter(None, map(case.state.volumes.claims.get, keys))
-    return next(filter(None, (list(_steps(case, claim)) for claim in claims)), [])
+    return next(filter(None, (list(_steps_for_claim(case, claim)) for claim in claims)), [])
 
 
-def _steps(case: Case, claim: VolumeClaimFacts) -> Iterator[Remedy]:
+def _steps_for_claim(case: Case, claim: VolumeClaimFacts) -> Iterator[Remedy]:
     objects, ref = case.state.volumes, Ref.of(f"{PERSISTENT_VOLUME_CLAIM.name}/{claim.key}")
     of_class, look = objects.class_of(claim), kubectl_on("describe", ref)
     if claim.deleting:
-        yield _step("use another claim, or create ", ref, " again when it is gone", command=look)
+        yield _volume_step("use another claim, or create ", ref, " again when it is gone", command=look)
     elif claim.phase == "Lost" or (claim.volume and objects.volume_of(claim) is None):
-        yield _step(f"create the PersistentVolume {claim.volume} for ", ref, ", or use another claim")
+        yield _volume_step(f"create the PersistentVolume {claim.volume} for ", ref, ", or use another claim")
     elif claim.is_bound:
         return
     elif claim.volume:
-        yield _step(
+        yield _volume_step(
             "make the volume that ", ref, " names available to it, or use another claim", command=look
         )
     elif available_volumes(objects, claim.request):
         return
     elif of_class is None:
-        yield from _without_class(case, claim, ref)
+        yield from _steps_for_missing_class(case, claim, ref)
     elif not of_class.provisions:
-        yield _new_volume(claim, ref)
+        yield _create_volume_step(claim, ref)
     elif not of_class.waits_for_consumer:
-        yield _step(f"check that {of_class.provisioner} runs, and read the Events of ", ref, command=look)
+        yield _volume_step(
+            f"check that {of_class.provisioner} runs, and read the Events of ", ref, command=look
+        )
 
 
-def _without_class(case: Case, claim: VolumeClaimFacts, ref: Ref) -> Iterator[Remedy]:
+def _steps_for_missing_class(case: Case, claim: VolumeClaimFacts, ref: Ref) -> Iterator[Remedy]:
     classes = case.state.volumes.classes
     usable = sorted(name for name, each in classes.items() if each.provisions)
     is_unread = case.state.observed is not None and bool(never_read_kinds(case.state, STORAGE_CLASS))
@@ -61,44 +63,48 @@ def _without_class(case: Case, claim: VolumeClaimFacts, ref: Ref) -> Iterator[Re
             return  # the class may well exist
         others = named(get_close_matches(wanted, classes, 1) or usable)
         instead = (", or create ", ref, f" again with a class that exists ({others})") if others else ()
-        yield _step(f"create StorageClass {wanted}", *instead)
+        yield _volume_step(f"create StorageClass {wanted}", *instead)
         return
-    manifest = _manifest(case, PERSISTENT_VOLUME_CLAIM, claim.key)
+    manifest = _read_manifest(case, PERSISTENT_VOLUME_CLAIM, claim.key)
     annotations = manifest["metadata"].get("annotations") or {}
     if (manifest.get("spec") or {}).get("storageClassName") == "" or CLASS_ANNOTATION in annotations:
-        yield _step("create ", ref, ' again with a StorageClass: the name "" turns off the default class')
+        yield _volume_step(
+            "create ", ref, ' again with a StorageClass: the name "" turns off the default class'
+        )
     elif usable:
-        yield from _giving_class(case, ref, usable)
+        yield from _steps_to_set_class(case, ref, usable)
     elif is_unread:
-        yield _step("set a StorageClass in ", ref, ", or ask your administrator for a default StorageClass")
+        yield _volume_step(
+            "set a StorageClass in ", ref, ", or ask your administrator for a default StorageClass"
+        )
     else:
-        yield _step("install a provisioner of volumes, and make its StorageClass the default")
-    yield _new_volume(claim, ref)
+        yield _volume_step("install a provisioner of volumes, and make its StorageClass the default")
+    yield _create_volume_step(claim, ref)
 
 
-def _giving_class(case: Case, ref: Ref, usable: list[str]) -> Iterator[Remedy]:
+def _steps_to_set_class(case: Case, ref: Ref, usable: list[str]) -> Iterator[Remedy]:
     every = case.state.volumes.classes
-    defaults = [name for name in every if is_default_class(_manifest(case, STORAGE_CLASS, name))]
+    defaults = [name for name in every if is_default_class(_read_manifest(case, STORAGE_CLASS, name))]
     name = next((each for each in usable if each in defaults), usable[0])
     which = f"StorageClass {name}" if len(usable) == 1 else f"a StorageClass such as {name}"
-    yield _step(f"set {which} in ", ref, command=kubectl_set(ref, ("spec", "storageClassName"), name))
+    yield _volume_step(f"set {which} in ", ref, command=kubectl_set(ref, ("spec", "storageClassName"), name))
     if not defaults:
         mark = f"{DEFAULT_CLASS_ANNOTATIONS[0]}=true"
         command = kubectl_on("annotate", Ref(STORAGE_CLASS.name, "", name), mark, "--overwrite")
-        yield _step(f"make {which} the default, for all claims that name no class", command=command)
+        yield _volume_step(f"make {which} the default, for all claims that name no class", command=command)
 
 
-def _new_volume(claim: VolumeClaimFacts, ref: Ref) -> Remedy:
+def _create_volume_step(claim: VolumeClaimFacts, ref: Ref) -> Remedy:
     name = claim.request.storage_class
-    return _step(
+    return _volume_step(
         f"create a PersistentVolume {f'of class {name}' if name else 'without a class'} that matches ", ref
     )
 
 
-def _manifest(case: Case, kind: Kind, key: str) -> Mapping[str, Any]:
+def _read_manifest(case: Case, kind: Kind, key: str) -> Mapping[str, Any]:
     position = case.state.other_objects[kind.name][key].manifest
     return case.manifests_at([position])[position]
 
 
-def _step(*phrase: str | Ref, command: str = "") -> Remedy:
+def _volume_step(*phrase: str | Ref, command: str = "") -> Remedy:
     return Remedy(kind="fixVolume", phrase=phrase, commands=(command,) if command else ())

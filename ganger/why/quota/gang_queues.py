@@ -27,28 +27,28 @@ from ganger.why.quota.listing import (
 
 
 def volcano_queues(state: State, manifests_at: ManifestsAt) -> QueuesOfSystem:
-    """The quota is `spec.deserved`, and the limit what `spec.capability` and the guarantees leave."""
-    return _listed(VOLCANO_QUEUES, state, manifests_at, ceiling)
+    """List Volcano's Queues. Quota is `spec.deserved`; limit, what capability and guarantees leave."""
+    return _list_queues(VOLCANO_QUEUES, state, manifests_at, ceiling)
 
 
 def kai_queues(state: State, manifests_at: ManifestsAt) -> QueuesOfSystem:
-    listed = _listed(KAI_QUEUES, state, manifests_at, lambda _, queue: queue.limit)
+    listed = _list_queues(KAI_QUEUES, state, manifests_at, lambda _, queue: queue.limit)
     if not listed.queues:
         return listed
     shares = shares_in(state, manifests_at)
     notes = [f"Cannot tell the fair share: {each}" for each in shares.doubts]
     notes += [f"Assumed for the fair share: {NO_PAST_USE}"] if shares.of else []
-    queues = tuple(_with_share(each, shares.of.get(each.name, {})) for each in listed.queues)
+    queues = tuple(_with_fair_share(each, shares.of.get(each.name, {})) for each in listed.queues)
     return QueuesOfSystem(queues, (*listed.notes, *notes))
 
 
-def _with_share(queue: QuotaQueue, share: ByResource) -> QuotaQueue:
-    text = {name: quantity_of(_counted_like(name), amount) for name, amount in share.items()}
+def _with_fair_share(queue: QuotaQueue, share: ByResource) -> QuotaQueue:
+    text = {name: quantity_of(_unit_resource(name), amount) for name, amount in share.items()}
     figures = (replace(each, fair_share=text.get(each.resource)) for each in queue.figures)
     return replace(queue, figures=tuple(figures))
 
 
-def _listed(
+def _list_queues(
     reader: GangQueueReader,
     state: State,
     manifests_at: ManifestsAt,
@@ -57,14 +57,16 @@ def _listed(
     if not any(state.read_objects.get(kind.name) for kind in (reader.queue_kind, reader.group_kind)):
         return QueuesOfSystem()
     tree, system = reader.read(state, manifests_at), reader.system
-    queues = tuple(_queue(system, tree, each, limit_of(tree, each)) for each in tree.queues.values())
+    queues = tuple(
+        _build_quota_queue(system, tree, each, limit_of(tree, each)) for each in tree.queues.values()
+    )
     notes = [f"Queue {name} of {system} cannot be read: {why}" for name, why in tree.problems.items()]
     if {each.queue for each in tree.gangs.values()} - {*tree.queues, *tree.problems}:
         notes.append(f"Some PodGroups of {system} name a Queue that does not exist or was not read")
     return QueuesOfSystem(queues, (*notes, *([f"Assumed: {reader.assumed(tree)}"] if queues else ())))
 
 
-def _queue(system: str, tree: GangQueues, queue: GangQueue, limit: ByResource) -> QuotaQueue:
+def _build_quota_queue(system: str, tree: GangQueues, queue: GangQueue, limit: ByResource) -> QuotaQueue:
     own, chain = tree.own(queue.name), tree.chain(queue.name)
     parent = queue.parent if queue.parent in tree.queues and chain[-1].parent not in tree.queues else None
     notes = [f"its state is {queue.state}"] if queue.state != "Open" else []
@@ -76,22 +78,24 @@ def _queue(system: str, tree: GangQueues, queue: GangQueue, limit: ByResource) -
         name=queue.name,
         parent=parent,
         parent_kind=parent and "Queue",
-        figures=tuple(_figures(tree, queue, limit)),
-        holders=tuple(_job(each, each.allocated) for each in own if each.allocated),
-        waiters=tuple(_job(each, _waiting(each)) for each in own if _waiting(each)),
+        figures=tuple(_resource_figures(tree, queue, limit)),
+        holders=tuple(_build_quota_job(each, each.allocated) for each in own if each.allocated),
+        waiters=tuple(
+            _build_quota_job(each, _waiting_amounts(each)) for each in own if _waiting_amounts(each)
+        ),
         namespaces=tuple(sorted({each.job.split("/")[1] for each in own})),
         notes=tuple(notes),
     )
 
 
-def _figures(tree: GangQueues, queue: GangQueue, limit: ByResource) -> Iterator[QuotaFigures]:
-    """Neither system records whose idle quota a queue uses, so nothing is `lent`."""
+def _resource_figures(tree: GangQueues, queue: GangQueue, limit: ByResource) -> Iterator[QuotaFigures]:
+    """Yield a queue's figures by resource. None is `lent`: neither system records whose quota is used."""
     gangs = tree.below(queue.name)
-    allocated, waiting = summed(each.allocated for each in gangs), summed(map(_waiting, gangs))
+    allocated, waiting = summed(each.allocated for each in gangs), summed(map(_waiting_amounts, gangs))
     for name in sorted({*queue.quota, *limit, *allocated, *waiting}, key=scarce_first):
         quota, used = queue.quota.get(name), max(allocated.get(name, 0), queue.reported.get(name, 0))
         figures = quota_figures(
-            _counted_like(name),
+            _unit_resource(name),
             quota=quota,
             limit=limit.get(name),
             used=used,
@@ -101,24 +105,24 @@ def _figures(tree: GangQueues, queue: GangQueue, limit: ByResource) -> Iterator[
         yield replace(figures, resource=name)
 
 
-def _waiting(gang: QueuedGang) -> ByResource:
+def _waiting_amounts(gang: QueuedGang) -> ByResource:
     return gang.pending or (
         gang.minimum if gang.phase in ("Pending", "Inqueue") and not gang.allocated else {}
     )
 
 
-def _job(gang: QueuedGang, amounts: ByResource) -> QuotaJob:
+def _build_quota_job(gang: QueuedGang, amounts: ByResource) -> QuotaJob:
     names = sorted(amounts, key=scarce_first)
     return QuotaJob(
         job=gang.job,
         amounts=tuple(
-            replace(quota_amount(_counted_like(each), amounts[each]), resource=each) for each in names
+            replace(quota_amount(_unit_resource(each), amounts[each]), resource=each) for each in names
         ),
         since=rfc3339(gang.since),
         priority=gang.priority,
     )
 
 
-def _counted_like(resource: str) -> str:
-    """KAI's GPUs are in thousandths, as cpu is."""
+def _unit_resource(resource: str) -> str:
+    """Return the resource whose unit `resource` has: KAI's GPUs are in thousandths, as cpu is."""
     return CPU if resource == GPU else resource

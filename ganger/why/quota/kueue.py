@@ -27,11 +27,11 @@ from ganger.why.quota.listing import (
 
 
 def kueue_queues(state: State) -> QueuesOfSystem:
-    """A cohort has the sums of all that is below it, also of what its members do not lend."""
+    """List Kueue's ClusterQueues and cohorts. A cohort sums all below it, also what is not lent."""
     reading = kueue_reading(state)
     listed = _KueueListing(state, QuotaTree(reading.objects))
-    notes = dict.fromkeys((*map(_not_understood, reading.faults), *listed.notes()))
-    return QueuesOfSystem(tuple(map(listed.queue, listed.tree.nodes)), tuple(notes))
+    notes = dict.fromkeys((*map(_not_understood_note, reading.faults), *listed.notes()))
+    return QueuesOfSystem(tuple(map(listed.build_queue, listed.tree.nodes)), tuple(notes))
 
 
 class _KueueListing:
@@ -47,27 +47,29 @@ class _KueueListing:
         self._namespaces: dict[QuotaNode, set[str]] = defaultdict(set)
         self._without_queue = 0
         for node in tree.nodes:
-            self._count(self._nominal, node, {pair: tree.nominal(node, pair) for pair in tree.pairs(node)})
+            self._add_up_the_tree(
+                self._nominal, node, {pair: tree.nominal(node, pair) for pair in tree.pairs(node)}
+            )
         for local in self._objects.local_queues.values():
             self._namespaces[QuotaNode("ClusterQueue", local.cluster_queue)].add(local.namespace)
-        for workload in sorted(self._objects.workloads.values(), key=_turn):
+        for workload in sorted(self._objects.workloads.values(), key=_workload_sort_key):
             if not workload.finished and (workload.reservation or workload.active):
-                self._add(workload)
+                self._add_workload(workload)
 
-    def queue(self, node: QuotaNode) -> QuotaQueue:
+    def build_queue(self, node: QuotaNode) -> QuotaQueue:
         parent, spec = self.tree.parent(node), self._objects.cluster_queues.get(node.name)
-        pairs = sorted({*self._nominal[node], *self._used[node], *self._waiting[node]}, key=_scarce_first)
+        pairs = sorted({*self._nominal[node], *self._used[node], *self._waiting[node]}, key=_pair_sort_key)
         return QuotaQueue(
             system="Kueue",
             kind=node.kind,
             name=node.name,
             parent=None if parent is None else parent.name,
             parent_kind=None if parent is None else parent.kind,
-            figures=() if self.tree.cycle(node) else tuple(self._figures(node, pair) for pair in pairs),
+            figures=() if self.tree.cycle(node) else tuple(self._pair_figures(node, pair) for pair in pairs),
             holders=tuple(self._holders[node]),
             waiters=tuple(self._waiters[node]),
             namespaces=tuple(sorted(self._namespaces[node])),
-            notes=tuple(self._notes_of(spec)) if spec is not None and spec.node == node else (),
+            notes=tuple(self._inactive_queue_notes(spec)) if spec is not None and spec.node == node else (),
         )
 
     def notes(self) -> Iterator[str]:
@@ -89,34 +91,34 @@ class _KueueListing:
             verb = number_of(count, "is", "are")
             yield f"{so_many(count, 'Workload')} {verb} not counted: the queue is missing or was not read."
 
-    def _add(self, workload: KueueWorkload) -> None:
-        held = workload.reservation
+    def _add_workload(self, workload: KueueWorkload) -> None:
+        reserved = workload.reservation
         local = self._objects.local_queues.get(f"{workload.namespace}/{workload.queue}")
-        name = held.cluster_queue if held else local.cluster_queue if local else ""
+        name = reserved.cluster_queue if reserved else local.cluster_queue if local else ""
         if (queue := self._objects.cluster_queues.get(name)) is None:
             self._without_queue += 1
             return
-        amounts = held.usage if held else _requests(workload, queue)
-        self._count(self._used if held else self._waiting, queue.node, amounts)
+        amounts = reserved.usage if reserved else _requests_by_flavor(workload, queue)
+        self._add_up_the_tree(self._used if reserved else self._waiting, queue.node, amounts)
         self._namespaces[queue.node].add(workload.namespace)
         job = QuotaJob(
             job=job_of_workload(self._state.read_objects[KUEUE_WORKLOAD.name][workload.key]).subject,
             amounts=tuple(
                 quota_amount(pair.resource, amounts[pair], pair.flavor)
-                for pair in sorted(amounts, key=_scarce_first)
+                for pair in sorted(amounts, key=_pair_sort_key)
             ),
-            since=rfc3339(held.since_us if held else workload.queued_us),
+            since=rfc3339(reserved.since_us if reserved else workload.queued_us),
             priority=workload.priority,
         )
-        (self._holders if held else self._waiters)[queue.node].append(job)
+        (self._holders if reserved else self._waiters)[queue.node].append(job)
 
-    def _count(
+    def _add_up_the_tree(
         self, sums: Mapping[QuotaNode, Counter[Pair]], node: QuotaNode, more: Mapping[Pair, int]
     ) -> None:
         for each in self.tree.path(node):
             sums[each].update(more)
 
-    def _figures(self, node: QuotaNode, pair: Pair) -> QuotaFigures:
+    def _pair_figures(self, node: QuotaNode, pair: Pair) -> QuotaFigures:
         tree, nominal = self.tree, self._nominal[node][pair]
         kept_below = nominal - tree.total(node, pair)
         figures = quota_figures(
@@ -133,7 +135,7 @@ class _KueueListing:
             return replace(figures, used=None, borrowed=None, lent=None, waiting=None)
         return figures
 
-    def _notes_of(self, queue: ClusterQueue) -> Iterator[str]:
+    def _inactive_queue_notes(self, queue: ClusterQueue) -> Iterator[str]:
         if queue.stop_policy != "None":
             yield f"It admits nothing: its stopPolicy is {queue.stop_policy}."
         if "ResourceFlavor" not in self._objects.unread:
@@ -141,16 +143,16 @@ class _KueueListing:
                 yield f"It admits nothing: ResourceFlavor {flavor} does not exist."
 
 
-def _not_understood(fault: QueueStop) -> str:
-    """All readers get this sentence, so it tells nothing of an object in a namespace."""
+def _not_understood_note(fault: QueueStop) -> str:
+    """Describe an invalid object. All readers get the note, so it names nothing in a namespace."""
     if "/" in fault.name:
         return f"A {fault.kind} is not understood, so figures can be wrong."
     why = ": ".join(filter(None, (fault.field, fault.value)))
     return f"{fault.kind} {fault.name} is not understood ({why}), so figures can be wrong."
 
 
-def _requests(workload: KueueWorkload, queue: ClusterQueue) -> Counter[Pair]:
-    """The flavor of a pair is empty unless the queue has just one for the resource."""
+def _requests_by_flavor(workload: KueueWorkload, queue: ClusterQueue) -> Counter[Pair]:
+    """Sum the Workload's requests. The flavor is empty unless the queue has just one for the resource."""
     flavors = {resource: group.flavors for group in queue.groups for resource in group.resources}
     total = Counter[Pair]()
     for pod_set in workload.pod_sets:
@@ -160,11 +162,11 @@ def _requests(workload: KueueWorkload, queue: ClusterQueue) -> Counter[Pair]:
     return +total
 
 
-def _turn(workload: KueueWorkload) -> tuple[int, int, str]:
+def _workload_sort_key(workload: KueueWorkload) -> tuple[int, int, str]:
     """The higher priority first, then the older."""
-    held = workload.reservation
-    return -workload.priority, held.since_us if held else workload.queued_us, workload.key
+    reserved = workload.reservation
+    return -workload.priority, reserved.since_us if reserved else workload.queued_us, workload.key
 
 
-def _scarce_first(pair: Pair) -> tuple[bool, str, tuple[int, str]]:
+def _pair_sort_key(pair: Pair) -> tuple[bool, str, tuple[int, str]]:
     return not pair.flavor, pair.flavor, scarce_first(pair.resource)

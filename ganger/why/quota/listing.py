@@ -10,7 +10,7 @@ from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.resources import quantity_of
 
 FEW_JOBS: Final = 5
-"""So many holders, and so many waiters, of each queue are named where people see all queues."""
+"""The number of running jobs, and of waiting jobs, named for each queue in a list of all queues."""
 
 
 class QuotaFigures(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -54,7 +54,7 @@ class QuotaJob(msgspec.Struct, frozen=True, kw_only=True):
     priority: int | None = None
 
     def amounts_in_words(self) -> str:
-        """`4 nvidia.com/gpu, 1 cpu in h100`."""
+        """Return text such as `4 nvidia.com/gpu, 1 cpu in h100`."""
         by_flavor: dict[str, list[str]] = {}
         for each in self.amounts:
             amount = readable_quantity(each.resource, each.amount)
@@ -82,13 +82,12 @@ class QuotaQueue(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     notes: tuple[str, ...] = ()
 
     @property
-    def place(self) -> tuple[str, str, str]:
-        """What tells it from all others: a cohort and a queue can have the same name."""
+    def identity(self) -> tuple[str, str, str]:
+        """Return a unique key: a cohort and a queue can have the same name."""
         return self.system, self.kind, self.name
 
     @property
-    def above(self) -> tuple[str, str, str] | None:
-        """The `place` of its parent."""
+    def parent_identity(self) -> tuple[str, str, str] | None:
         return None if self.parent is None else (self.system, self.parent_kind or self.kind, self.parent)
 
 
@@ -117,8 +116,8 @@ def with_depths(queues: Iterable[QuotaQueue]) -> Iterator[tuple[int, QuotaQueue]
     """The queues of a listing, each with the number of those above it."""
     depths: dict[tuple[str, str, str] | None, int] = {}
     for queue in queues:
-        depths[queue.place] = depths.get(queue.above, -1) + 1
-        yield depths[queue.place], queue
+        depths[queue.identity] = depths.get(queue.parent_identity, -1) + 1
+        yield depths[queue.identity], queue
 
 
 def quota_figures(

@@ -26,26 +26,29 @@ def has_queues(state: State) -> bool:
     return any(state.read_objects.get(kind) for kind in _QUEUE_KINDS)
 
 
-def quota_of(cluster: Cluster, state: State, now: int) -> QuotaListing:
-    """All queues of `state` at `now` (microseconds), with all names. `part_of` makes it fit a reader."""
-    systems = _systems(cluster, state)
+def build_quota_listing(cluster: Cluster, state: State, now: int) -> QuotaListing:
+    """Return all queues at `now` (microseconds), with all names.
+
+    `filter_listing` restricts it for a reader.
+    """
+    systems = _queues_by_system(cluster, state)
     queues = [queue for system in systems for queue in system.queues]
     notes = [note for system in systems for note in system.notes]
     if not queues and not notes:
-        notes.append(_why_no_queues(state))
+        notes.append(_no_queues_note(state))
     return QuotaListing(
         position=state.position,
         time=rfc3339_micro(now),
-        queues=tuple(_in_order(queues)),
+        queues=tuple(_in_tree_order(queues)),
         notes=tuple(notes),
         not_watched=(state.observed is not None and not_watched_at(cluster.log, now)) or UNSET,
     )
 
 
-def part_of(
+def filter_listing(
     listing: QuotaListing, *, sees: Callable[[str], bool] | None = None, queue: str | None = None
 ) -> QuotaListing:
-    """What a reader `sees` of `listing`; with the name of a `queue`, only it and those above and below it.
+    """Return what a reader `sees` of `listing`; with a `queue`, only it and those above and below it.
 
     `sees` is None for a reader of all namespaces. Any other gets the queues that their namespaces name, and
     those above. Other jobs in them have no name. Raises NotFound if no such `queue` is seen. `sees` can wait,
@@ -54,21 +57,21 @@ def part_of(
     queues, notes = listing.queues, listing.notes
     if sees is not None:
         own = [each for each in queues if any(sees(f"Namespace/{name}") for name in each.namespaces)]
-        queues = tuple(_as_seen(each, sees) for each in _with_those_above(own, queues))
+        queues = tuple(_hide_unseen_names(each, sees) for each in _with_ancestors(own, queues))
         if listing.queues and not queues:
             notes = ("No LocalQueue or gang in your namespaces names a queue that was read.", *notes)
     if queue is not None:
         below: dict[object, QuotaQueue] = {}
         for each in queues:
-            if each.name == queue or each.above in below:
-                below[each.place] = each
+            if each.name == queue or each.parent_identity in below:
+                below[each.identity] = each
         if not below:
             raise NotFound(f'queue or cohort "{queue}" not found', name=queue, kind="Queue")
-        queues = tuple(_with_those_above(below.values(), queues))
+        queues = tuple(_with_ancestors(below.values(), queues))
     return replace(listing, queues=queues, notes=notes)
 
 
-def _systems(cluster: Cluster, state: State) -> list[QueuesOfSystem]:
+def _queues_by_system(cluster: Cluster, state: State) -> list[QueuesOfSystem]:
     if state.observed is None:
         return []
     from ganger.why.quota.gang_queues import kai_queues, volcano_queues
@@ -80,44 +83,48 @@ def _systems(cluster: Cluster, state: State) -> list[QueuesOfSystem]:
     ]
 
 
-def _why_no_queues(state: State) -> str:
+def _no_queues_note(state: State) -> str:
     if state.observed is None:
         return "This cluster is simulated, so it has no queues of Kueue, Volcano or KAI."
     advice = "" if forbidden_resources(state) else " `ganger dump-command` prints how to save them, too."
     return f"No queue of Kueue, Volcano or KAI was read.{advice}"
 
 
-def _in_order(queues: Sequence[QuotaQueue]) -> Iterator[QuotaQueue]:
+def _in_tree_order(queues: Sequence[QuotaQueue]) -> Iterator[QuotaQueue]:
     """Each queue before those below it. Queues in or below a cycle have no top, and come last."""
     by_place = {
-        each.place: each for each in sorted(queues, key=lambda each: (each.system, each.name, each.kind))
+        each.identity: each for each in sorted(queues, key=lambda each: (each.system, each.name, each.kind))
     }
     children: dict[object, list[QuotaQueue]] = {}
     for each in by_place.values():
-        children.setdefault(each.above if each.above in by_place else None, []).append(each)
-    parents = [each for each in by_place.values() if each.place in children]
+        children.setdefault(each.parent_identity if each.parent_identity in by_place else None, []).append(
+            each
+        )
+    parents = [each for each in by_place.values() if each.identity in children]
     ahead = [*children.get(None, ()), *parents][::-1]
     while ahead:
-        if (queue := by_place.pop(ahead.pop().place, None)) is not None:
+        if (queue := by_place.pop(ahead.pop().identity, None)) is not None:
             yield queue
-            ahead += reversed(children.get(queue.place, ()))
+            ahead += reversed(children.get(queue.identity, ()))
 
 
-def _with_those_above(some: Iterable[QuotaQueue], every: Sequence[QuotaQueue]) -> list[QuotaQueue]:
-    """In the order of `every`."""
-    above = {each.place: each.above for each in every}
-    kept = set()
+def _with_ancestors(some: Iterable[QuotaQueue], every: Sequence[QuotaQueue]) -> list[QuotaQueue]:
+    """Return `some` and their ancestors, in the order of `every`."""
+    above = {each.identity: each.parent_identity for each in every}
+    included = set()
     for queue in some:
-        place: tuple[str, str, str] | None = queue.place
-        while place is not None and place not in kept:
-            kept.add(place)
+        place: tuple[str, str, str] | None = queue.identity
+        while place is not None and place not in included:
+            included.add(place)
             place = above.get(place)
-    return [each for each in every if each.place in kept]
+    return [each for each in every if each.identity in included]
 
 
-def _as_seen(queue: QuotaQueue, sees: Callable[[str], bool]) -> QuotaQueue:
-    def named(jobs: Iterable[QuotaJob]) -> tuple[QuotaJob, ...]:
+def _hide_unseen_names(queue: QuotaQueue, sees: Callable[[str], bool]) -> QuotaQueue:
+    def redact_jobs(jobs: Iterable[QuotaJob]) -> tuple[QuotaJob, ...]:
         return tuple(each if each.job and sees(each.job) else replace(each, job=None) for each in jobs)
 
     namespaces = tuple(name for name in queue.namespaces if sees(f"Namespace/{name}"))
-    return replace(queue, holders=named(queue.holders), waiters=named(queue.waiters), namespaces=namespaces)
+    return replace(
+        queue, holders=redact_jobs(queue.holders), waiters=redact_jobs(queue.waiters), namespaces=namespaces
+    )

@@ -6,49 +6,56 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Finding, Remedy, Stage
 from ganger.why.case.case import Case
-from ganger.why.counterfactuals.more_nodes import add_nodes
-from ganger.why.counterfactuals.search_budget import CutOff, SearchBudget
-from ganger.why.counterfactuals.search_context import together
+from ganger.why.counterfactuals.more_nodes import search_more_nodes
+from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
+from ganger.why.counterfactuals.search_context import combine_remedies
 from ganger.why.remedies.job_search import JobSearch
-from ganger.why.remedies.judging import tested
+from ganger.why.remedies.judging import verify_remedy
 
 
-def quota_and_nodes(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Remedy | None:
+def quota_and_nodes_remedy(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Remedy | None:
     """A remedy that stops no Pod and leaves the job as it is; None if none is enough. Raises CutOff.
 
     Kueue has a raise for each flavor. The nodes are found on a copy that has the quota.
     """
-    in_queue = [[each] for each in _raises_at(Stage.QUEUE, findings)] or [[]]
+    in_queue = [[each] for each in _quota_raises_at(Stage.QUEUE, findings)] or [[]]
     for raises in in_queue:
-        whole = _with_nodes(case, findings, [*raises, *_raises_at(Stage.CREATION, findings)[:1]], budget)
+        whole = _complete_with_nodes(
+            case, findings, [*raises, *_quota_raises_at(Stage.CREATION, findings)[:1]], budget
+        )
         if whole is not None and not (whole.remains or whole.evicts):
             return whole
     return None
 
 
-def _raises_at(stage: Stage, findings: Sequence[Finding]) -> list[Remedy]:
+def _quota_raises_at(stage: Stage, findings: Sequence[Finding]) -> list[Remedy]:
     proposed = (each for finding in findings if finding.stage is stage for each in finding.remedies)
     return [each for each in proposed if each.kind == "raiseQuota" and each.edits and not each.evicts]
 
 
-def _with_nodes(
+def _complete_with_nodes(
     case: Case, findings: Sequence[Finding], parts: list[Remedy], budget: SearchBudget
 ) -> Remedy | None:
-    if len(parts) > 1 and not (whole := tested(case, findings, _as_one(parts), budget)).remains:
+    if (
+        len(parts) > 1
+        and not (whole := verify_remedy(case, findings, _merge_remedies(parts), budget)).remains
+    ):
         return whole
-    if (after := case.after([edit for each in parts for edit in each.edits])) is None:
+    if (after := case.after_edits([edit for each in parts for edit in each.edits])) is None:
         return None
     search = JobSearch(after, budget)
-    found = search.changes(add_nodes) if search.lacks_nodes else None
+    found = search.find_changes(search_more_nodes) if search.lacks_nodes else None
     if found is not None and found.cut_off:
-        raise CutOff
+        raise BudgetExhausted
     return (
-        tested(case, findings, _as_one([*parts, *found.changes]), budget) if found and found.changes else None
+        verify_remedy(case, findings, _merge_remedies([*parts, *found.changes]), budget)
+        if found and found.changes
+        else None
     )
 
 
-def _as_one(parts: Sequence[Remedy]) -> Remedy:
-    """It has the commands of the raises, although new nodes have no command."""
+def _merge_remedies(parts: Sequence[Remedy]) -> Remedy:
+    """Combine `parts`. The commands of the raises stay, although new nodes have no command."""
     commands = tuple(command for each in parts for command in each.commands)
     kind = "+".join(dict.fromkeys(each.kind for each in parts))
-    return replace(together(*parts), kind=kind, commands=commands)
+    return replace(combine_remedies(*parts), kind=kind, commands=commands)

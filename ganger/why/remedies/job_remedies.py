@@ -23,44 +23,44 @@ from ganger.domain.workloads.jobs.reader import PodRole
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.jobs.viewing import view_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
-from ganger.why.case.edit_commands import commands_for
+from ganger.why.case.edit_commands import kubectl_commands_for
 from ganger.why.case.job_edits import (
     LOWER_MINIMUM,
-    can_lower_group,
-    deleting,
-    fewer_pods,
-    further_step,
-    in_templates,
-    lower_own_minimum,
-    lower_where_set,
+    can_lower_group_minimum,
+    delete_jobs_remedy,
+    fewer_pods_remedy,
+    follow_up_step_clause,
+    lower_at_source_remedy,
+    lower_job_minimum_remedy,
+    template_edits,
 )
 from ganger.why.case.planned_pods import PlannedJob, is_about_job
-from ganger.why.checks.awaited.ending_jobs import makes_room_for_itself
-from ganger.why.checks.awaited.standstill import ending
+from ganger.why.checks.awaited.ending_jobs import frees_room_for_own_pods
+from ganger.why.checks.awaited.stalled_jobs import job_end_edits
 from ganger.why.checks.common.free_room import FreeRoom
-from ganger.why.counterfactuals.search_context import together
+from ganger.why.counterfactuals.search_context import combine_remedies
 
 _JOB = BatchJobReader.declared
 
 
-def remedy_of(case: Case, plan: PlannedJob, found: Remedy) -> Remedy | None:
-    """`found` on `plan`, with its commands; None if it only changes what exists there alone."""
-    objects = _UsersObjects(case, plan)
-    parts = [objects.edited_by(each) for each in found.parts or (found,)]
+def to_job_remedy(case: Case, plan: PlannedJob, found: Remedy) -> Remedy | None:
+    """Translate a search result for the user, with commands; None if it only edits planned objects."""
+    objects = _RemedyTranslator(case, plan)
+    parts = [objects.translate(each) for each in found.parts or (found,)]
     if None in parts:
         return None
     distinct = {each.phrase: each for each in parts if each is not None}  # unlike Pods can have one template
-    whole = replace(together(*distinct.values()), evicts=found.evicts)
+    whole = replace(combine_remedies(*distinct.values()), evicts=found.evicts)
     if any(each.kind == "resubmit" for each in distinct.values()):
         whole = replace(whole, edits=())  # the other parts alone would seem to be not enough
-    is_one_by_one = len(plan.pods) > 1 and (plan.gang is not None or makes_room_for_itself(case))
-    return with_victims(case, whole, are_examples=is_one_by_one)
+    is_one_by_one = len(plan.pods) > 1 and (plan.gang is not None or frees_room_for_own_pods(case))
+    return with_victims_clause(case, whole, are_examples=is_one_by_one)
 
 
-def with_victims(
+def with_victims_clause(
     case: Case, remedy: Remedy, jobs: Sequence[Ref] = (), *, are_examples: bool = False
 ) -> Remedy:
-    """`remedy`, which says that it preempts `jobs`; without those, the jobs of the Pods that it evicts.
+    """Add to the phrase that `remedy` preempts `jobs`; by default the jobs of the Pods it evicts.
 
     The victims `are_examples` if the scheduler preempts for each Pod by itself, unlike a trial.
     """
@@ -75,89 +75,99 @@ def _jobs_of(case: Case, records: Iterable[Pod | Group]) -> list[Ref]:
     return list(dict.fromkeys(case.job_of(each) for each in records))
 
 
-def only_bound_pods(case: Case, plan: PlannedJob) -> Remedy | None:
+def shrink_to_bound_remedy(case: Case, plan: PlannedJob) -> Remedy | None:
     """Make a job of single Pods as small as it is now. The search cannot find that: no Pod starts by it."""
     job = case.job
     if not is_about_job(case) or not job.bound or job.groups:
         return None
     # A test makes the Pods anew from their templates, without what their operator has added to these.
-    if FreeRoom(case.state, is_empty=True).places(job.pending) == 0 < len(job.pending):
+    if FreeRoom(case.state, is_empty=True).count_fitting_pods(job.pending) == 0 < len(job.pending):
         return None
-    return fewer_pods(case, by=len(plan.pods))
+    return fewer_pods_remedy(case, by=len(plan.pods))
 
 
-class _UsersObjects:
+class _RemedyTranslator:
+    """Translates a remedy for Pods and groups into one for the objects that a user edits."""
+
     def __init__(self, case: Case, plan: PlannedJob) -> None:
         self._case, self._plan = case, plan
         self._top = case.job.parts[0] if is_about_job(case) else None
         facts = None if self._top is None else self._top.facts
         self._roles = () if facts is None else facts.roles
 
-    def edited_by(self, change: Remedy) -> Remedy | None:
-        if change.pods and (self._top is not None or self._is_planned(change)):
-            return self._of_template(change)
-        if (of_job := _at_source(self._case, change)) is not None:
+    def translate(self, change: Remedy) -> Remedy | None:
+        if change.pods and (self._top is not None or self._edits_planned_object(change)):
+            return self._template_remedy(change)
+        if (of_job := _move_to_group_source(self._case, change)) is not None:
             return of_job
-        if change.kind == LOWER_MINIMUM and (in_label := lower_where_set(self._case, change)) is not None:
+        if (
+            change.kind == LOWER_MINIMUM
+            and (in_label := lower_at_source_remedy(self._case, change)) is not None
+        ):
             return in_label
-        if change.kind == LOWER_MINIMUM and not can_lower_group(self._case, change.subjects[0]):
-            fewer = fewer_pods(self._case, by=int(change.before or 0) - int(change.after or 0))
-            return fewer or lower_own_minimum(self._case, change)
-        if self._is_planned(change):
+        if change.kind == LOWER_MINIMUM and not can_lower_group_minimum(self._case, change.subjects[0]):
+            fewer = fewer_pods_remedy(self._case, by=int(change.before or 0) - int(change.after or 0))
+            return fewer or lower_job_minimum_remedy(self._case, change)
+        if self._edits_planned_object(change):
             return None
-        if change.kind == "delete" and (self._top is not None or any(map(self._is_made, change.subjects))):
-            return self._deletion(change)
-        return replace(change, commands=commands_for(self._case, change.edits))
+        if change.kind == "delete" and (
+            self._top is not None or any(map(self._has_controller, change.subjects))
+        ):
+            return self._delete_jobs_remedy(change)
+        return replace(change, commands=kubectl_commands_for(self._case, change.edits))
 
-    def _is_planned(self, change: Remedy) -> bool:
+    def _edits_planned_object(self, change: Remedy) -> bool:
         """Whether `change` edits what exists only on the Trial."""
         made = {*self._plan.roles, self._plan.gang}
         return any(key in made for edit in change.edits for key in _keys_in(edit))
 
-    def _is_users(self, subject: str) -> bool:
-        """Whether a group has a minimum that its user has set."""
+    def _has_user_minimum(self, subject: str) -> bool:
         group = self._case.state.group_of(subject)
         return group is not None and not group.foreign and group.policy == "gang"
 
     # Other jobs
 
-    def _is_made(self, subject: str) -> bool:
+    def _has_controller(self, subject: str) -> bool:
         """Whether `subject` is a job, or a group of another system. Its controller would replace its Pods."""
         if Ref.of(subject).kind not in SCHEDULED_KINDS:
             return True
         group = None if subject.startswith("Pod/") else self._case.state.group_of(subject)
         return group is not None and (group.foreign or _jobs_of(self._case, [group])[0].kind != group.kind)
 
-    def _instead_of(self, job: Ref) -> list[Ref]:
+    def _deletion_targets(self, job: Ref) -> list[Ref]:
         """`job`, or its Pods if it is only the group that another system has for them."""
-        if job.kind not in SCHEDULED_KINDS or not self._is_made(job.subject):
+        if job.kind not in SCHEDULED_KINDS or not self._has_controller(job.subject):
             return [job]
         pods = view_of(self._case.state, self._case.manifests_at, job).pods
         return [Ref.of(pod.subject) for pod in pods if not pod.terminal]
 
-    def _deletion(self, change: Remedy) -> Remedy:
+    def _delete_jobs_remedy(self, change: Remedy) -> Remedy:
         state = self._case.state
-        jobs = [each for subject in change.subjects for each in self._instead_of(Ref.of(subject))]
-        edits = dict.fromkeys((*change.edits, *ending(self._case, jobs)))  # that frees their quota, too
-        remedy = deleting([view_of(state, self._case.manifests_at, ref) for ref in jobs], edits)
+        jobs = [each for subject in change.subjects for each in self._deletion_targets(Ref.of(subject))]
+        # That frees their quota, too.
+        edits = dict.fromkeys((*change.edits, *job_end_edits(self._case, jobs)))
+        remedy = delete_jobs_remedy([view_of(state, self._case.manifests_at, ref) for ref in jobs], edits)
         is_bare = all(ref.kind in SCHEDULED_KINDS for ref in jobs)  # else its Pods would be made again
         if remedy.commands or not is_bare:
             return remedy
-        return replace(remedy, commands=commands_for(self._case, change.edits))
+        return replace(remedy, commands=kubectl_commands_for(self._case, change.edits))
 
     # The job itself
 
-    def _of_template(self, change: Remedy) -> Remedy:
-        """A rule that no template has is from an earlier template, or else from the operator."""
+    def _template_remedy(self, change: Remedy) -> Remedy:
+        """Move `change` from the Pods to the job's template.
+
+        A rule that no template has is from an earlier template, or else from the operator.
+        """
         ref, top = self._case.ref, self._top
         of_pods = [edit for edit in change.edits if isinstance(edit, ChangeObject | RecreateObjects)]
         roles = self._roles_of(change.pods)
         groups = [each for edit in of_pods if isinstance(edit, RecreateObjects) for each in edit.others]
         edits = change.edits
-        if top is not None and not any(self._is_users("/".join(each)) for each in groups):
+        if top is not None and not any(self._has_user_minimum("/".join(each)) for each in groups):
             rewrite = partial(self._rewrite_template, of_pods[0].rewrite)
-            if of_job := in_templates(top, [role.path for role in roles], rewrite):
-                if change.kind == "dropConstraint" and not self._changes(roles, of_pods[0].rewrite):
+            if of_job := template_edits(top, [role.path for role in roles], rewrite):
+                if change.kind == "dropConstraint" and not self._changes_template(roles, of_pods[0].rewrite):
                     how = f" again, if its Pods have their {change.before} from an earlier template"
                     if any(role.domains for role in roles):
                         how = " again, without the annotation exclusive-topology"
@@ -170,30 +180,27 @@ class _UsersObjects:
             what = f"{name} Pods".lstrip()
             if change.kind == "lowerRequest":
                 note = "; that is the Pod's request, with what its operator adds"
-        step = further_step(self._case, is_template=True)
+        step = follow_up_step_clause(self._case, is_template=True)
         phrase = (change.phrase[0], f" the {what} of ", ref, *step, *filter(None, [note]))
-        commands = commands_for(self._case, edits) if ref.kind == POD_GROUP else ()
+        commands = kubectl_commands_for(self._case, edits) if ref.kind == POD_GROUP else ()
         return replace(change, phrase=phrase, edits=edits, subjects=(ref.subject,), commands=commands)
 
     def _roles_of(self, keys: Sequence[str]) -> list[PodRole]:
-        """The roles of the Pods with `keys`."""
         if len(self._roles) < 2:
             return list(self._roles)
         labels = {self._plan.trial.state.pods[key].labels for key in keys}
         return [role for role in self._roles if any(set(role.marks).issubset(each) for each in labels)]
 
-    def _completed(self, template: Mapping[str, Any]) -> Manifest:
+    def _spec_with_requests(self, template: Mapping[str, Any]) -> Manifest:
         """The spec of `template` with the requests that its Pods get."""
         spec: Manifest = deepcopy(template["spec"])
         created = as_created(self._case.state, self._case.ref.namespace, template)["spec"]
-        for holder, made in zip(
-            (spec, *containers_of(spec)), (created, *containers_of(created)), strict=True
-        ):
+        for part, made in zip((spec, *containers_of(spec)), (created, *containers_of(created)), strict=True):
             if resources := made.get("resources"):
-                holder["resources"] = resources
+                part["resources"] = resources
         return spec
 
-    def _changes(self, roles: Sequence[PodRole], rewrite: Rewrite) -> bool:
+    def _changes_template(self, roles: Sequence[PodRole], rewrite: Rewrite) -> bool:
         """Whether `rewrite` changes the template of one of `roles`."""
         specs = [role.template["spec"] for role in roles if role.template]
         pods = [{"kind": POD.name, "metadata": {}, "spec": deepcopy(spec)} for spec in specs]
@@ -202,7 +209,7 @@ class _UsersObjects:
         return [pod["spec"] for pod in pods] != specs
 
     def _rewrite_template(self, rewrite: Rewrite, template: Manifest) -> None:
-        pod = {"kind": POD.name, "metadata": {}, "spec": self._completed(template)}
+        pod = {"kind": POD.name, "metadata": {}, "spec": self._spec_with_requests(template)}
         rewrite(pod)
         template["spec"] = pod["spec"]
 
@@ -219,11 +226,11 @@ def _keys_in(edit: Edit) -> Iterator[str]:
 # The controller writes minCount back, and makes a deleted PodGroup again as it was. Source: KEP-5547.
 
 
-def _at_source(case: Case, change: Remedy) -> Remedy | None:
-    """`change` of the minimum or the topology of a Job's PodGroup, where it lasts; None for any other."""
+def _move_to_group_source(case: Case, change: Remedy) -> Remedy | None:
+    """Move a change of a Job's PodGroup to the Job or its Workload; None for any other change."""
     if change.kind not in (LOWER_MINIMUM, "dropConstraint") or change.pods or not change.subjects:
         return None
-    if (source := _source_of(case, change.subjects[0])) is None:
+    if (source := _group_source(case, change.subjects[0])) is None:
         return None
     ref, where = source
     edits, size = change.edits, int(change.after or 0)
@@ -241,7 +248,7 @@ def _at_source(case: Case, change: Remedy) -> Remedy | None:
     return replace(change, commands=(command,))
 
 
-def _source_of(case: Case, subject: str) -> tuple[Ref, Phrase] | None:
+def _group_source(case: Case, subject: str) -> tuple[Ref, Phrase] | None:
     """The Job or the Workload from which the Job controller has made a group, and the words for it."""
     group = case.state.group_of(subject)
     if group is None or group.foreign or group.kind != POD_GROUP:
@@ -268,7 +275,7 @@ def _drop_topology(job: Manifest) -> None:
 
 
 def _set_minimum(size: int, job: Manifest) -> None:
-    holder = job["spec"]
+    parent = job["spec"]
     for name in MIN_COUNT[:-1]:
-        holder = holder.setdefault(name, {})
-    holder[MIN_COUNT[-1]] = size
+        parent = parent.setdefault(name, {})
+    parent[MIN_COUNT[-1]] = size

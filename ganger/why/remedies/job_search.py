@@ -17,9 +17,9 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.workloads.jobs.owners import owner_of
 from ganger.domain.workloads.read_kinds.published_policy import published_policy
 from ganger.why.case.case import Case
-from ganger.why.case.planned_pods import is_about_job, planned, selected_by_queue
-from ganger.why.checks.awaited.ending_jobs import can_end, ending_pods, running_job_of
-from ganger.why.checks.common.free_room import to_fit_nodes
+from ganger.why.case.planned_pods import is_about_job, kueue_node_selector, planned_job
+from ganger.why.checks.awaited.ending_jobs import job_will_end, pods_that_will_end, running_job_of
+from ganger.why.checks.common.free_room import shrinking_remedy_kinds
 from ganger.why.counterfactuals.goal import goal_for
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.counterfactuals.search_context import OtherJob, SearchContext
@@ -29,8 +29,8 @@ from ganger.why.counterfactuals.would_help import (
     SINGLE_CHANGES,
     Finder,
     HelpfulChanges,
+    find_helpful_changes,
     waiting_entity,
-    what_helps,
 )
 from ganger.why.trial.setbacks import relies_on_healing
 from ganger.why.trial.trial import Trial, interrupted_by
@@ -38,19 +38,19 @@ from ganger.worker.object_views import SystemClass, as_admission_object, visible
 
 _EDITS_FOR_ONE_TRY: Final = 100
 """A fork takes longer with more edits to make, so it uses more of the budget."""
-_OLDEST: Final = 8
+_MAX_HOLD_CANDIDATES: Final = 8
 """So many jobs are tried. Holds go by priority and age, so a later job seldom has one."""
 
 
 class JobSearch:
     """Searches on the `plan` of `case`. `own` has the keys of the job's Pods, if a job was asked about.
 
-    If `case` is a copy of the Case that was `asked` about, that one tells of the other jobs.
+    If `case` is a copy of the Case that was `asked` about, the other jobs are read from that one.
     """
 
     def __init__(self, case: Case, budget: SearchBudget, asked: Case | None = None) -> None:
         self._case, self._budget, self._asked = case, budget, asked or case
-        self.plan = plan = planned(case)
+        self.plan = plan = planned_job(case)
         self.own = {*plan.roles, *(pod.key for pod in case.job.pods)} if is_about_job(case) else set()
         self._goal = Ref.of(plan.entity.name) if self.own and plan.entity else case.ref
         self._trial = plan.trial
@@ -66,42 +66,42 @@ class JobSearch:
         """Whether Pods of the job wait, and would not be placed even without other waiting jobs."""
         return self.plan.entity is not None and self._outcome != "scheduled"
 
-    def preempting_others(self) -> Remedy | None:
-        """Raises CutOff."""
+    def preempt_others_remedy(self) -> Remedy | None:
+        """Return the remedy `--preempt-others` if the job starts only with it. Raises `BudgetExhausted`."""
         if not (self._case.state.schedules and self._outcome == "unschedulable"):
             return None
-        return preempting_others(self._trial, self._goal.kind, self._goal.key, self._budget)
+        return try_preempt_others(self._trial, self._goal.kind, self._goal.key, self._budget)
 
-    def changes(self, *only: Finder, has_repairs: bool = False) -> HelpfulChanges:
+    def find_changes(self, *only: Finder, has_repairs: bool = False) -> HelpfulChanges:
         """Return the changes that start the job now; with `only`, those of these finders.
 
         If the job `has_repairs`, no pairs of changes are searched.
         """
-        return self._search(self._trial, only or (SINGLE_CHANGES if has_repairs else ()))
+        return self._search_on(self._trial, only or (SINGLE_CHANGES if has_repairs else ()))
 
-    def repairs(self) -> HelpfulChanges:
+    def find_repairs(self) -> HelpfulChanges:
         """Return the changes with which the job starts once the running jobs have ended."""
-        trial = self._after_running_jobs
-        return HelpfulChanges() if trial is self._trial else self._search(trial, REPAIRS)
+        trial = self._trial_after_jobs_end
+        return HelpfulChanges() if trial is self._trial else self._search_on(trial, REPAIRS)
 
-    def to_fit_nodes(self) -> frozenset[str]:
+    def shrinking_remedy_kinds(self) -> frozenset[str]:
         """Return the kinds of remedy that make the job smaller, if it exceeds a node or the cluster."""
-        return to_fit_nodes(self.plan.trial.state, self.plan.pods, self._case.job)
+        return shrinking_remedy_kinds(self.plan.trial.state, self.plan.pods, self._case.job)
 
     def never_gets_nodes(self) -> bool:
         """Return True if the job is refused even after all jobs have ended that can."""
-        trial, entity = self._after_running_jobs, self.plan.entity
+        trial, entity = self._trial_after_jobs_end, self.plan.entity
         if entity is None or entity.gate is not None:
             return False
         attempt = trial.decide(trial.state.queue.entities[entity.name]).attempt
         return attempt.outcome == "unschedulable" and not attempt.victims
 
     @cached_property
-    def _after_running_jobs(self) -> Trial:
-        """The jobs that have reserved nodes are gone, too, and no room is kept for any of them."""
+    def _trial_after_jobs_end(self) -> Trial:
+        """Return a Trial without the jobs that can end, and without any room reserved or kept for them."""
         state, entity = self._trial.state, self.plan.entity
         own = {pod.key for pod in self._case.job.pods if pod.node is None or pod.deletion is None}
-        pods = [pod for pod in self._case.once_for_all(ending_pods) if pod.key in state.pods]
+        pods = [pod for pod in self._case.cached_for_all_jobs(pods_that_will_end) if pod.key in state.pods]
         for other in state.queue.entities.values():
             if other.name in state.gpu.holds or (
                 state.nominated and any(p.nominated for p in state.pending_of(other))
@@ -121,29 +121,29 @@ class JobSearch:
         trial.edit([DeleteObject(kind, key) for kind, key in short if not trial.state.bound_below(kind, key)])
         return trial
 
-    def _search(self, trial: Trial, only: tuple[Finder, ...]) -> HelpfulChanges:
-        return help_on(
+    def _search_on(self, trial: Trial, only: tuple[Finder, ...]) -> HelpfulChanges:
+        return search_changes_on(
             trial,
             self._goal.kind,
             self._goal.key,
             self._budget,
             job=self.own,
-            imposed=selected_by_queue(self._case),
-            job_of=partial(other_job, self._asked),
+            imposed=kueue_node_selector(self._case),
+            job_of=partial(other_job_of, self._asked),
             only=only,
         )
 
 
-def other_job(case: Case, pod: Pod) -> OtherJob:
+def other_job_of(case: Case, pod: Pod) -> OtherJob:
     """Return the job of a running `pod`, as a search sees it."""
     ref = running_job_of(case, pod)
-    return OtherJob(ref.subject, case.about(ref).job.pods, partial(can_end, case, ref))
+    return OtherJob(ref.subject, case.for_other_job(ref).job.pods, partial(job_will_end, case, ref))
 
 
 # The search for changes that would start a Pod or a group. Each is tested on a Trial.
 
 
-def help_on(
+def search_changes_on(
     trial: Trial,
     kind: str,
     key: str,
@@ -154,7 +154,7 @@ def help_on(
     job_of: Callable[[Pod], OtherJob],
     only: Sequence[Finder] = (),
 ) -> HelpfulChanges:
-    """Changes that would start the object, which waits on `trial`. That stays as it is.
+    """Search for changes that would start the object that waits on `trial`, which stays unchanged.
 
     `job` has the keys of all Pods of its job, if that was asked about. No change takes them away, and their
     controller lets them go when they are made anew. `imposed` are the entries that its queue puts into their
@@ -162,7 +162,7 @@ def help_on(
     """
     state = trial.state
 
-    def stored(of: str, name: str) -> dict[str, Any]:
+    def stored_manifest(of: str, name: str) -> dict[str, Any]:
         record = visible_record_of(state, of, name)
         assert record is not None, "the search asks for existing objects only"
         assert not isinstance(record, SystemClass), (
@@ -177,7 +177,7 @@ def help_on(
         return HelpfulChanges()
     goal = goal_for(state, kind, key)
 
-    def fork(edits: Sequence[Edit]) -> TrialResult:
+    def try_edits(edits: Sequence[Edit]) -> TrialResult:
         budget.spend(1 + len(edits) // _EDITS_FOR_ONE_TRY)
         changed = trial.fork()
         try:
@@ -192,10 +192,12 @@ def help_on(
         return TrialResult(started=True, evicted=evicted)
 
     with interrupted_by(budget):
-        return what_helps(SearchContext(state, own, stored, workload_of, job_of, imposed), fork, budget, only)
+        return find_helpful_changes(
+            SearchContext(state, own, stored_manifest, workload_of, job_of, imposed), try_edits, budget, only
+        )
 
 
-def preempting_others(trial: Trial, kind: str, key: str, budget: SearchBudget) -> Remedy | None:
+def try_preempt_others(trial: Trial, kind: str, key: str, budget: SearchBudget) -> Remedy | None:
     """`--preempt-others`, if the object, which is refused on `trial`, starts only with it. Raises CutOff."""
     state = trial.state
     if state.observed is None or all(map(state.may_evict, state.pods.values())):
@@ -213,21 +215,23 @@ def preempting_others(trial: Trial, kind: str, key: str, budget: SearchBudget) -
     return Remedy(kind="preemptOthers", phrase=("run ganger schedule with --preempt-others",), evicts=evicted)
 
 
-def _under_published_policy(given: Trial, goal: Entity) -> Trial:
-    """A fork of `given`, with the policy `gpu` and its holds if the scheduler of `goal` has it.
+def _under_published_policy(original: Trial, goal: Entity) -> Trial:
+    """A fork of `original`, with the policy `gpu` and its holds if the scheduler of `goal` has it.
 
     Without the store of `ganger schedule`, the holds are found anew, by the policy on its Lease.
     """
-    state, pod = given.state, next(given.state.pending_of(goal), None)
+    state, pod = original.state, next(original.state.pending_of(goal), None)
     published = published_policy(state, pod.spec.scheduler) if pod and state.others_decide else None
     if not (pod and state.observed and published and published.is_gpu and (policy := published.gpu)):
-        return given.fork()
+        return original.fork()
     config = replace(state.config, gpu=policy, retry="onChange")
-    trial = given.fork().assume([*state.observed.scheduler_change_events((pod.spec.scheduler,)), config])
+    trial = original.fork().assume([*state.observed.scheduler_change_events((pod.spec.scheduler,)), config])
     if (same := trial.state.queue.entities.get(goal.name)) is None or same.gate != goal.gate:
-        return given.fork()  # ganger schedule groups or gates these Pods in another way
+        return original.fork()  # ganger schedule groups or gates these Pods in another way
     ready = (each for each in trial.state.queue.entities.values() if each.gate is None)
-    for entity in sorted(ready, key=lambda each: (-each.priority, each.timestamp, each.arrival))[:_OLDEST]:
+    for entity in sorted(ready, key=lambda each: (-each.priority, each.timestamp, each.arrival))[
+        :_MAX_HOLD_CANDIDATES
+    ]:
         attempt = trial.decide(trial.state.queue.entities[entity.name]).attempt
         if attempt.outcome == "unschedulable":
             held = next_hold_decision(trial.assume([attempt]).state, trial.now, trial.decide)

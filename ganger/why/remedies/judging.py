@@ -9,8 +9,12 @@ from ganger.domain.findings.codes import BEHIND_CODES, Code
 from ganger.domain.findings.finding import WAIT_FOR_JOBS, Effect, Finding, Remedy, Stage
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.case.planned_pods import is_about_job, planned
-from ganger.why.checks.awaited.ending_jobs import fits_when_jobs_end, lasting_cause, may_only_wait
+from ganger.why.case.planned_pods import is_about_job, planned_job
+from ganger.why.checks.awaited.ending_jobs import (
+    fits_when_jobs_end,
+    persistent_cause,
+    waits_only_for_other_jobs,
+)
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.trial.setbacks import relies_on_healing
@@ -19,35 +23,37 @@ from ganger.why.trial.trial import interrupted_by
 _UNRELIABLE: Final = ("it would need a node that may refuse its Pods, or the capacity of a stuck Pod",)
 
 
-def tested(case: Case, findings: Sequence[Finding], remedy: Remedy, budget: SearchBudget) -> Remedy:
-    """`remedy` for the job with `findings`, with the result of its test. Raises CutOff.
+def verify_remedy(case: Case, findings: Sequence[Finding], remedy: Remedy, budget: SearchBudget) -> Remedy:
+    """Test `remedy` on a copy of the cluster, and return it with the result. Raises `BudgetExhausted`.
 
     If `remedy` says `then_waits`, a search has shown that the job fits once the running jobs have ended.
     """
     budget.spend()
     with interrupted_by(budget):
-        if (after := case.after(remedy.edits)) is None:
+        if (after := case.after_edits(remedy.edits)) is None:
             return replace(remedy, then_waits=False)
-        left = left_in(after, findings)
-        remedy = _if_nothing_heals(_with_victims(judged(remedy, left), case, after), case, after)
+        left = remaining_findings(after, findings)
+        remedy = _unprove_if_needs_healing(
+            _with_kueue_victims(mark_result(remedy, left), case, after), case, after
+        )
         only_lacks_room = all(each.is_shortage for each in left if each.needs_change)
         if remedy.remains in ((), _UNRELIABLE) or not only_lacks_room or remedy.kind == WAIT_FOR_JOBS:
             return replace(remedy, then_waits=False)
         is_repair = remedy.then_waits or (
-            cannot_start(case, findings) and fits_when_jobs_end(after) is not False
+            waiting_cannot_help(case, findings) and fits_when_jobs_end(after) is not False
         )
         return replace(remedy, then_waits=is_repair)
 
 
-def cannot_start(case: Case, findings: Sequence[Finding]) -> bool:
+def waiting_cannot_help(case: Case, findings: Sequence[Finding]) -> bool:
     """Return True if the checks or a count show that the end of other jobs is not enough."""
-    if not may_only_wait(findings):
+    if not waits_only_for_other_jobs(findings):
         return findings[0].needs_change and findings[0].is_used_by_others is False
-    return lasting_cause(findings) is not None or case.once(fits_when_jobs_end) is False
+    return persistent_cause(findings) is not None or case.cached(fits_when_jobs_end) is False
 
 
-def through_other_stages(case: Case, findings: Sequence[Finding], remedy: Remedy) -> Remedy:
-    """`remedy`, with which a search has placed the Pods, judged by the other stages. It uses no budget."""
+def check_other_stages(case: Case, findings: Sequence[Finding], remedy: Remedy) -> Remedy:
+    """Judge a remedy that placed the Pods by the checks of the other stages. This uses no budget."""
     unit = case.unit
     if not remedy.edits and not remedy.evicts:
         return remedy
@@ -55,18 +61,18 @@ def through_other_stages(case: Case, findings: Sequence[Finding], remedy: Remedy
         return remedy  # whether it preempts is in its configuration, which is not read
     others = [each for each in findings if each.stage is not Stage.SCHEDULING]
     needs_checks = is_about_job(case) or sum(each.needs_change for each in findings) > 1
-    needs_checks |= unit is not None and unit.dry_run.has_own_rules
-    after = case.after(remedy.edits) if needs_checks else None
+    needs_checks |= unit is not None and unit.dry_run.has_unmodelled_fields
+    after = case.after_edits(remedy.edits) if needs_checks else None
     if after is None:
-        return replace(judged(remedy, others), remains=())
-    left = left_in(after, findings)
+        return replace(mark_result(remedy, others), remains=())
+    left = remaining_findings(after, findings)
     if remedy.evicts:  # no check waits for the victims to end
         left = [each for each in left if each.stage is not Stage.SCHEDULING]
-    return judged(remedy, left)
+    return mark_result(remedy, left)
 
 
-def left_in(after: Case, before: Sequence[Finding]) -> list[Finding]:
-    """What the checks find on a copy, but for the lack of the Pods which its controller would now make.
+def remaining_findings(after: Case, before: Sequence[Finding]) -> list[Finding]:
+    """Return the findings on a copy, but for the lack of Pods that its controller would now create.
 
     A copy makes all Pods of a changed template at once. Their operator does not, so a circle stays.
     A job that is ahead in a queue is a rival, and no cause, unless it was the only cause or never starts.
@@ -82,8 +88,8 @@ def left_in(after: Case, before: Sequence[Finding]) -> list[Finding]:
     return [*(each for each in before if each.code == Code.CONTROLLER_CIRCLE), *left]
 
 
-def judged(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
-    """`remedy`, after which the checks find `left`. It is no proof if ganger cannot tell whether Pods fit.
+def mark_result(remedy: Remedy, left: Sequence[Finding]) -> Remedy:
+    """Set `proved` and `remains` from the findings `left`. It is no proof if ganger cannot tell.
 
     No kubelet runs on a copy. So what one has reported neither proves nor disproves a remedy.
     """
@@ -98,12 +104,12 @@ def doubts_placement(finding: Finding) -> bool:
     return is_unknown and (finding.stage is Stage.SCHEDULING or finding.code == Code.QUEUE_NOT_JUDGED)
 
 
-def _if_nothing_heals(remedy: Remedy, case: Case, after: Case) -> Remedy:
-    """`remedy` is not enough if the job then needs a node that refuses it, or the room of a stuck Pod."""
+def _unprove_if_needs_healing(remedy: Remedy, case: Case, after: Case) -> Remedy:
+    """Withdraw the proof if the job then needs a node that refuses it, or the room of a stuck Pod."""
     setbacks = case.state.gpu.setbacks
     if not (remedy.proved and (setbacks.stuck or setbacks.has_refusing_nodes)):
         return remedy
-    if (plan := planned(after)).entity is None or plan.entity.gate is not None:
+    if (plan := planned_job(after)).entity is None or plan.entity.gate is not None:
         return remedy
     bindings = plan.trial.decide(plan.entity).bindings
     if relies_on_healing(case.state, plan.trial.state, plan.entity, bindings):
@@ -111,8 +117,8 @@ def _if_nothing_heals(remedy: Remedy, case: Case, after: Case) -> Remedy:
     return remedy
 
 
-def _with_victims(remedy: Remedy, case: Case, after: Case) -> Remedy:
-    """`remedy`, which says whom Kueue would preempt `after` it: for this job, or for other jobs."""
+def _with_kueue_victims(remedy: Remedy, case: Case, after: Case) -> Remedy:
+    """Add the jobs that Kueue would preempt `after` the remedy, for this job or for others."""
     if (queued := queued_workload(after)) is None:
         return remedy
     keys = [each.workload for each in queued.admission.victims]
@@ -121,7 +127,7 @@ def _with_victims(remedy: Remedy, case: Case, after: Case) -> Remedy:
         keys += [each.workload for each in evicted if each.workload not in keys]
     if not keys:
         return remedy
-    from ganger.why.remedies.job_remedies import with_victims
+    from ganger.why.remedies.job_remedies import with_victims_clause
 
     pods = tuple(pod.key for key in keys for pod in queued.queues.pods_of(key))
-    return with_victims(after, replace(remedy, evicts=pods), list(map(queued.job_of, keys)))
+    return with_victims_clause(after, replace(remedy, evicts=pods), list(map(queued.job_of, keys)))

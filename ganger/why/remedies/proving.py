@@ -24,24 +24,28 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.workloads.jobs.viewing import root_of
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.why.case.case import Case
-from ganger.why.checks.awaited.ending_jobs import Waiting, may_only_wait, runs_in_turn
+from ganger.why.checks.awaited.ending_jobs import (
+    WaitOutcome,
+    can_run_pods_sequentially,
+    waits_only_for_other_jobs,
+)
 from ganger.why.counterfactuals.protected_pods import HIGHEST_USER_PRIORITY
-from ganger.why.counterfactuals.search_budget import CutOff, SearchBudget
-from ganger.why.remedies.judging import cannot_start, tested, through_other_stages
+from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
+from ganger.why.remedies.judging import check_other_stages, verify_remedy, waiting_cannot_help
 from ganger.why.remedies.side_effects import with_side_effects
 
-_NOT_BY_ROOM: Final = (
+_NOT_FIXED_BY_ROOM: Final = (
     Code.SCHEDULING_WOULD_NOT_BIND,
     Code.SCHEDULING_NEEDED_MEMBER,
     Code.SCHEDULING_MEMBER_STUCK,
 )
 """The causes that more room does not lift. A Trial would start the job in spite of them."""
 
-_QUEUES: Final = ("ClusterQueue", "Queue", "ResourceQuota")
-_MORE: Final = frozenset(("raiseQuota", "addNodes"))
+_QUEUE_KINDS: Final = ("ClusterQueue", "Queue", "ResourceQuota")
+_ADDING_KINDS: Final = frozenset(("raiseQuota", "addNodes"))
 
 
-class Remedied(NamedTuple):
+class RemedyResults(NamedTuple):
     """`findings` with tested remedies. `not_tried` names the changes that were left when the budget ended.
 
     With a `plugin_error`, none was tested: a plugin of another package cannot be used. `failures` has a
@@ -52,7 +56,7 @@ class Remedied(NamedTuple):
     not_tried: tuple[str, ...] = ()
     plugin_error: str = ""
     failures: tuple[str, ...] = ()
-    waiting: Waiting = Waiting.NOT_TESTED
+    waiting: WaitOutcome = WaitOutcome.NOT_TESTED
     fitting: frozenset[str] = frozenset()
 
     @property
@@ -61,85 +65,93 @@ class Remedied(NamedTuple):
         return ranked_remedies(self.findings, self.fitting)
 
 
-class HelpKeeper(Protocol):
-    """Has a budget of its own, and may know the result from before."""
+class RemedyCache(Protocol):
+    """A cache of search results, with a budget of its own for a miss."""
 
-    def kept(self, case: Case, find: Callable[[SearchBudget], Remedied]) -> Remedied: ...
+    def kept(self, case: Case, find: Callable[[SearchBudget], RemedyResults]) -> RemedyResults: ...
 
 
 def with_remedies(
-    case: Case, findings: Sequence[Finding], budget: SearchBudget | HelpKeeper | None
-) -> Remedied:
+    case: Case, findings: Sequence[Finding], budget: SearchBudget | RemedyCache | None
+) -> RemedyResults:
     """`findings` with what would help. Without a `budget`, nothing is tested or searched.
 
     A remedy is `proved` only if no stage still blocks after it. Otherwise it says what `remains`.
     """
     if budget is None or not case.level:
-        return Remedied(list(findings), fitting=_to_fit_quota(findings))
+        return RemedyResults(list(findings), fitting=_kinds_to_fit_quota(findings))
     try:
         if isinstance(budget, SearchBudget):
-            budget.fit_to(case.state)
+            budget.scale_to_cluster(case.state)
             return _RemedyTests(case, findings, budget).run()
         return budget.kept(case, lambda own: _RemedyTests(case, findings, own).run())
     except PluginError as error:
         if case.level > 1:
             raise
-        return Remedied(list(findings), plugin_error=str(error))
+        return RemedyResults(list(findings), plugin_error=str(error))
 
 
 class _RemedyTests:
     def __init__(self, case: Case, findings: Sequence[Finding], budget: SearchBudget) -> None:
         self._case, self._findings, self._budget = case, list(findings), budget
         self._not_tried: dict[str, None] = {}
-        self._waiting = Waiting.NOT_TESTED
-        self._fitting = _to_fit_quota(findings)
+        self._waiting = WaitOutcome.NOT_TESTED
+        self._fitting = _kinds_to_fit_quota(findings)
 
-    def run(self) -> Remedied:
+    def run(self) -> RemedyResults:
         findings = [
-            _without_useless(replace(each, remedies=tuple(map(self._tested, each.remedies))))
-            for each in self._with_wait()
+            _without_useless_remedies(
+                replace(each, remedies=tuple(map(self._verify_if_needed, each.remedies)))
+            )
+            for each in self._with_wait_remedy()
         ]
-        with self._searching("more quota with more nodes"):
+        with self._tolerating_failure("more quota with more nodes"):
             findings = self._with_quota_and_nodes(findings)
-        index = next((index for index, each in enumerate(findings) if _is_for_search(each)), None)
+        index = next((index for index, each in enumerate(findings) if _needs_remedy_search(each)), None)
         if index is not None and not self._waits_for_stuck_member():
             known = {(each.kind, each.subjects) for finding in findings for each in finding.remedies}
-            with self._searching("changes of the nodes and of the job"):
-                for found in filter(None, (_within_its_queue(self._case, each) for each in self._searched())):
+            with self._tolerating_failure("changes of the nodes and of the job"):
+                for found in filter(
+                    None, (_adapt_to_gang_queue(self._case, each) for each in self._search_remedies())
+                ):
                     if (found.kind, found.subjects) not in known:
                         findings[index] = replace(
                             findings[index], remedies=(*findings[index].remedies, found)
                         )
-        findings = [replace(each, remedies=tuple(self._among_others(each.remedies))) for each in findings]
+        findings = [
+            replace(each, remedies=tuple(self._with_effects_and_rivals(each.remedies))) for each in findings
+        ]
         # The Pods of namespaces that were not read may have the room, and a dry run may use avoided nodes.
-        is_unsure = self._case.unit is not None and self._case.unit.reported.names_avoided_nodes
+        is_unsure = self._case.unit is not None and self._case.unit.reported.mentions_avoided_nodes
         if is_unsure or lacks_other_namespaces(self._case.state, for_certain=True):
             findings = list(map(_without_proof, findings))
         failures = (
             f"the search for {name} failed with {error}, which is a fault of ganger"
             for name, error in self._budget.failures.items()
         )
-        return Remedied(findings, tuple(self._not_tried), "", tuple(failures), self._waiting, self._fitting)
+        return RemedyResults(
+            findings, tuple(self._not_tried), "", tuple(failures), self._waiting, self._fitting
+        )
 
     @contextmanager
-    def _searching(self, name: str) -> Iterator[None]:
+    def _tolerating_failure(self, name: str) -> Iterator[None]:
         """Go on without the search `name` if it fails, or if the budget ends."""
         try:
-            with self._budget.searching(name):
+            with self._budget.catching_errors(name):
                 yield
-        except CutOff:
+        except BudgetExhausted:
             self._not_tried[name] = None
 
-    def _with_wait(self) -> list[Finding]:
+    def _with_wait_remedy(self) -> list[Finding]:
         """Return the findings with one remedy to wait, for all stages, in place of those of the checks."""
         case, findings = self._case, self._findings
-        if findings and cannot_start(case, findings):
+        if findings and waiting_cannot_help(case, findings):
             return [each.without_wait() for each in findings]
-        if may_only_wait(findings) and not self._waits_for_stuck_member():
-            from ganger.why.remedies.waiting import search_wait
+        if waits_only_for_other_jobs(findings) and not self._waits_for_stuck_member():
+            from ganger.why.remedies.waiting import search_wait_remedy
 
-            with self._searching("jobs to wait for"):
-                self._waiting, wait = search_wait(case, findings, self._budget)
+            with self._tolerating_failure("jobs to wait for"):
+                self._waiting, wait = search_wait_remedy(case, findings, self._budget)
                 main, *others = (
                     replace(
                         each,
@@ -153,109 +165,117 @@ class _RemedyTests:
         return findings
 
     def _waits_for_stuck_member(self) -> bool:
-        """A Trial would make the replacement for which its controller may wait."""
+        """Return True if its controller may delay a replacement, which a Trial would create at once."""
         is_stuck = any(each.code == Code.SCHEDULING_MEMBER_STUCK for each in self._findings)
         return is_stuck and bool(self._case.job.missing)
 
     def _with_quota_and_nodes(self, findings: list[Finding]) -> list[Finding]:
-        """If the job lacks quota, and no raise that a check has proposed is enough by itself.
+        """Add a combined remedy if the job lacks quota, and no proposed raise is enough by itself.
 
         A raise whose test was cut off does not count as enough.
         """
-        cause = next((each for each in findings if _needs_more(each)), None)
-        raises = (each for finding in findings for each in finding.remedies if _is_enough_more(each))
+        cause = next((each for each in findings if _lacks_quota_or_nodes(each)), None)
+        raises = (each for finding in findings for each in finding.remedies if _is_sufficient_addition(each))
         if cause is None or any(each.proved or not self._not_tried for each in raises):
             return findings
-        from ganger.why.remedies.across_stages import quota_and_nodes
+        from ganger.why.remedies.across_stages import quota_and_nodes_remedy
 
-        whole = quota_and_nodes(self._case, self._findings, self._budget)
+        whole = quota_and_nodes_remedy(self._case, self._findings, self._budget)
         if whole is None:
             return findings
         return [
             replace(each, remedies=(*each.remedies, whole)) if each is cause else each for each in findings
         ]
 
-    def _among_others(self, remedies: Sequence[Remedy]) -> Iterator[Remedy]:
+    def _with_effects_and_rivals(self, remedies: Sequence[Remedy]) -> Iterator[Remedy]:
         """Yield `remedies` with their side effects and rivals, whatever is left of the budget."""
         case = self._case
         for remedy in remedies:
-            with self._searching(f"the effects of {remedy.kind}"):
-                if _drops_unjudged(case, remedy) or (found := with_side_effects(case, remedy)) is None:
+            with self._tolerating_failure(f"the effects of {remedy.kind}"):
+                if (
+                    _drops_unmodelled_request(case, remedy)
+                    or (found := with_side_effects(case, remedy)) is None
+                ):
                     continue
-                if found.edits and (found.proved or found.kind == WAIT_FOR_JOBS) and case.once(_has_rivals):
-                    from ganger.why.remedies.rival_jobs import against_rivals
+                if found.edits and (found.proved or found.kind == WAIT_FOR_JOBS) and case.cached(_has_rivals):
+                    from ganger.why.remedies.rival_jobs import check_against_rivals
 
-                    found = against_rivals(case, self._findings[0], found)
+                    found = check_against_rivals(case, self._findings[0], found)
                 yield found
 
-    def _tested(self, remedy: Remedy) -> Remedy:
+    def _verify_if_needed(self, remedy: Remedy) -> Remedy:
         if not remedy.proved and (remedy.edits or remedy.kind == WAIT_FOR_RETRY):
-            with self._searching("tests of the other changes"):
-                return tested(self._case, self._findings, remedy, self._budget)
+            with self._tolerating_failure("tests of the other changes"):
+                return verify_remedy(self._case, self._findings, remedy, self._budget)
         return remedy
 
-    def _searched(self) -> Iterator[Remedy]:
-        """A job that cannot start is repaired for the cluster as it is once the running jobs have ended.
+    def _search_remedies(self) -> Iterator[Remedy]:
+        """Yield the remedies that the searches at the scheduling stage find.
 
-        So it is not made as small as the room that happens to be free.
+        A job that cannot start is repaired for the cluster after the running jobs have ended. So it is not
+        made as small as the room that happens to be free.
         """
-        from ganger.why.remedies.job_remedies import only_bound_pods, remedy_of
+        from ganger.why.remedies.job_remedies import shrink_to_bound_remedy, to_job_remedy
         from ganger.why.remedies.job_search import JobSearch
 
         case, search = self._case, JobSearch(self._case, self._budget)
         if not search.lacks_nodes:
             return
-        with self._searching("--preempt-others"):
-            if (flag := search.preempting_others()) is not None:
-                yield through_other_stages(case, self._findings, flag)
-        is_hopeless = self._waiting is Waiting.IN_VAIN or cannot_start(case, self._findings)
-        is_hopeless = is_hopeless or (self._waiting is Waiting.UNKNOWN and runs_in_turn(case))
+        with self._tolerating_failure("--preempt-others"):
+            if (flag := search.preempt_others_remedy()) is not None:
+                yield check_other_stages(case, self._findings, flag)
+        is_hopeless = self._waiting is WaitOutcome.IN_VAIN or waiting_cannot_help(case, self._findings)
+        is_hopeless = is_hopeless or (
+            self._waiting is WaitOutcome.UNKNOWN and can_run_pods_sequentially(case)
+        )
         if is_hopeless:
-            self._fitting |= search.to_fit_nodes()
-        repairs = search.repairs() if is_hopeless else None
-        now = search.changes(has_repairs=bool(repairs and repairs.changes))
+            self._fitting |= search.shrinking_remedy_kinds()
+        repairs = search.find_repairs() if is_hopeless else None
+        now = search.find_changes(has_repairs=bool(repairs and repairs.changes))
         self._not_tried |= dict.fromkeys(now.not_tried)
         later = {each.kind: each for each in (repairs.changes if repairs else ())}
         for tried in now.changes:
             if tried.kind in later and tried.kind in SMALLER:
                 continue
             later.pop(tried.kind, None)
-            if search.own.isdisjoint(tried.evicts) and (remedy := remedy_of(case, search.plan, tried)):
-                yield through_other_stages(case, self._findings, remedy)
+            if search.own.isdisjoint(tried.evicts) and (remedy := to_job_remedy(case, search.plan, tried)):
+                yield check_other_stages(case, self._findings, remedy)
         for tried in later.values():
-            if not tried.evicts and (remedy := remedy_of(case, search.plan, tried)) is not None:
-                yield self._tested(replace(remedy, then_waits=True))
-        smaller = only_bound_pods(case, search.plan)
+            if not tried.evicts and (remedy := to_job_remedy(case, search.plan, tried)) is not None:
+                yield self._verify_if_needed(replace(remedy, then_waits=True))
+        smaller = shrink_to_bound_remedy(case, search.plan)
         if smaller is not None and all(each.kind != smaller.kind for each in (*now.changes, *later.values())):
-            yield from (each for each in (self._tested(smaller),) if each.proved)
+            yield from (each for each in (self._verify_if_needed(smaller),) if each.proved)
 
 
 def _has_rivals(case: Case) -> bool:
-    """Return False if no other Pod waits, and no queue or quota keeps one out."""
+    """Return False if no other Pod waits, and no queue or quota gates one."""
     state, own = case.state, {pod.key for pod in case.job.pods}
     waiting = (pod for pod in state.pods.values() if pod.node is None and not pod.terminal)
-    has_queues = any(kind.partition(".")[0] in _QUEUES and some for kind, some in state.read_objects.items())
+    has_queues = any(
+        kind.partition(".")[0] in _QUEUE_KINDS and some for kind, some in state.read_objects.items()
+    )
     return has_queues or any(pod.key not in own for pod in waiting)
 
 
-def _to_fit_quota(findings: Sequence[Finding]) -> frozenset[str]:
+def _kinds_to_fit_quota(findings: Sequence[Finding]) -> frozenset[str]:
     return SMALLER if any(each.never and each.code in QUOTA_CODES for each in findings) else frozenset()
 
 
-def _needs_more(finding: Finding) -> bool:
+def _lacks_quota_or_nodes(finding: Finding) -> bool:
     """Whether the job lacks quota, or is about to get quota and would then lack nodes."""
     if any(each.kind == WAIT_FOR_RETRY and each.remains for each in finding.remedies):
         return True
     return finding.code in BEFORE_NODES_CODES and finding.needs_change
 
 
-def _is_enough_more(remedy: Remedy) -> bool:
+def _is_sufficient_addition(remedy: Remedy) -> bool:
     """Whether `remedy` only adds quota or nodes, stops no Pod, and no test speaks against it."""
-    is_harmless = _MORE.issuperset(remedy.kind.split("+")) and not remedy.evicts
+    is_harmless = _ADDING_KINDS.issuperset(remedy.kind.split("+")) and not remedy.evicts
     return is_harmless and bool(remedy.edits) and not remedy.remains
 
 
-def _without_useless(finding: Finding) -> Finding:
+def _without_useless_remedies(finding: Finding) -> Finding:
     """Drop the remedies after which the job still waits in a queue, if another remedy gets it admitted."""
     useful = tuple(each for each in finding.remedies if each.remains != finding.summary or each.then_waits)
     has_better = finding.stage is Stage.QUEUE and any(each.proved or each.remains for each in useful)
@@ -269,10 +289,10 @@ def _without_proof(finding: Finding) -> Finding:
     )
 
 
-def _is_for_search(finding: Finding) -> bool:
+def _needs_remedy_search(finding: Finding) -> bool:
     if (finding.code, finding.status) == (Code.SCHEDULING_MINIMUM, Effect.WOULD_BLOCK):
         return False  # its queue counts the members, and has no minCount to change
-    if finding.code in _NOT_BY_ROOM:
+    if finding.code in _NOT_FIXED_BY_ROOM:
         return False
     return finding.stage is Stage.SCHEDULING and (finding.needs_change or finding.is_blocking)
 
@@ -280,7 +300,7 @@ def _is_for_search(finding: Finding) -> bool:
 # The search follows kube-scheduler. These rules correct its remedies for the Pods of another scheduler.
 
 
-def _drops_unjudged(case: Case, remedy: Remedy) -> bool:
+def _drops_unmodelled_request(case: Case, remedy: Remedy) -> bool:
     """Whether the job would start without something that only its own scheduler gives to it.
 
     That is a part of a GPU in an annotation, or a resource that no node lists, which an extender may serve.
@@ -288,9 +308,9 @@ def _drops_unjudged(case: Case, remedy: Remedy) -> bool:
     if remedy.kind not in ("changeScheduler", "dropRequest") or case.state.observed is None:
         return False
     from ganger.domain.workloads.foreign.registry import ADAPTERS
-    from ganger.why.case.planned_pods import planned
+    from ganger.why.case.planned_pods import planned_job
 
-    plan, state = planned(case), case.state
+    plan, state = planned_job(case), case.state
     pods = {pod.spec: pod for pod in (*case.job.pending, *plan.pods)}.values()
     pods_of_others = [pod for pod in pods if pod.spec.scheduler not in (DEFAULT_SCHEDULER, *state.schedules)]
     if remedy.kind == "dropRequest":
@@ -303,8 +323,8 @@ def _drops_unjudged(case: Case, remedy: Remedy) -> bool:
     )
 
 
-def _within_its_queue(case: Case, remedy: Remedy) -> Remedy | None:
-    """A `remedy` of the search by the rules of Volcano and KAI; None if it cannot work there.
+def _adapt_to_gang_queue(case: Case, remedy: Remedy) -> Remedy | None:
+    """Adapt a remedy of the search to the rules of Volcano and KAI; None if it cannot work there.
 
     Both preempt only within a Queue, and compare the priorities of PodGroups, which their Pods need not have.
     KAI spares jobs that are not preemptible. Source: `actions/preempt` of both.
@@ -315,7 +335,7 @@ def _within_its_queue(case: Case, remedy: Remedy) -> Remedy | None:
     from ganger.domain.quota.kai import is_preemptible, kai_overruns
     from ganger.domain.workloads.queues.kai import KAI_QUEUES
     from ganger.domain.workloads.queues.volcano import VOLCANO_QUEUES
-    from ganger.why.counterfactuals.higher_priority import higher_priority_words
+    from ganger.why.counterfactuals.higher_priority import higher_priority_text
 
     reader = {each.system: each for each in (KAI_QUEUES, VOLCANO_QUEUES)}.get(unit.reported.system.system)
     if reader is None or any(pod.spec.scheduler in state.schedules for pod in unit.pods):
@@ -344,5 +364,5 @@ def _within_its_queue(case: Case, remedy: Remedy) -> Remedy | None:
         return None  # with that priority it is not preemptible, and must fit the quota
     if str(value) == remedy.after:
         return remedy
-    phrase = (higher_priority_words(example), *remedy.phrase[1:])
+    phrase = (higher_priority_text(example), *remedy.phrase[1:])
     return replace(remedy, phrase=phrase, edits=(), before=str(own.priority), after=str(value))

@@ -27,27 +27,32 @@ from ganger.domain.state.refused import Demand
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.case.planned_pods import PlannedJob, is_about_job, planned
-from ganger.why.checks.line import (
-    Line,
-    in_gang_queue,
+from ganger.why.case.planned_pods import PlannedJob, is_about_job, planned_job
+from ganger.why.checks.competing_jobs import (
+    CompetingJobs,
+    competing_jobs_for,
+    competitors_in_gang_queue,
+    job_in_question,
     job_of_waiting,
-    line_of,
-    own_job,
-    place_in_line,
+    scheduling_order_key,
 )
-from ganger.why.counterfactuals.rivals import Rivalry, needs_only_resources, single_pods, waiting_rivals
-from ganger.why.trial.admitted_gangs import priority_of
+from ganger.why.counterfactuals.rivals import (
+    Rivalry,
+    needs_only_resources,
+    single_pods_demand,
+    waiting_rivals,
+)
+from ganger.why.trial.admitted_gangs import resolve_pod_priority
 
 if TYPE_CHECKING:
     from ganger.why.case.kueue.queued_workload import QueuedWorkload
 
-_MOST_TRIED: Final = 16
+_MAX_TRIED_RIVALS: Final = 16
 """So many rivals of one remedy are scheduled on a copy. For the others, a count decides."""
 
 
 class _Rival(NamedTuple):
-    """What `job` asks of the nodes. It has no `entity` if it is in no queue of the scheduler yet."""
+    """The `demand` of another `job`. It has no `entity` if it is in no queue of the scheduler yet."""
 
     job: Ref
     demand: Demand
@@ -55,35 +60,47 @@ class _Rival(NamedTuple):
     entity: Entity | None = None
 
 
-def against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
+def check_against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
     """Return `remedy`, which lifts `cause` for the job alone, with its `rivals` or its `gains`."""
-    if (after := _after(case, remedy)) is None:
+    if (after := _case_after_remedy(case, remedy)) is None:
         return remedy
-    line = line_of(case, cause) or Line()
-    if takers := _takers_of_quota(case, after, cause, remedy, line):
-        ahead = [each for each in line.ahead if each in takers]
-        return _contested(remedy, ahead, takers, "quota")
-    if (plan := planned(after)).entity is None or plan.entity.gate is not None:
+    queue = competing_jobs_for(case, cause) or CompetingJobs()
+    if takers := _rivals_taking_quota(case, after, cause, remedy, queue):
+        ahead = [each for each in queue.ahead if each in takers]
+        return _with_rival_caveat(remedy, ahead, takers, "quota")
+    if (plan := planned_job(after)).entity is None or plan.entity.gate is not None:
         return remedy
-    rivals = [*_waiting_for_nodes(case, plan, remedy), *_admitted_by_kueue(case, after, remedy, line)]
+    rivals = [
+        *_rivals_waiting_for_nodes(case, plan, remedy),
+        *_rivals_admitted_by_kueue(case, after, remedy, queue),
+    ]
     rivalry = Rivalry(plan.trial.state, plan.entity)
     ahead_rivals = [each for each in rivals if each.is_ahead]
-    if taking := _takers_of_nodes(plan, rivalry, ahead_rivals):
-        remedy = _with_nodes_for_line(case, plan, rivalry, remedy, ahead_rivals)
-        return _contested(remedy, [each for each in taking if each in line.ahead], taking, "room")
+    if taking := _rivals_taking_nodes(plan, rivalry, ahead_rivals):
+        remedy = _with_nodes_for_jobs_ahead(case, plan, rivalry, remedy, ahead_rivals)
+        return _with_rival_caveat(remedy, [each for each in taking if each in queue.ahead], taking, "room")
     goes_first = is_in_return_window(case.state.gpu.jobs.get(plan.entity.name), case.now)
     if (
         not goes_first
         and len(rivals) > len(ahead_rivals)
-        and (taking := _takers_of_nodes(plan, rivalry, rivals))
+        and (taking := _rivals_taking_nodes(plan, rivalry, rivals))
     ):
-        return _contested(remedy, [], sorted(taking, key=line.ahead.__contains__), "room")
-    if case.state.read_objects and (queued := in_gang_queue(case, without_pods=True)) and queued.ahead:
-        return _contested(remedy, queued.ahead, (), "room")  # their Pods are not known, so no count can tell
-    return remedy if remedy.kind == WAIT_FOR_JOBS else replace(remedy, gains=_gains(case, plan, rivals))
+        return _with_rival_caveat(remedy, [], sorted(taking, key=queue.ahead.__contains__), "room")
+    if (
+        case.state.read_objects
+        and (queued := competitors_in_gang_queue(case, without_pods=True))
+        and queued.ahead
+    ):
+        # Their Pods are not known, so no count can tell.
+        return _with_rival_caveat(remedy, queued.ahead, (), "room")
+    return (
+        remedy
+        if remedy.kind == WAIT_FOR_JOBS
+        else replace(remedy, gains=_jobs_also_helped(case, plan, rivals))
+    )
 
 
-def _contested(remedy: Remedy, ahead: Sequence[Ref], takers: Sequence[Ref], what: str) -> Remedy:
+def _with_rival_caveat(remedy: Remedy, ahead: Sequence[Ref], takers: Sequence[Ref], what: str) -> Remedy:
     caveat: Phrase = (f"another job can take the {what} first, such as ", *takers[:1])
     if ahead:
         verb = number_of(len(ahead), "is", "are")
@@ -93,11 +110,11 @@ def _contested(remedy: Remedy, ahead: Sequence[Ref], takers: Sequence[Ref], what
     )
 
 
-def _is_submitted_again(remedy: Remedy) -> bool:
+def _requires_resubmit(remedy: Remedy) -> bool:
     return harm_of(remedy) in (Harm.OTHER_PLACE, Harm.FEWER_PODS, Harm.RECREATES, Harm.OTHER_REQUESTS)
 
 
-def _is_gradual(remedy: Remedy) -> bool:
+def _frees_room_gradually(remedy: Remedy) -> bool:
     """Return True if the room comes in parts, of which a smaller job can take the first."""
     return (
         len(remedy.commands) > 1
@@ -105,47 +122,51 @@ def _is_gradual(remedy: Remedy) -> bool:
     )
 
 
-def _after(case: Case, remedy: Remedy) -> Case | None:
+def _case_after_remedy(case: Case, remedy: Remedy) -> Case | None:
     """Return the Case after `remedy` without its victims. A job that is submitted again loses its Pods."""
-    if (after := case.after(remedy.edits)) is None:
+    if (after := case.after_edits(remedy.edits)) is None:
         return None
     gone = [after.state.pods[key] for key in remedy.evicts if key in after.state.pods]
     top = case.job.parts[0].reader if is_about_job(case) else None
-    if top is not None and harm_of(remedy) >= Harm.RECREATES and _is_submitted_again(remedy):
+    if top is not None and harm_of(remedy) >= Harm.RECREATES and _requires_resubmit(remedy):
         gone += () if top.rolls_out else after.job.bound
     if not gone:
         return after
     deletions = (PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in gone)
-    return after.on(after.trial().assume(deletions))
+    return after.on_trial(after.trial().assume(deletions))
 
 
 # Quota
 
 
-def _takers_of_quota(case: Case, after: Case, cause: Finding, remedy: Remedy, line: Line) -> list[Ref]:
+def _rivals_taking_quota(
+    case: Case, after: Case, cause: Finding, remedy: Remedy, queue: CompetingJobs
+) -> list[Ref]:
     """Return the jobs that can get the quota which `remedy` is meant to give to this job."""
     if (
         cause.code == Code.CREATION_QUOTA_EXCEEDED
-    ):  # it has no line: the controller that retries first gets it
-        from ganger.why.checks.creation.quota_usage import quota_rivals
+    ):  # it has no queue: the controller that retries first gets it
+        from ganger.why.checks.creation.quota_usage import jobs_competing_for_quota
 
-        return case.once(quota_rivals)
+        return case.cached(jobs_competing_for_quota)
     if cause.code == Code.QUEUE_OVER_LIMIT:
-        return [*line.ahead, *(line.behind if _is_gradual(remedy) else ())]
-    queued, is_anew = queued_workload(after), _is_submitted_again(remedy)
+        return [*queue.ahead, *(queue.behind if _frees_room_gradually(remedy) else ())]
+    queued, is_anew = queued_workload(after), _requires_resubmit(remedy)
     if queued is None or queued.queue is None or (queued.has_reservation and not is_anew):
         return []
     is_strict = queued.queue.queueing_strategy == "StrictFIFO"
-    if is_anew and is_strict and (behind_all := [*line.ahead, *line.behind]):
+    if is_anew and is_strict and (behind_all := [*queue.ahead, *queue.behind]):
         return behind_all
     settled = queued.settlement
-    if is_anew or _is_gradual(remedy):
+    if is_anew or _frees_room_gradually(remedy):
         settled = queued.settlement_of_others
     elif queued.workload.key in settled.admitted:
         return (
-            [] if is_strict else list(map((queued_workload(case) or queued).job_of, _strict_rivals(queued)))
+            []
+            if is_strict
+            else list(map((queued_workload(case) or queued).job_of, _strict_fifo_rivals(queued)))
         )
-    own = {queued.workload.key, *(each.key for each in queued.siblings)}
+    own = {queued.workload.key, *(each.key for each in queued.waiting_siblings)}
     keys = [
         key
         for key in settled.admitted
@@ -153,10 +174,10 @@ def _takers_of_quota(case: Case, after: Case, cause: Finding, remedy: Remedy, li
     ]
     keys += [key for key in (queued.admission.ahead, *queued.admission.blocked_by) if key]
     jobs = map((queued_workload(case) or queued).job_of, keys)
-    return [job for job in dict.fromkeys(jobs) if not (is_strict and job in line.behind)]
+    return [job for job in dict.fromkeys(jobs) if not (is_strict and job in queue.behind)]
 
 
-def _strict_rivals(queued: "QueuedWorkload") -> list[str]:
+def _strict_fifo_rivals(queued: "QueuedWorkload") -> list[str]:
     """Return the Workloads of StrictFIFO queues that would get the quota, if this job did not.
 
     Kueue tries these all the time. It has put this job aside, and takes it up again a moment after a change.
@@ -170,18 +191,20 @@ def _strict_rivals(queued: "QueuedWorkload") -> list[str]:
     ]
 
 
-def _admitted_by_kueue(case: Case, after: Case, remedy: Remedy, line: Line) -> Iterator[_Rival]:
+def _rivals_admitted_by_kueue(
+    case: Case, after: Case, remedy: Remedy, queue: CompetingJobs
+) -> Iterator[_Rival]:
     """Yield the Pods that Kueue would let in after `remedy`, also if this job is not Kueue's."""
     if CLUSTER_QUEUE.name not in after.state.read_objects:
         return
     from ganger.domain.quota.cycles import settle
     from ganger.domain.workloads.queues.kueue.reading import kueue_reading
     from ganger.why.case.kueue.placing import shape_in_flavors
-    from ganger.why.case.kueue.queued_workload import QueuesNow
+    from ganger.why.case.kueue.queued_workload import KueueSnapshot
 
-    queued, queues = queued_workload(after), after.once_for_all(QueuesNow)
+    queued, queues = queued_workload(after), after.cached_for_all_jobs(KueueSnapshot)
     settled = settle(queues.objects, queues.room.fits) if queued is None else queued.settlement
-    own = () if queued is None else [each.key for each in (queued.workload, *queued.siblings)]
+    own = () if queued is None else [each.key for each in (queued.workload, *queued.waiting_siblings)]
     is_placed_by_kueue = any(key in settled.admitted for key in own)
     for key, admission in settled.admitted.items():
         for pods in () if key in own else queues.objects.workloads[key].pod_sets:
@@ -192,25 +215,25 @@ def _admitted_by_kueue(case: Case, after: Case, remedy: Remedy, line: Line) -> I
                 continue  # Kueue has found nodes for both jobs
             spec = kueue_reading(after.state).stored[key].specs.get(pods.name, {})
             priority, scheduler = (
-                priority_of(after.state, spec, {}),
+                resolve_pod_priority(after.state, spec, {}),
                 spec.get("schedulerName") or DEFAULT_SCHEDULER,
             )
-            demand = single_pods(
+            demand = single_pods_demand(
                 shape_in_flavors(pods, flavors), admission.counts[pods.name], priority, scheduler
             )
-            job = case.once_for_all(QueuesNow).job_of(key)
-            yield _Rival(job, demand, job in line.ahead)
+            job = case.cached_for_all_jobs(KueueSnapshot).job_of(key)
+            yield _Rival(job, demand, job in queue.ahead)
 
 
 # Nodes
 
 
-def _waiting_for_nodes(case: Case, plan: PlannedJob, remedy: Remedy) -> list[_Rival]:
-    """A later job can go first, too, unless the policy `gpu` has reserved nodes for this job."""
-    state, own, job = plan.trial.state, plan.entity, own_job(case)
+def _rivals_waiting_for_nodes(case: Case, plan: PlannedJob, remedy: Remedy) -> list[_Rival]:
+    """Return the rivals in queue order. Later jobs count too, unless nodes are held for this job."""
+    state, own, job = plan.trial.state, plan.entity, job_in_question(case)
     assert own is not None
-    waits = case.unit.entity if case.unit is not None and not _is_submitted_again(remedy) else None
-    own_place = (-own.priority + 1,) if waits is None else place_in_line(case, waits)
+    waits = case.unit.entity if case.unit is not None and not _requires_resubmit(remedy) else None
+    own_place = (-own.priority + 1,) if waits is None else scheduling_order_key(case, waits)
     keeps_order = own.name in state.gpu.holds
     rivals = []
     for waiting, demand in waiting_rivals(state, own):
@@ -218,37 +241,37 @@ def _waiting_for_nodes(case: Case, plan: PlannedJob, remedy: Remedy) -> list[_Ri
         before = waiting if entity is None else case.state.queue.entities.get(entity.name)
         if before is None or ((other := job_of_waiting(case, before)) == job and case.ref == job):
             continue
-        place = place_in_line(case, before)
+        place = scheduling_order_key(case, before)
         if place < own_place or not (keeps_order and entity):
             rivals.append((place, _Rival(other, demand, place < own_place, entity)))
     return [rival for _, rival in sorted(rivals, key=lambda each: each[0])]
 
 
-def _takers_of_nodes(plan: PlannedJob, rivalry: Rivalry, rivals: Sequence[_Rival]) -> list[Ref]:
-    """A count knows nothing of claims and affinity, so a few rivals with such rules are tried on the copy."""
-    takers = set(rivalry.takers(Counter(each.demand for each in rivals)))
+def _rivals_taking_nodes(plan: PlannedJob, rivalry: Rivalry, rivals: Sequence[_Rival]) -> list[Ref]:
+    """Return the jobs that can take the room. A few with claims or affinity are tried on the copy."""
+    takers = set(rivalry.rivals_taking_room(Counter(each.demand for each in rivals)))
     entities = (each.entity for each in rivals if each.entity and each.demand in takers)
-    unsure = islice((each for each in entities if _has_rules(plan, each)), _MOST_TRIED)
-    if refused := {each.name for each in unsure if not _starts(plan, each)}:
+    unsure = islice((each for each in entities if _has_claims_or_affinity(plan, each)), _MAX_TRIED_RIVALS)
+    if refused := {each.name for each in unsure if not _would_take_nodes(plan, each)}:
         rivals = [each for each in rivals if not (each.entity and each.entity.name in refused)]
-        takers = set(rivalry.takers(Counter(each.demand for each in rivals)))
+        takers = set(rivalry.rivals_taking_room(Counter(each.demand for each in rivals)))
     return list(dict.fromkeys(each.job for each in rivals if each.demand in takers))
 
 
-def _has_rules(plan: PlannedJob, entity: Entity) -> bool:
+def _has_claims_or_affinity(plan: PlannedJob, entity: Entity) -> bool:
     pods: list[Pod] = list(plan.trial.state.pending_of(entity))
     return plan.trial.state.has_claims(pods) or not all(
         needs_only_resources(plan.trial.state, each) for each in pods
     )
 
 
-def _starts(plan: PlannedJob, entity: Entity) -> bool:
+def _would_take_nodes(plan: PlannedJob, entity: Entity) -> bool:
     attempt = plan.trial.decide(entity).attempt
     is_of_queue = not entity.is_pod and any(each.placed for each in attempt.groups)  # it may be bound in part
     return attempt.outcome == "scheduled" or bool(attempt.victims) or is_of_queue
 
 
-def _with_nodes_for_line(
+def _with_nodes_for_jobs_ahead(
     case: Case, plan: PlannedJob, rivalry: Rivalry, remedy: Remedy, ahead: Sequence[_Rival]
 ) -> Remedy:
     """Return `remedy` with the number of nodes that serves the jobs ahead too, if the cluster has more."""
@@ -266,7 +289,7 @@ def _with_nodes_for_line(
     )
 
 
-def _gains(case: Case, plan: PlannedJob, rivals: Sequence[_Rival]) -> tuple[str, ...]:
+def _jobs_also_helped(case: Case, plan: PlannedJob, rivals: Sequence[_Rival]) -> tuple[str, ...]:
     """Return the jobs that start on the copy after this job, and had no room without the remedy."""
     before, after = CapacityBound(case.state), CapacityBound(plan.trial.state)
     helped = [
@@ -277,7 +300,7 @@ def _gains(case: Case, plan: PlannedJob, rivals: Sequence[_Rival]) -> tuple[str,
     if not helped or plan.entity is None:
         return ()
     trial = plan.trial.fork().assume(plan.trial.decide(plan.entity).payloads)
-    for name in (each.entity.name for each in helped[:_MOST_TRIED] if each.entity):
+    for name in (each.entity.name for each in helped[:_MAX_TRIED_RIVALS] if each.entity):
         decision = trial.decide(trial.state.queue.entities[name])
         trial.assume(decision.payloads if decision.bindings else ())
     waiting = {each.job for each in rivals if each.entity and each.entity.name in trial.state.queue.entities}

@@ -1,4 +1,4 @@
-"""Which other jobs lose by a remedy, by its edits and the result of its test. Nothing more is run."""
+"""Determines which other jobs lose by a remedy, from its edits and its test. Nothing more is run."""
 
 import re
 from collections import defaultdict
@@ -15,12 +15,12 @@ from ganger.domain.workloads.jobs.viewing import root_of, view_of
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.history.observed_preemptions import lost_pods, preemption_of_group
 from ganger.why.case.case import SCHEDULED_KINDS, Case
-from ganger.why.case.job_gpus import loss_of
+from ganger.why.case.job_gpus import loss_if_stopped
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.ending_jobs import running_job_of
-from ganger.why.checks.line import own_job
+from ganger.why.checks.competing_jobs import job_in_question
 from ganger.why.counterfactuals.protected_pods import ProtectedPods
-from ganger.why.trial.setbacks import is_overdue
+from ganger.why.trial.setbacks import is_termination_overdue
 
 
 def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
@@ -29,45 +29,47 @@ def with_side_effects(case: Case, remedy: Remedy) -> Remedy | None:
     The job's own preemptor is never stopped. No remedy deletes a job whose Pods are all terminating.
     A test removes a deleted Pod at once, so it proves nothing if that Pod is stuck.
     """
-    ended = _ended(case, remedy)
+    ended = _pods_ended_by(case, remedy)
     is_forced = "delete" in remedy.kind.split("+")  # else it waits until they end by themselves
     if any(pod.deletion for pod in ended):
-        if is_forced and any(all(pod.deletion for pod in pods) for pods in _by_job(case, ended).values()):
+        if is_forced and any(
+            all(pod.deletion for pod in pods) for pods in _pods_by_job(case, ended).values()
+        ):
             return None
-        if any(is_overdue(case.state, pod, case.now) for pod in ended):
+        if any(is_termination_overdue(case.state, pod, case.now) for pod in ended):
             remedy = replace(remedy, proved=False)
     stopped = [pod for pod in ended if is_forced or pod.key in remedy.evicts]
     if not ended:
         return remedy
-    by_job = _by_job(case, stopped)
-    if own_job(case) in by_job or any(
-        case.once(_protected).include(pods, are_idle=remedy.stops_no_work)
-        for pods in _by_job(case, ended).values()
+    by_job = _pods_by_job(case, stopped)
+    if job_in_question(case) in by_job or any(
+        case.cached(_protected_pods).must_stay(pods, are_idle=remedy.stops_no_work)
+        for pods in _pods_by_job(case, ended).values()
     ):
         return None
-    if any(_has_preempted_it(case, pods) for pods in by_job.values()):
+    if any(_are_its_preemptor(case, pods) for pods in by_job.values()):
         return None
-    loses = (loss_of(case, job.subject, pods) for job, pods in sorted(by_job.items()))
+    loses = (loss_if_stopped(case, job.subject, pods) for job, pods in sorted(by_job.items()))
     return replace(remedy, loses=tuple(loses))
 
 
-def _by_job(case: Case, pods: Iterable[Pod]) -> dict[Ref, list[Pod]]:
+def _pods_by_job(case: Case, pods: Iterable[Pod]) -> dict[Ref, list[Pod]]:
     by_job: dict[Ref, list[Pod]] = defaultdict(list)
     for pod in pods:
         by_job[running_job_of(case, pod)].append(pod)
     return by_job
 
 
-def _protected(case: Case) -> ProtectedPods:
-    from ganger.why.case.planned_pods import planned
+def _protected_pods(case: Case) -> ProtectedPods:
+    from ganger.why.case.planned_pods import planned_job
 
-    plan = planned(case)
+    plan = planned_job(case)
     return ProtectedPods(
         case.state, plan.pods, lambda pod: owner_of(plan.trial.manifest_at(pod.manifest)["metadata"])
     )
 
 
-def _ended(case: Case, remedy: Remedy) -> list[Pod]:
+def _pods_ended_by(case: Case, remedy: Remedy) -> list[Pod]:
     """The Pods on nodes that are preempted, deleted or waited for."""
     state, keys = case.state, list(remedy.evicts)
     for edit in remedy.edits:
@@ -82,9 +84,9 @@ def _ended(case: Case, remedy: Remedy) -> list[Pod]:
     return [pod for pod in pods if pod.node is not None and not pod.terminal]
 
 
-def _has_preempted_it(case: Case, pods: Sequence[Pod]) -> bool:
+def _are_its_preemptor(case: Case, pods: Sequence[Pod]) -> bool:
     """Whether a preemption of the job names `pods` of one other job, their group or their owner."""
-    if not (named := case.once(_named_in_preemptions)):
+    if not (named := case.cached(_named_in_preemptions)):
         return False
     records: list[Pod | Group] = [*pods, *(root for pod in pods if (root := root_of(case.state, pod)))]
     owner = owner_of(case.manifests_at([pods[0].manifest])[pods[0].manifest]["metadata"])
@@ -99,17 +101,19 @@ def _named_in_preemptions(case: Case) -> set[str]:
     found = [preemption_of_group(cluster, state, group) for group in case.job.groups]
     if ref.kind not in SCHEDULED_KINDS:
         found.append(lost_pods(cluster, state, ref.name, ref.namespace))
-    words = (word.rstrip(".") for each in _messages(case) for word in re.findall(r"[\w./-]+", each))
+    words = (
+        word.rstrip(".") for each in _preemption_messages(case) for word in re.findall(r"[\w./-]+", each)
+    )
     return {*words, *(each.by for each in found if each is not None and each.by)}
 
 
-def _messages(case: Case) -> Iterator[str]:
+def _preemption_messages(case: Case) -> Iterator[str]:
     if (queued := queued_workload(case)) is not None:
         yield queued.condition("Preempted").get("message", "")
     own = {each.uid for each in case.job.groups} | {each.uid for each in case.job.pods}
     made_by_job = re.compile(rf"{re.escape(case.ref.name)}(-[0-9]+)?-[a-z0-9]{{5}}")  # such a Pod may be gone
-    for kept in case.state.read_objects.get(KUBE_EVENT.name, {}).values():
-        if b"preempted" in kept.body.lower() and kept.key.startswith(f"{case.ref.namespace}/"):
-            about = kept.manifest["about"]
+    for event in case.state.read_objects.get(KUBE_EVENT.name, {}).values():
+        if b"preempted" in event.body.lower() and event.key.startswith(f"{case.ref.namespace}/"):
+            about = event.manifest["about"]
             if about["uid"] in own or made_by_job.fullmatch(about["name"]):
-                yield kept.manifest["message"]
+                yield event.manifest["message"]

@@ -16,104 +16,115 @@ from ganger.domain.findings.finding import WAIT_FOR_JOBS, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Ref
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
+from ganger.why.checks.awaited.blocking_jobs import wait_for_jobs_remedy
 from ganger.why.checks.awaited.ending_jobs import (
-    Waiting,
-    can_end,
-    ending_pods,
-    has_nodes_of_flavors,
-    makes_room_for_itself,
+    WaitOutcome,
+    can_run_pods_sequentially,
+    fits_on_flavor_nodes,
+    frees_room_for_own_pods,
+    job_will_end,
+    pods_that_will_end,
     running_job_of,
-    runs_in_turn,
 )
-from ganger.why.checks.awaited.examined import waiting_for
-from ganger.why.counterfactuals.deletions import end_others
-from ganger.why.counterfactuals.search_budget import CutOff, SearchBudget
-from ganger.why.counterfactuals.trials import fewest_enough
-from ganger.why.remedies.job_remedies import with_victims
+from ganger.why.counterfactuals.deletions import search_ending_jobs
+from ganger.why.counterfactuals.search_budget import BudgetExhausted, SearchBudget
+from ganger.why.counterfactuals.trials import minimal_subset
+from ganger.why.remedies.job_remedies import with_victims_clause
 from ganger.why.remedies.job_search import JobSearch
-from ganger.why.remedies.judging import tested, through_other_stages
-from ganger.why.trial.setbacks import is_overdue
+from ganger.why.remedies.judging import check_other_stages, verify_remedy
+from ganger.why.trial.setbacks import is_termination_overdue
 
 _OWN_PODS: Final = "wait until its own terminating Pods have ended"
 _IN_TURN: Final = "wait: its Pods never all fit, but they can run in turn as running Pods end"
 
 
-def search_wait(
+def search_wait_remedy(
     case: Case, findings: Sequence[Finding], budget: SearchBudget
-) -> tuple[Waiting, Remedy | None]:
+) -> tuple[WaitOutcome, Remedy | None]:
     """Return whether waiting helps, and the remedy to wait if it names running jobs. Raises CutOff."""
     if all(each.code in BEHIND_CODES for each in findings if each.needs_change):
-        return Waiting.NOT_TESTED, None
-    ending = (pod for pod in case.job.bound if pod.deletion and not is_overdue(case.state, pod, case.now))
+        return WaitOutcome.NOT_TESTED, None
+    ending = (
+        pod
+        for pod in case.job.bound
+        if pod.deletion and not is_termination_overdue(case.state, pod, case.now)
+    )
     if edits := tuple(DeleteObject("Pod", pod.key) for pod in ending):
         own = Remedy(kind=WAIT_FOR_JOBS, phrase=(_OWN_PODS,))
-        if tested(case, findings, replace(own, edits=edits), budget).proved:
-            return Waiting.HELPS, own
-    if (wait := _wait_for_jobs(case, findings, budget)) is not None and not wait.remains:
-        return Waiting.HELPS if wait.proved else Waiting.NOT_TESTED, wait
-    queued, goes_on = queued_workload(case), makes_room_for_itself(case)
-    is_held = queued is not None and not queued.has_reservation
-    if goes_on and queued is not None and is_held:
-        goes_on = bool(has_nodes_of_flavors(queued))
+        if verify_remedy(case, findings, replace(own, edits=edits), budget).proved:
+            return WaitOutcome.HELPS, own
+    if (wait := _wait_for_jobs_remedy(case, findings, budget)) is not None and not wait.remains:
+        return WaitOutcome.HELPS if wait.proved else WaitOutcome.NOT_TESTED, wait
+    queued, goes_on = queued_workload(case), frees_room_for_own_pods(case)
+    is_gated = queued is not None and not queued.has_reservation
+    if goes_on and queued is not None and is_gated:
+        goes_on = bool(fits_on_flavor_nodes(queued))
     if (search := JobSearch(case, budget)).never_gets_nodes():
         is_only_cause = all(each.is_shortage for each in findings if each.needs_change)
-        if is_only_cause and runs_in_turn(case) and not search.to_fit_nodes():
-            return Waiting.HELPS, Remedy(kind=WAIT_FOR_JOBS, phrase=(_IN_TURN,))
-        return Waiting.UNKNOWN if goes_on else Waiting.IN_VAIN, None
+        if is_only_cause and can_run_pods_sequentially(case) and not search.shrinking_remedy_kinds():
+            return WaitOutcome.HELPS, Remedy(kind=WAIT_FOR_JOBS, phrase=(_IN_TURN,))
+        return WaitOutcome.UNKNOWN if goes_on else WaitOutcome.IN_VAIN, None
     # A count decides if jobs that do not run yet have the nodes or the quota.
-    is_promised = case.state.gpu.holds or case.state.nominated or (is_held and not _proposed(findings))
-    return Waiting.NOT_TESTED if is_promised else Waiting.UNKNOWN, None
+    is_promised = (
+        case.state.gpu.holds or case.state.nominated or (is_gated and not _jobs_freeing_quota(findings))
+    )
+    return WaitOutcome.NOT_TESTED if is_promised else WaitOutcome.UNKNOWN, None
 
 
-def _proposed(findings: Sequence[Finding]) -> tuple[Ref, ...]:
+def _jobs_freeing_quota(findings: Sequence[Finding]) -> tuple[Ref, ...]:
     """Return the jobs for which the checks of quota propose to wait."""
     waits = (each for finding in findings for each in finding.remedies if each.kind == WAIT_FOR_JOBS)
     return tuple(dict.fromkeys(Ref.of(subject) for each in waits for subject in each.subjects))
 
 
-def _wait_for_jobs(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Remedy | None:
+def _wait_for_jobs_remedy(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Remedy | None:
 
     @cache
     def after_end_of(jobs: tuple[Ref, ...]) -> Remedy:
-        return tested(case, findings, waiting_for(case, jobs), budget)
+        return verify_remedy(case, findings, wait_for_jobs_remedy(case, jobs), budget)
 
     def is_enough(jobs: tuple[Ref, ...]) -> bool:
         return not after_end_of(jobs).remains
 
-    for_quota = _proposed(findings)
+    for_quota = _jobs_freeing_quota(findings)
     if for_quota and is_enough(for_quota):
         return after_end_of(for_quota)
-    rest = case.after(waiting_for(case, for_quota).edits) if for_quota else case
-    found = None if rest is None else _for_nodes(JobSearch(rest, budget, case))
+    rest = case.after_edits(wait_for_jobs_remedy(case, for_quota).edits) if for_quota else case
+    found = None if rest is None else _search_jobs_freeing_nodes(JobSearch(rest, budget, case))
     for_nodes = () if found is None else tuple(map(Ref.of, found.subjects))
     if found is not None and not for_quota and findings[0].stage is Stage.SCHEDULING:
-        waiting = with_victims(case, replace(waiting_for(case, for_nodes), evicts=found.evicts))
-        return through_other_stages(case, findings, waiting)
-    jobs = fewest_enough(
+        waiting = with_victims_clause(
+            case, replace(wait_for_jobs_remedy(case, for_nodes), evicts=found.evicts)
+        )
+        return check_other_stages(case, findings, waiting)
+    jobs = minimal_subset(
         (*for_nodes, *for_quota), is_enough, len(for_nodes) + len(for_quota), lambda _: for_nodes
     )
     if not jobs and findings[0].stage is not Stage.SCHEDULING:
-        jobs = fewest_enough(_all_in_the_way(case), is_enough)
+        jobs = minimal_subset(_all_ending_jobs(case), is_enough)
     return after_end_of(jobs) if jobs else None
 
 
-def _for_nodes(search: JobSearch) -> Remedy | None:
-    found = search.changes(end_others) if search.lacks_nodes else None
+def _search_jobs_freeing_nodes(search: JobSearch) -> Remedy | None:
+    found = search.find_changes(search_ending_jobs) if search.lacks_nodes else None
     if found is not None and found.cut_off:
-        raise CutOff
+        raise BudgetExhausted
     return found.changes[0] if found and found.changes else None
 
 
-def _all_in_the_way(case: Case) -> list[Ref]:
+def _all_ending_jobs(case: Case) -> list[Ref]:
     """Return all jobs that can end, domain by domain: Kueue chooses a flavor and a domain by all of them."""
     queued, nodes = queued_workload(case), case.state.nodes
     levels = [each.required_topology for each in (queued.workload.pod_sets if queued else ())]
     level = next(filter(None, levels), "")
 
-    def place(node: str) -> tuple[str, str]:
+    def domain_and_node(node: str) -> tuple[str, str]:
         return nodes.facts(node).labels.get(level, "") if node in nodes else "", node
 
-    pods = sorted(case.once_for_all(ending_pods), key=lambda pod: (place(str(pod.node)), pod.key))
+    pods = sorted(
+        case.cached_for_all_jobs(pods_that_will_end),
+        key=lambda pod: (domain_and_node(str(pod.node)), pod.key),
+    )
     jobs = dict.fromkeys(running_job_of(case, pod) for pod in pods)
     own = {part.ref for part in case.job.parts}
-    return [job for job in jobs if job not in own and can_end(case, job)]
+    return [job for job in jobs if job not in own and job_will_end(case, job)]

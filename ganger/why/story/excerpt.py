@@ -16,7 +16,7 @@ from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
 
-class Edge(NamedTuple):
+class ExcerptBound(NamedTuple):
     """An end of an excerpt, which belongs to it: a time in microseconds, and a `position` if one was named.
 
     Many events can have the same time, so a position is more exact.
@@ -26,7 +26,7 @@ class Edge(NamedTuple):
     position: int | None = None
 
     @classmethod
-    def of(cls, text: str | None, at: int | None) -> "Edge | None":
+    def of(cls, text: str | None, at: int | None) -> "ExcerptBound | None":
         """The edge for the moment `text`, which is at the time `at`."""
         if text is None or at is None:
             return None
@@ -42,13 +42,13 @@ class Excerpt:
 
     cluster: Cluster
     ref: Ref
-    since: Edge | None = None
-    until: Edge | None = None
+    since: ExcerptBound | None = None
+    until: ExcerptBound | None = None
     uid: str | None = None
 
     @cached_property
     def subjects(self) -> list[str]:
-        """The objects whose events it has; none if the log never had `ref`."""
+        """Return the subjects whose events belong to it; none if the log never had `ref`."""
         self.cluster.refresh_if_empty()
         if known_kind(self.ref.kind) is None:
             from ganger.why.story.job_subjects import subjects_of_job
@@ -58,13 +58,15 @@ class Excerpt:
 
     @cached_property
     def lives(self) -> list[Life]:
-        """Its lives up to `until`, with their events before `since`, and those of a composite's groups."""
-        events = self._events_of_name(0, self.last)
+        """Return the lives of the object up to `until`, with earlier events and those of its groups."""
+        events = self._events_of_name(0, self.last_position)
         if self.ref.kind == COMPOSITE_POD_GROUP.name:
-            events = iter(sorted({*events, *events_below(self.cluster.log, self.ref.subject, self.last)}))
+            events = iter(
+                sorted({*events, *events_below(self.cluster.log, self.ref.subject, self.last_position)})
+            )
         return [each for each in lives_of(events, subject_in_log(self.ref)) if self.uid in (None, each.uid)]
 
-    def existing(self) -> Self:
+    def require_existing(self) -> Self:
         """The excerpt itself. Raises NotFound if the log never had `ref`, or not with `uid`."""
         if self.subjects and self.uid is not None and not self.lives:
             uids = [f'"{each.uid}"' for each in replace(self, uid=None).lives if each.uid]
@@ -81,9 +83,9 @@ class Excerpt:
     def events(
         self, *, after: int = 0, before: int | None = None, limit: int | None = None
     ) -> Iterator[StoredEvent]:
-        """Its events between two positions, oldest first. Only `limit` of them are needed."""
+        """Yield the events between two positions, oldest first. The caller needs only `limit`."""
         after = max(after, self.begins_after)
-        last = self.last if before is None else max(min(self.last, before - 1), 0)
+        last = self.last_position if before is None else max(min(self.last_position, before - 1), 0)
         if self.uid is None:
             return self._events_of_name(after, last, limit)
         positions = {event.position for life in self.lives for event in life.events}
@@ -104,7 +106,7 @@ class Excerpt:
         return list(gap_entries(self.cluster, self.subjects[0], since, until))
 
     def entries(self) -> Iterator[Entry]:
-        """Its events and gaps in words, oldest first."""
+        """Yield the events and gaps in words, oldest first."""
         own = entries(self.events(), self.ref.subject, self.cluster.event, self.cluster)
         return heapq.merge(own, self.gaps(), key=lambda entry: entry.position)
 
@@ -123,8 +125,7 @@ class Excerpt:
         return max(self.since.position - 1, 0)
 
     @cached_property
-    def last(self) -> int:
-        """The position of its end."""
+    def last_position(self) -> int:
         if self.until is None:
             return self.cluster.log.head().position
         if self.until.position is None:

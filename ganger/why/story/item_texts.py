@@ -17,10 +17,10 @@ from ganger.domain.log import events as ev
 from ganger.history.lives import Life
 from ganger.history.read_changes import Turn
 from ganger.why.story.items import StoryItem
-from ganger.why.story.past_job import MOST_MOMENTS, PastJob, cause_in
+from ganger.why.story.past_job import MAX_MOMENTS, PastJob, first_blocking_finding
 from ganger.why.story.rivals import Rivals
-from ganger.why.story.runs import Run
-from ganger.why.story.steps import ADMITTED, GREW, STARTED, Step, Unrefused
+from ganger.why.story.runs import EventRun
+from ganger.why.story.steps import ADMITTED, GREW, STARTED, StoryStep, UnrefusedWait
 
 _LONGEST_QUOTE: Final = 150
 """Characters of another program's words in a row. Longer ones are only in the details."""
@@ -31,65 +31,70 @@ _LONGEST_REACTION_US: Final = 300 * SECOND
 """Changes within the first time end a wait together. Another scheduler retries a Pod within the second."""
 
 
-def item_of(
-    step: Step, life: Life, past: PastJob, audience: Audience, on_rivals: Callable[[Rivals], None]
+def build_story_item(
+    step: StoryStep, life: Life, past: PastJob, audience: Audience, on_rivals: Callable[[Rivals], None]
 ) -> StoryItem:
     times, subject = [step, *step.repeats], past.excerpt.ref.subject
     runs = [run for each in times for run in each.runs]
-    told = step.told if step.stage is not None else runs[0].joined_by(runs[1:])
-    words = past.titles.in_text(told.text(subject, audience.sees), audience.namespace, audience.sees)
-    has_findings = step.stage is not None or (told.is_rejection and told.turn is not Turn.EVICTED)
+    shown = step.main_run if step.stage is not None else runs[0].merged_with(runs[1:])
+    words = past.titles.in_text(shown.describe(subject, audience.sees), audience.namespace, audience.sees)
+    has_findings = step.stage is not None or (shown.is_rejection and shown.turn is not Turn.EVICTED)
     findings, details = past.findings_of(step) if has_findings else None, ""
     if step.stage is not None:
-        cause, rivals = cause_in(findings or []), Rivals(is_cut_off=len(times) > MOST_MOMENTS)
+        cause, rivals = first_blocking_finding(findings or []), Rivals(is_cut_off=len(times) > MAX_MOMENTS)
         are_in_the_way = cause is not None and cause.is_used_by_others is not False
-        for wait in times[:MOST_MOMENTS] if are_in_the_way or step.ending in (STARTED, GREW) else ():
-            rivals.add(past.rivals_in(wait))
+        for wait in times[:MAX_MOMENTS] if are_in_the_way or step.ending in (STARTED, GREW) else ():
+            rivals.merge(past.rivals_in(wait))
         rivals = rivals if are_in_the_way else Rivals(changes=rivals.changes)
         on_rivals(rivals)
-        details = _joined(words, [audience.text(each) for each in rivals.names()])
+        details = _join_clauses(words, [audience.text(each) for each in rivals.name_clauses()])
         if cause is not None and cause.summary and (step.attempts or len(words) > _LONGEST_QUOTE):
-            words = ": ".join(filter(None, (told.verdict, audience.text(cause.summary))))
+            words = ": ".join(filter(None, (shown.verdict, audience.text(cause.summary))))
         text = _wait_text(times, words, rivals, past, audience)
     else:
-        text = words + _repetitions(told, runs, len(times), audience)
+        text = words + _repetition_clause(shown, runs, len(times), audience)
         if unrefused := [wait for each in times for wait in each.unrefused]:
-            clauses, main = _unrefused_waits(unrefused, past, audience)
-            text, findings = _joined(text, clauses), findings or main
+            clauses, main = _describe_unrefused_waits(unrefused, past, audience)
+            text, findings = _join_clauses(text, clauses), findings or main
     return StoryItem(
         position=step.first.position,
         time=rfc3339_micro(step.first.at),
-        type=told.first.type,
+        type=shown.first.type,
         count=sum(len(run.payloads) for run in runs),
         text=text,
         uid=life.uid,
-        message=told.found.shapes[0].message if step.attempts and told.found and told.found.shapes else UNSET,
+        message=shown.found.shapes[0].message
+        if step.attempts and shown.found and shown.found.shapes
+        else UNSET,
         details=details or UNSET,
         findings=UNSET if findings is None else tuple(shown_finding(each, audience) for each in findings),
     )
 
 
-def _unrefused_waits(
-    waits: list[Unrefused], past: PastJob, audience: Audience
+def _describe_unrefused_waits(
+    waits: list[UnrefusedWait], past: PastJob, audience: Audience
 ) -> tuple[list[str], list[Finding]]:
     """Return a clause for each cause of `waits`, and the findings of the last wait or else of the longest."""
-    by_cause: dict[str, list[tuple[Unrefused, list[Finding]]]] = {}
+    by_cause: dict[str, list[tuple[UnrefusedWait, list[Finding]]]] = {}
     findings: list[Finding] = []
     for number, wait in enumerate(waits):
-        if number < MOST_MOMENTS or wait is waits[-1]:
-            findings = past.findings_in(past.middle_of(wait), wait.end)
-        by_cause.setdefault(cause.code if (cause := cause_in(findings)) else "", []).append((wait, findings))
+        if number < MAX_MOMENTS or wait is waits[-1]:
+            findings = past.first_findings_in(past.middle_position(wait), wait.end)
+        by_cause.setdefault(cause.code if (cause := first_blocking_finding(findings)) else "", []).append(
+            (wait, findings)
+        )
 
-    def length(wait: Unrefused) -> int:
+    def length(wait: UnrefusedWait) -> int:
         return (past.excerpt.end_time if wait.end is None else wait.end.at) - wait.since.at
 
     clauses = []
     for code, alike in by_cause.items():
         last, findings = alike[-1]
         waited = (
-            _waited(sum(length(wait) for wait, _ in alike), has_ended=last.end is not None) or "not started"
+            _waited_clause(sum(length(wait) for wait, _ in alike), has_ended=last.end is not None)
+            or "not started"
         )
-        cause = cause_in(findings)
+        cause = first_blocking_finding(findings)
         clauses.append(f"{waited}: {audience.text(cause.summary)}" if cause and cause.summary else waited)
         if (
             code == Code.SCHEDULING_GATES
@@ -102,10 +107,10 @@ def _unrefused_waits(
     return clauses, max(every, key=lambda each: (each[0].is_last, length(each[0]), each[0].since.position))[1]
 
 
-def _repetitions(told: Run, runs: list[Run], rounds: int, audience: Audience) -> str:
-    """Return how often or how long `runs`, which are `told` as one, went on."""
-    length = told.last.at - told.first.at
-    if told.is_counted and len(set(told.objects)) > 1:
+def _repetition_clause(merged: EventRun, runs: list[EventRun], rounds: int, audience: Audience) -> str:
+    """Describe how often or how long `runs` went on; `merged` is all of them as one."""
+    length = merged.last.at - merged.first.at
+    if merged.is_counted and len(set(merged.objects)) > 1:
         spans = [f"in {rounds} rounds"] * (rounds > 1)
         spans += [f"over {exact_duration(length)}"] * (len(runs) > 1 and length >= SECOND)
         return f" ({' '.join(spans)})" if spans else ""
@@ -117,31 +122,33 @@ def _repetitions(told: Run, runs: list[Run], rounds: int, audience: Audience) ->
     return f" ({again}{f', by {named(list(by))}' if by else ''})"
 
 
-def _wait_text(waits: list[Step], cause: str, rivals: Rivals, past: PastJob, audience: Audience) -> str:
+def _wait_text(waits: list[StoryStep], cause: str, rivals: Rivals, past: PastJob, audience: Audience) -> str:
     """Return `waited 6m49s: CAUSE; 3 failed attempts; …`, for one wait or for several that are alike."""
     at_least = "at least " if past.lacks_beginning(waits[0]) else ""
     ends = [past.excerpt.end_time if wait.end is None else wait.end.at for wait in waits]
     length = sum(end - wait.first.at for end, wait in zip(ends, waits, strict=True))
     attempts = sum(wait.attempts for wait in waits)
     clauses = [at_least + so_many(attempts, "failed attempt")] if attempts else []
-    clauses += map(audience.text, rivals.clauses())
+    clauses += map(audience.text, rivals.summary_clauses())
     if len(waits) > 1:
         waited = f"waited {len(waits)} times until {rfc3339(ends[-1])}, {exact_duration(length)} in all"
-    elif (waited := _waited(length, has_ended=waits[0].end is not None, at_least=at_least)) or attempts:
-        clauses += map(audience.text, _ending_of(waits[0], rivals))
-    return _joined(f"{waited}: {cause}" if waited else cause, clauses)
+    elif (
+        waited := _waited_clause(length, has_ended=waits[0].end is not None, at_least=at_least)
+    ) or attempts:
+        clauses += map(audience.text, _describe_wait_end(waits[0], rivals))
+    return _join_clauses(f"{waited}: {cause}" if waited else cause, clauses)
 
 
-def _waited(length: int, *, has_ended: bool, at_least: str = "") -> str:
+def _waited_clause(length: int, *, has_ended: bool, at_least: str = "") -> str:
     verb = f"waited {at_least}" if has_ended else "has waited at least "
     return verb + exact_duration(length) if length >= SECOND else ""
 
 
-def _joined(words: str, clauses: list[str]) -> str:
+def _join_clauses(words: str, clauses: list[str]) -> str:
     return "; ".join((words.removesuffix("."), *clauses)) if clauses else words
 
 
-def _ending_of(wait: Step, rivals: Rivals) -> Iterator[Phrase]:
+def _describe_wait_end(wait: StoryStep, rivals: Rivals) -> Iterator[Phrase]:
     """Yield what ended `wait`, if it has ended. A start has the changes after the last rejection."""
     if wait.end is None:
         return
@@ -156,9 +163,9 @@ def _ending_of(wait: Step, rivals: Rivals) -> Iterator[Phrase]:
     for each in changes:
         if wait.attempts or newest - each.at <= _TOGETHER_US:
             amounts.setdefault(each.what, Counter())[each.subject] += each.amount
-    said: list[str | Ref] = []
+    parts: list[str | Ref] = []
     for what, subjects in amounts.items():
         more = f" and {len(subjects) - 1} more" if len(subjects) > 1 else ""
         verb = what.replace("was ", "were ") if more else what
-        said += (" and " if said else " after ", Ref.of(subjects.most_common(1)[0][0]), f"{more} {verb}")
-    yield wait.ending, *said
+        parts += (" and " if parts else " after ", Ref.of(subjects.most_common(1)[0][0]), f"{more} {verb}")
+    yield wait.ending, *parts

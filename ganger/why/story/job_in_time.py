@@ -7,9 +7,9 @@ from ganger.history.timeline import GangInTime, TimeWindow, window_of_wait
 from ganger.why.story.excerpt import Excerpt
 
 
-def job_in_time(excerpt: Excerpt, possible: TimeWindow) -> GangInTime:
-    """A job until it last got nodes, was deleted, or the log ends. Raises NotFound if it never existed."""
-    log, events = excerpt.cluster.log, list(excerpt.existing().events())
+def job_wait_chart_data(excerpt: Excerpt, possible: TimeWindow) -> GangInTime:
+    """Return a job's attempts until it last got nodes, was deleted, or the log ends. Raises NotFound."""
+    log, events = excerpt.cluster.log, list(excerpt.require_existing().events())
     attempts, created = list(attempts_among(events)), possible.nearest(events[0].at)
     (last,) = log.history(excerpt.subjects[0], limit=1, newest_first=True)
     if attempts and attempts[-1].outcome == SCHEDULED:

@@ -22,8 +22,8 @@ from ganger.history.lives import subject_in_log
 from ganger.store.log import PAGE
 from ganger.worker.cluster import Cluster
 
-_KEPT_OF_NAME: Final = 40
-"""Controllers cut a long name to make room for their suffix. So many characters stay."""
+_NAME_PREFIX_LENGTH: Final = 40
+"""Controllers cut a long name to fit their suffix. So many characters stay."""
 
 
 class _OwnedObject(NamedTuple):
@@ -36,31 +36,33 @@ class _OwnedObject(NamedTuple):
 
 def subjects_of_job(cluster: Cluster, job: Ref) -> list[str]:
     """The subjects that have events, also those of deleted objects. That of the job itself is the first."""
-    found = dict.fromkeys([subject_in_log(job), *_present(cluster, job)])
-    others = set(_named_after(cluster, job))
-    while made := {each for each in others if not each.owners.isdisjoint(found)}:
+    subjects = dict.fromkeys([subject_in_log(job), *_current_subjects(cluster, job)])
+    others = set(_objects_named_after(cluster, job))
+    while made := {each for each in others if not each.owners.isdisjoint(subjects)}:
         others -= made
-        found |= dict.fromkeys(sorted(name for each in made for name in (each.subject, each.group) if name))
+        subjects |= dict.fromkeys(
+            sorted(name for each in made for name in (each.subject, each.group) if name)
+        )
     has_own_events = next(cluster.log.history(subject_in_log(job), limit=1), None) is not None
-    return list(found)[0 if has_own_events else 1 :]
+    return list(subjects)[0 if has_own_events else 1 :]
 
 
-def job_behind(cluster: Cluster, found: Ref, kind: str, name: str) -> Ref:
-    """The job `kind/name` that has made the Pod or group `found`; `found` itself if it names no such owner.
+def find_owning_job(cluster: Cluster, child: Ref, kind: str, name: str) -> Ref:
+    """The job `kind/name` that has made the Pod or group `child`; `child` itself if it names no such owner.
 
     It is for a job whose object was never read, and whose Pods are gone.
     """
-    for stored in cluster.log.history(found.subject):
-        if stored.type == f"{found.kind}Added":
+    for stored in cluster.log.history(child.subject):
+        if stored.type == f"{child.kind}Added":
             maker = Maker.of(cluster.manifest_at(stored.position)["metadata"])
             for owner in maker.owners:
                 for each in (owner, maker.above(owner), *named_above(owner)):
                     if each is not None and (kind_word(each.qualified), each.name) == (kind_word(kind), name):
-                        return Ref(each.kind, found.namespace, name)
-    return found
+                        return Ref(each.kind, child.namespace, name)
+    return child
 
 
-def _present(cluster: Cluster, job: Ref) -> list[str]:
+def _current_subjects(cluster: Cluster, job: Ref) -> list[str]:
     with cluster.lock:
         cluster.refresh()
         view = view_of(cluster.state, cluster.manifests_at, job, Makers.of(cluster))
@@ -68,8 +70,8 @@ def _present(cluster: Cluster, job: Ref) -> list[str]:
         return [*(group.subject for group in view.groups), *(pod.subject for pod in view.pods), *parts]
 
 
-def _named_after(cluster: Cluster, job: Ref) -> Iterator[_OwnedObject]:
-    log, part = cluster.log, job.name[:_KEPT_OF_NAME]
+def _objects_named_after(cluster: Cluster, job: Ref) -> Iterator[_OwnedObject]:
+    log, part = cluster.log, job.name[:_NAME_PREFIX_LENGTH]
     kinds = {
         POD.name,
         POD_GROUP.name,
@@ -90,11 +92,13 @@ def _named_after(cluster: Cluster, job: Ref) -> Iterator[_OwnedObject]:
             if added.key == subject.partition("/")[2]:
                 metadata = msgspec.json.decode(added.object).get("metadata", {})
                 group = added.group if isinstance(added, PodAdded) else None
-                yield _OwnedObject(subject, _owners(metadata, job), group and f"{POD_GROUP.name}/{group}")
+                yield _OwnedObject(
+                    subject, _owner_subjects(metadata, job), group and f"{POD_GROUP.name}/{group}"
+                )
 
 
-def _owners(metadata: Mapping[str, Any], job: Ref) -> frozenset[str]:
-    """Also `job` if labels or names lead to it, since the objects between may not have been read."""
+def _owner_subjects(metadata: Mapping[str, Any], job: Ref) -> frozenset[str]:
+    """Return the owners' subjects, and `job` if labels or names lead to it past unread objects."""
     maker = Maker.of(metadata)
     named = [subject_in_log(job)] if job.name in maker.names(kind_word(job.kind)) else []
     return frozenset((*named, *(f"{each.kind}/{job.namespace}/{each.name}" for each in maker.owners)))

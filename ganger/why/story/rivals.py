@@ -30,10 +30,10 @@ from ganger.why.story.runs import pod_named_in
 from ganger.why.trial.dry_run_scheduler import entity_of
 from ganger.worker.cluster import Cluster
 
-MOST_FOLLOWED: Final = 200_000
+MAX_FOLLOWED_EVENTS: Final = 200_000
 """Events that are read for one wait, the newest ones."""
 
-_MOST_OWNERS: Final = 5_000
+_MAX_OWNERS: Final = 5_000
 """Gangs and single Pods of one wait whose owners are looked up."""
 
 
@@ -51,8 +51,8 @@ class RoomChange(NamedTuple):
 class _Use:
     """A Pod or a Workload of `job` has an `amount` of the room at a `place`, `since` a time until its `end`.
 
-    It `is_later` if it was created after the job that waits, and got the room during the wait. `uid` tells
-    apart gangs or single Pods that have had one name.
+    It `is_later` if it was created after the job that waits, and got the room during the wait. `uid`
+    distinguishes gangs or single Pods that have had one name.
     """
 
     job: str
@@ -78,12 +78,12 @@ class Rivals:
     changes: list[RoomChange] = field(default_factory=list)
     is_cut_off: bool = False
 
-    def distinct(self) -> tuple[list[str], list[str]]:
+    def blockers_and_overtakers(self) -> tuple[list[str], list[str]]:
         """Return the jobs that were only in the way, the longest first, and the overtakers."""
         later = dict.fromkeys(job for job, _ in self.overtakers)
         return [each for each in self._longest_first() if each not in later], list(later)
 
-    def add(self, other: "Rivals") -> None:
+    def merge(self, other: "Rivals") -> None:
         for job, length in other.lengths.items():
             self.lengths[job] = self.lengths.get(job, 0) + length
             self.amounts[job] = max(self.amounts.get(job, 0), other.amounts[job])
@@ -91,7 +91,7 @@ class Rivals:
         self.changes += other.changes
         self.is_cut_off |= other.is_cut_off
 
-    def clauses(self) -> Iterator[Phrase]:
+    def summary_clauses(self) -> Iterator[Phrase]:
         """Yield how many later jobs started first, and which job had the room longest."""
         at_least = "at least " if self.is_cut_off else ""
         if self.overtakers:
@@ -101,9 +101,11 @@ class Rivals:
                 longest = "" if self.is_cut_off or len(self.lengths) == 1 else " longest"
                 yield Ref.of(job), f" had the room{longest} ({at_least}{exact_duration(self.lengths[job])})"
 
-    def names(self) -> Iterator[Phrase]:
+    def name_clauses(self) -> Iterator[Phrase]:
         """Yield the names of some jobs that were in the way, and of some overtakers."""
-        for words, jobs in zip(("in its way: ", "overtaken by "), self.distinct(), strict=True):
+        for words, jobs in zip(
+            ("in its way: ", "overtaken by "), self.blockers_and_overtakers(), strict=True
+        ):
             if jobs:
                 yield words, "at least " if self.is_cut_off else "", Listed.of(*jobs)
 
@@ -122,7 +124,7 @@ def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
     manifests: dict[str, int] = {}
     changes: list[RoomChange] = []
 
-    def note(key: str, pod: Pod | None, *, is_new: bool) -> None:
+    def track_use(key: str, pod: Pod | None, *, is_new: bool) -> None:
         amount = 0 if pod is None or pod.terminal else pod.spec.shape.requested(first.resource)
         if pod is None or pod.node is None or not amount:
             if key in open_uses:
@@ -136,13 +138,13 @@ def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
             manifests.setdefault(job, pod.manifest)
 
     for key, pod in state.pods.items():
-        note(key, pod, is_new=False)
+        track_use(key, pod, is_new=False)
     own_manifest = next(state.pending_of(state.queue.entities[first.entity])).manifest
     for stored in cluster.log.read(state.position, until[0]):
         event = EVENT_READER.decode_event(stored.type, stored.line)
         fold(state, (event,))
         if (named := pod_named_in(event.payload)) is not None:
-            note(named, state.pods.get(named), is_new=True)
+            track_use(named, state.pods.get(named), is_new=True)
         elif isinstance(event.payload, ev.NodeAdded | ev.Updated):
             what = "changed" if isinstance(event.payload, ev.Updated) else "was added"
             changes.append(RoomChange(event.position, event.at, ev.subjects_of_event(event.payload)[0], what))
@@ -150,29 +152,30 @@ def rivals_on_nodes(case: Case, since: int, until: tuple[int, int]) -> Rivals:
     last = None if entity is None else contention_of(state, entity, also_if_untried=True)
     nodes = first.nodes | (last or first).nodes
     uses = [each for each in uses if each.place in nodes and each.job != first.entity]
-    others, is_cut_off = _by_owner(cluster, uses, manifests, own_manifest)
-    rivals = _summed(others, until[1], "freed room")
+    others, is_cut_off = _uses_by_owner(cluster, uses, manifests, own_manifest)
+    rivals = _rivals_from_uses(others, until[1], "freed room")
     concerned = {first.entity, *(f"Node/{node}" for node in nodes)}
     rivals.changes += (each for each in changes if each.subject in concerned)
     rivals.is_cut_off = is_cut_off
     return rivals
 
 
-def _by_owner(
+def _uses_by_owner(
     cluster: Cluster, uses: list[_Use], manifests: dict[str, int], own_manifest: int
 ) -> tuple[list[_Use], bool]:
     """Return the `uses` of other jobs under the names of their owners, and whether some are left out."""
     every = list(dict.fromkeys(each.job for each in uses))
-    jobs = every[:_MOST_OWNERS]
+    jobs = every[:_MAX_OWNERS]
     found = cluster.manifests_at({own_manifest, *(manifests[job] for job in jobs)})
     own = owner_of(found[own_manifest]["metadata"])
     owners = {job: owner_of(found[manifests[job]]["metadata"]) or job for job in jobs}
     others = {
         job: owner for job, owner in owners.items() if owner != own and not owner.startswith(DAEMON_SET)
     }
-    kept = (each for each in uses if each.job in others)
+    of_others = (each for each in uses if each.job in others)
     named = [
-        each if others[each.job] == each.job else replace(each, job=others[each.job], uid="") for each in kept
+        each if others[each.job] == each.job else replace(each, job=others[each.job], uid="")
+        for each in of_others
     ]
     return named, jobs != every
 
@@ -196,7 +199,7 @@ def rivals_in_kueue(case: Case, since: int, until: tuple[int, int]) -> Rivals:
     uses: list[_Use] = []
     open_uses: dict[str, _Use] = {}
 
-    def note(key: str, manifest: Any, moment: tuple[int, int] | None) -> None:
+    def track_use(key: str, manifest: Any, moment: tuple[int, int] | None) -> None:
         if (queue := _queue_with_quota(manifest)) not in queues:
             if key in open_uses:
                 open_uses.pop(key).end = moment
@@ -208,7 +211,7 @@ def rivals_in_kueue(case: Case, since: int, until: tuple[int, int]) -> Rivals:
             open_uses[key] = uses[-1]
 
     for key, read in case.state.read_objects.get(KUEUE_WORKLOAD.name, {}).items():
-        note(key, read.manifest, None)
+        track_use(key, read.manifest, None)
     log, types = case.cluster.log, (ev.ObjectObserved.__name__, ev.ObjectGone.__name__)
     events = (
         each for name in types for each in log.events_of_type(name, after=case.state.position, until=until[0])
@@ -217,8 +220,8 @@ def rivals_in_kueue(case: Case, since: int, until: tuple[int, int]) -> Rivals:
         seen = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(seen, ev.ObjectObserved | ev.ObjectGone) and seen.kind == KUEUE_WORKLOAD.name:
             manifest = msgspec.json.decode(seen.object) if isinstance(seen, ev.ObjectObserved) else {}
-            note(seen.key, manifest, (stored.position, stored.at))
-    return _summed(uses, until[1], "freed quota")
+            track_use(seen.key, manifest, (stored.position, stored.at))
+    return _rivals_from_uses(uses, until[1], "freed quota")
 
 
 def _queue_with_quota(workload: Any) -> str:
@@ -228,21 +231,24 @@ def _queue_with_quota(workload: Any) -> str:
     return "" if "Finished" in true else (status.get("admission") or {}).get("clusterQueue") or ""
 
 
-def _summed(uses: Iterable[_Use], end: int, freeing: str) -> Rivals:
+def _rivals_from_uses(uses: Iterable[_Use], end: int, freeing: str) -> Rivals:
     """Return the rivals for `uses`, which are in the order of their beginnings. All end by `end`."""
     by_job: dict[str, list[_Use]] = {}
     for each in uses:
         by_job.setdefault(each.job, []).append(each)
     rivals = Rivals()
     for job, own in by_job.items():
-        rivals.lengths[job], rivals.amounts[job] = _covered(own, end), sum(each.amount for each in own)
+        rivals.lengths[job], rivals.amounts[job] = (
+            _covered_duration(own, end),
+            sum(each.amount for each in own),
+        )
         earlier = {each.uid for each in own if not each.is_later}
         rivals.overtakers |= {(job, each.uid): None for each in own if each.uid not in earlier}
         rivals.changes += (RoomChange(*each.end, job, freeing, each.amount) for each in own if each.end)
     return rivals
 
 
-def _covered(uses: Sequence[_Use], end: int) -> int:
+def _covered_duration(uses: Sequence[_Use], end: int) -> int:
     """Return for how long at least one of `uses` lasted."""
     length = reached = 0
     for each in uses:

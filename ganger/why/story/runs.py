@@ -31,10 +31,10 @@ from ganger.worker.cluster import Cluster
 
 PAUSE_US: Final = 2 * SECOND
 
-_PARTICULARS: Final = re.compile(r"[\d-]")
+_NUMBER_OR_NAME: Final = re.compile(r"[\d-]")
 """A word with one of these is taken for a number or a name."""
 
-_HAPPENED: Final = {
+_VERBS: Final = {
     "Added": "created",
     "Updated": "changed",
     "Deleted": "deleted",
@@ -62,7 +62,7 @@ class PodChange(NamedTuple):
 
 
 @dataclass
-class Run:
+class EventRun:
     """`first` and the events like it. `settled` is the position of the last one in the batch of `first`.
 
     `found` has the findings of an attempt, and `change` says what happened to an object that is only read.
@@ -90,7 +90,7 @@ class Run:
         self.objects.append(about)
         self.pod_changes += _pod_changes(payload, stored)
 
-    def joined_by(self, others: Sequence["Run"]) -> "Run":
+    def merged_with(self, others: Sequence["EventRun"]) -> "EventRun":
         """Return a run that has the events of `others`, too."""
         every = [self, *others]
         return replace(
@@ -108,7 +108,7 @@ class Run:
 
     @property
     def is_rejection(self) -> bool:
-        """Whether something kept the job from going on."""
+        """Return True if something stopped the job from going on."""
         match self.payloads[0]:
             case ev.GroupAttempted(outcome=outcome):
                 return outcome != "scheduled"
@@ -146,10 +146,10 @@ class Run:
 
     @property
     def is_bookkeeping(self) -> bool:
-        """Whether it says nothing that the events around it do not say."""
+        """Return True if the run adds nothing to the events around it."""
         match first := self.payloads[0]:
             case ev.PodUpdated():
-                return not any(phase_in(each) in ("Succeeded", "Failed") for each in self._updates)
+                return not any(phase_in(each) in ("Succeeded", "Failed") for each in self._pod_updates)
             case ev.VerdictObserved(condition="DisruptionTarget"):
                 return first.status != "True"
             case ev.VerdictObserved():
@@ -180,8 +180,8 @@ class Run:
         return is_of_parts or self.turn is Turn.RESUMED
 
     @cached_property
-    def likeness(self) -> Hashable:
-        """The same for runs that differ only in numbers and names."""
+    def similarity_key(self) -> Hashable:
+        """Return a key that is equal for runs that differ only in numbers and names."""
         first = self.payloads[0]
         if self.turn is not None and self.turn is not Turn.ENDED:
             return self.first.type, self.turn
@@ -189,67 +189,67 @@ class Run:
             return (
                 self.first.type,
                 self.is_of_subject,
-                isinstance(first, ev.PodUpdated) and phase_in(self._updates[-1]),
+                isinstance(first, ev.PodUpdated) and phase_in(self._pod_updates[-1]),
             )
         words = summary_of(first, "", self.found) if self.change is None else self.change.text
         if self.found is not None:
             words = " ".join((self.found.outcome, *(each.message for each in self.found.shapes)))
-        return self.first.type, frozenset(each for each in words.split() if not _PARTICULARS.search(each))
+        return self.first.type, frozenset(each for each in words.split() if not _NUMBER_OR_NAME.search(each))
 
     @property
-    def _updates(self) -> list[ev.PodUpdated]:
+    def _pod_updates(self) -> list[ev.PodUpdated]:
         return [each for each in self.payloads if isinstance(each, ev.PodUpdated)]
 
-    def text(self, subject: str, sees: Callable[[str], bool]) -> str:
+    def describe(self, subject: str, sees: Callable[[str], bool]) -> str:
         """One line for the story of `subject`. Events about an object that is not seen are only counted."""
         first = self.payloads[0]
         about = {name for payload in self.payloads for name in ev.subjects_of_event(payload)}
         by = {each.preemptor for each in self.payloads if isinstance(each, ev.PodEvicted)}
         is_seen = all(map(sees, (about | by) - {subject}))
         if self.spared:
-            return self._with_spared(self._details() if is_seen else "")
+            return self._describe_called_off(self._details_clause() if is_seen else "")
         if not is_seen:
-            return self._counted()
+            return self._describe_count()
         if self.change is not None:
-            return self.change.text + self._others()
+            return self.change.text + self._other_pods_clause()
         if isinstance(first, ev.GroupAttempted):
             assert self.found is not None
-            return _attempt(first, self.found, subject)
+            return _describe_attempt(first, self.found, subject)
         if len(set(self.objects)) == 1 and self.is_counted and len(self.payloads) > 1:
             return summary_of(self.payloads[-1], subject)
         if len(self.payloads) == 1 or not (self.is_counted or isinstance(first, ev.BindingFailed)):
-            return summary_of(first, subject) + self._others()
-        return self._phases() or self._counted() + self._details()
+            return summary_of(first, subject) + self._other_pods_clause()
+        return self._describe_phases() or self._describe_count() + self._details_clause()
 
-    def _with_spared(self, by: str) -> str:
+    def _describe_called_off(self, by: str) -> str:
         count, what = len(self.spared), "release" if self._is_release else "preemption"
         if not self.is_called_off:
-            return f"{self._counted()}{by}; the {what} of {count} of them was called off"
+            return f"{self._describe_count()}{by}; the {what} of {count} of them was called off"
         they = number_of(count, "it was", "they were")
         return f"the {what} of {so_many(count, 'Pod')}{by} was called off; {they} not stopped"
 
-    def _others(self) -> str:
+    def _other_pods_clause(self) -> str:
         pods = sum(name.startswith("Pod/") for name, _ in set(self.objects))
         return f" (the same for {so_many(pods - 1, 'other Pod')})" if pods > 1 else ""
 
     @property
     def _kind_and_ending(self) -> tuple[str, str] | None:
         name = "PodBound" if isinstance(self.payloads[0], ev.BindingCompleted) else self.first.type
-        return next(((name.removesuffix(end), end) for end in _HAPPENED if name.endswith(end)), None)
+        return next(((name.removesuffix(end), end) for end in _VERBS if name.endswith(end)), None)
 
-    def _counted(self) -> str:
-        """`128 Pods were created`."""
+    def _describe_count(self) -> str:
+        """Return text such as `128 Pods were created`."""
         if self._kind_and_ending is None:
             return f"{so_many(len(self.payloads), 'event')} of type {self.first.type}"
         (kind, ending), count = self._kind_and_ending, len(set(self.objects))
-        happened = "released" if self._is_release else _HAPPENED[ending]
+        happened = "released" if self._is_release else _VERBS[ending]
         return f"{so_many(count, kind)} {number_of(count, 'was', 'were')} {happened}"
 
     @property
     def _is_release(self) -> bool:
         return all(isinstance(each, ev.PodEvicted) and each.released for each in self.payloads)
 
-    def _details(self) -> str:
+    def _details_clause(self) -> str:
         match self.payloads[0]:
             case ev.PodBound() | ev.PodPlaced():
                 nodes = {each.node for each in self.payloads if isinstance(each, ev.PodBound | ev.PodPlaced)}
@@ -262,7 +262,7 @@ class Run:
             case _:
                 return ""
 
-    def _phases(self) -> str:
+    def _describe_phases(self) -> str:
         last = {
             pod: "being deleted" if each.deletion else phase_in(each)
             for pod, each in zip(self.objects, self.payloads, strict=True)
@@ -275,14 +275,14 @@ class Run:
         )
 
 
-def runs_of(cluster: Cluster, events: Iterable[StoredEvent], subject: str) -> list[Run]:
-    """The runs in `events` of the history of `subject`, by their first event."""
+def group_into_runs(cluster: Cluster, events: Iterable[StoredEvent], subject: str) -> list[EventRun]:
+    """Group the `events` of the history of `subject` into runs, ordered by their first event."""
     findings_at = cache(lambda position: attempt_in(cluster.event(position)))
     changes, is_observed = ReadChanges(subject, cluster), cluster.state.observed is not None
-    runs: list[Run] = []
-    in_batch: dict[Hashable, Run] = {}
-    in_row: dict[Hashable, tuple[Hashable, Run]] = {}
-    evicted_in: dict[tuple[str, int], Run] = {}
+    runs: list[EventRun] = []
+    in_batch: dict[Hashable, EventRun] = {}
+    in_row: dict[Hashable, tuple[Hashable, EventRun]] = {}
+    evicted_in: dict[tuple[str, int], EventRun] = {}
     created = Counter[str]()
     last_batch, last_at, generations = 0, 0, Generations()
     for stored in events:
@@ -298,14 +298,17 @@ def runs_of(cluster: Cluster, events: Iterable[StoredEvent], subject: str) -> li
         if isinstance(payload, ev.GroupAttempted):
             found = payload if payload.same_as is None else findings_at(payload.same_as)
         change, about = changes.of(payload, stored), _object_of(payload)
-        voice, result = _result(payload, found, change)
-        earlier, alike = in_row.get(voice), (stored.type, result, generations.of(payload), about == subject)
+        source, result = _repeat_keys(payload, found, change)
+        earlier, alike = (
+            in_row.get(source),
+            (stored.type, result, generations.generation_of(payload), about == subject),
+        )
         if earlier is not None and earlier[0] == result:
             run = earlier[1]
-        elif earlier is None and alike in in_batch and (change is None or voice is not None):
+        elif earlier is None and alike in in_batch and (change is None or source is not None):
             run = in_batch[alike]
         else:
-            run = in_batch[alike] = Run(
+            run = in_batch[alike] = EventRun(
                 stored, stored, batch, stored.position, found, change, about == subject
             )
             runs.append(run)
@@ -318,14 +321,14 @@ def runs_of(cluster: Cluster, events: Iterable[StoredEvent], subject: str) -> li
             evicted_in.pop(one).spared.add(one)
         if batch == run.batch:
             run.settled = stored.position
-        if voice is None:
+        if source is None:
             in_row.clear()
         else:
-            in_row[voice] = result, run
-    return _with_minimums(runs)
+            in_row[source] = result, run
+    return _mark_new_minimums(runs)
 
 
-def _with_minimums(runs: list[Run]) -> list[Run]:
+def _mark_new_minimums(runs: list[EventRun]) -> list[EventRun]:
     minimum = None
     for run in (each for each in runs if each.is_of_subject):
         for each in run.payloads:
@@ -367,10 +370,10 @@ def _pod_changes(payload: ev.Payload, stored: StoredEvent) -> list[PodChange]:
     return [PodChange(stored.position, stored.at, str(pod_named_in(payload)), stage)]
 
 
-def _result(
+def _repeat_keys(
     payload: ev.Payload, found: ev.GroupAttempted | None, change: ReadChange | None
 ) -> tuple[Hashable, Hashable]:
-    """Who repeats such an event about what, or None; and what must be the same within a run."""
+    """Return two keys: the source that repeats such an event (or None), and what a run must share."""
     match payload:
         case ev.GroupAttempted() if found is not None:
             messages = (*(each.message for each in found.groups), *(each.message for each in found.shapes))
@@ -391,8 +394,8 @@ def _result(
     return None, None
 
 
-def _attempt(first: ev.GroupAttempted, found: ev.GroupAttempted, subject: str) -> str:
-    """`attempt 1: Unschedulable: …`, and for a group why its first Pod did not fit."""
+def _describe_attempt(first: ev.GroupAttempted, found: ev.GroupAttempted, subject: str) -> str:
+    """Return `attempt 1: Unschedulable: …`, and for a group why its first Pod did not fit."""
     of = "" if subject in ev.subjects_of_event(found) or subject.startswith("Pod/") else f" of {first.entity}"
     text = f"attempt {first.number}{of}: {result_of(first, subject, found)}"
     is_refused_group = first.outcome != "scheduled" and found.groups and not subject.startswith("Pod/")
@@ -400,14 +403,14 @@ def _attempt(first: ev.GroupAttempted, found: ev.GroupAttempted, subject: str) -
 
 
 class Generations:
-    """A Pod that is created after another one was lost is of the next generation. The first is 0."""
+    """Numbers the generations of Pods from 0. A Pod created after another was lost is of the next."""
 
     def __init__(self) -> None:
         self._of_pods: dict[str, int] = {}
         """By subject, for the newest Pod of that name."""
         self._next = self._newest = 0
 
-    def of(self, payload: ev.Payload) -> int:
+    def generation_of(self, payload: ev.Payload) -> int:
         """The generation of the Pod that `payload` is about, or else the newest. Needs events in order."""
         if isinstance(payload, ev.PodAdded):
             self._newest = self._of_pods[f"Pod/{payload.key}"] = self._next

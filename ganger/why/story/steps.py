@@ -21,7 +21,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.history.read_changes import Turn
 from ganger.store.chain import StoredEvent
-from ganger.why.story.runs import ON_NODE, PAUSE_US, PENDING, Run
+from ganger.why.story.runs import ON_NODE, PAUSE_US, PENDING, EventRun
 
 STARTED: Final = "it started"
 ADMITTED: Final = "it was admitted"
@@ -34,15 +34,15 @@ _ENDINGS: Final = {Turn.EVICTED: "it was evicted", Turn.ENDED: "it ended"}
 _RELEASES: Final = {Turn.ADMITTED: ADMITTED, Turn.RESUMED: "it was resumed"}
 
 
-class Causes(Protocol):
+class CauseFinder(Protocol):
     """Finds what blocks a job at a past moment. None means that nothing does, or that it is not known."""
 
-    def cause_of(self, run: Run) -> Finding | None: ...
+    def cause_of(self, run: EventRun) -> Finding | None: ...
 
     def cause_at(self, position: int) -> Finding | None: ...
 
 
-class Unrefused(NamedTuple):
+class UnrefusedWait(NamedTuple):
     """A wait without a rejection, `since` an event until another one. It `is_last` if no progress follows."""
 
     since: StoredEvent
@@ -51,38 +51,38 @@ class Unrefused(NamedTuple):
 
 
 @dataclass(eq=False)
-class Step:
-    """`runs` that are told as one, and the `repeats` of this step.
+class StoryStep:
+    """`runs` that are shown as one, and the `repeats` of this step.
 
     Only a wait has a `stage`, an `end`, and the words for its `ending`. Other steps can have `unrefused`.
     """
 
     key: Hashable
-    runs: list[Run]
+    runs: list[EventRun]
     stage: Stage | None = None
     end: StoredEvent | None = None
     ending: str = ""
-    unrefused: list[Unrefused] = field(default_factory=list)
-    repeats: list["Step"] = field(default_factory=list)
+    unrefused: list[UnrefusedWait] = field(default_factory=list)
+    repeats: list["StoryStep"] = field(default_factory=list)
 
     @property
     def first(self) -> StoredEvent:
         return self.runs[0].first
 
     @property
-    def told(self) -> Run:
+    def main_run(self) -> EventRun:
         """The run whose words stand for all: those of a scheduler or a queue, if there are any."""
         return next((run for run in self.runs if run.is_refusal), self.runs[0])
 
     @property
     def attempts(self) -> int:
-        """How many attempts of ganger's scheduler it has, without those of its repeats."""
+        """Count the attempts of ganger's scheduler in this step, without those of its repeats."""
         return sum(isinstance(each, ev.GroupAttempted) for run in self.runs for each in run.payloads)
 
 
-def steps_of(
-    runs: Sequence[Run], causes: Causes, deletion: StoredEvent | None, *, is_cut: bool
-) -> list[Step]:
+def build_steps(
+    runs: Sequence[EventRun], causes: CauseFinder, deletion: StoredEvent | None, *, is_cut: bool
+) -> list[StoryStep]:
     """Return the steps of one life of a job, a group or a Pod, oldest first.
 
     `deletion` ends the life. The runs may stop in the middle of a batch if the life `is_cut`.
@@ -91,53 +91,55 @@ def steps_of(
     for run, following in zip_longest(runs, runs[1:]):
         if run.first == deletion:
             maker.end_wait(run.first, _DELETED)
-        maker.add(run)
+        maker.add_run(run)
         has_ended |= run.first == deletion or run.turn is Turn.ENDED
         if not has_ended and (following is not None or not is_cut):
             maker.note_pause(run, following)
-    return _without_repetitions(maker.steps)
+    return _fold_repetitions(maker.steps)
 
 
 class _StepMaker:
-    """Gets runs in order. `_wait` is the wait that has not ended."""
+    """Builds steps from runs, which it gets in order. `_wait` is the wait that has not ended."""
 
-    def __init__(self, causes: Causes) -> None:
-        self.steps: list[Step] = []
+    def __init__(self, causes: CauseFinder) -> None:
+        self.steps: list[StoryStep] = []
         self._causes = causes
-        self._wait: Step | None = None
+        self._wait: StoryStep | None = None
         self._pods: dict[str, str | None] = {}
         self._pending: set[str] = set()
         self._is_empty_group = False
 
-    def add(self, run: Run) -> None:
+    def add_run(self, run: EventRun) -> None:
         steps, first = self.steps, run.payloads[0]
-        self._follow_pods(run)
-        if self._wait is not None and (ending := _ending(self._wait.stage, run, bool(self._pending))):
+        self._track_pod_changes(run)
+        if self._wait is not None and (
+            ending := _wait_ending_text(self._wait.stage, run, bool(self._pending))
+        ):
             has_grown = isinstance(first, ev.GroupAttempted) and ON_NODE in self._pods.values()
             self.end_wait(run.first, GREW if has_grown else ending)
         if run.is_bookkeeping or (self._wait is not None and isinstance(first, ev.PodGroupAdded)):
             return
         before = next((step for step in reversed(steps) if step.stage is None), None)
-        if before is not None and _follows_from(before, run):
+        if before is not None and _only_carries_out(before, run):
             return
         if steps and _only_announces(steps[-1], run):
             announcement = steps.pop()
             if steps and steps[-1].end is announcement.first and run.turn is not None:
                 steps[-1].ending = _ENDINGS[run.turn]
-        is_held = run.is_rejection and run.turn not in (Turn.EVICTED, Turn.ENDED)
-        cause = self._causes.cause_of(run) if is_held else None
+        is_blocked = run.is_rejection and run.turn not in (Turn.EVICTED, Turn.ENDED)
+        cause = self._causes.cause_of(run) if is_blocked else None
         if cause is not None or run.is_refusal:
             self._add_rejection(run, cause)
-        elif steps and steps[-1].stage is None and steps[-1].key == run.likeness:
+        elif steps and steps[-1].stage is None and steps[-1].key == run.similarity_key:
             steps[-1].runs.append(run)
         else:
-            steps.append(Step(run.likeness, [run]))
+            steps.append(StoryStep(run.similarity_key, [run]))
 
     def end_wait(self, end: StoredEvent, ending: str) -> None:
         if self._wait is not None:
             self._wait.end, self._wait.ending, self._wait = end, ending, None
 
-    def note_pause(self, run: Run, following: Run | None) -> None:
+    def note_pause(self, run: EventRun, following: EventRun | None) -> None:
         """Note an unrefused wait if the job lacks nodes or Pods, and nothing refuses it until `following`."""
         is_last = following is None or (following.is_loss and not run.is_loss)
         is_long = following is not None and following.first.at - run.last.at >= PAUSE_US
@@ -148,33 +150,33 @@ class _StepMaker:
             if cause is not None and cause.code in _GATES:
                 self.end_wait(run.first, _OTHER_CAUSE)
                 if self.steps[-1].stage is not None:
-                    self.steps.append(Step(run.likeness, [run]))
+                    self.steps.append(StoryStep(run.similarity_key, [run]))
         if self._wait is None and self.steps[-1].stage is None:
             self.steps[-1].unrefused.append(
-                Unrefused(run.last, following.first if following else None, is_last)
+                UnrefusedWait(run.last, following.first if following else None, is_last)
             )
 
-    def _follow_pods(self, run: Run) -> None:
+    def _track_pod_changes(self, run: EventRun) -> None:
         if isinstance(run.payloads[0], ev.PodGroupAdded | ev.CompositePodGroupAdded) and run.is_of_subject:
             self._is_empty_group = not self._pods
         for change in run.pod_changes:
             self._pods[change.pod], self._is_empty_group = change.stage, False
             (self._pending.add if change.stage == PENDING else self._pending.discard)(change.pod)
 
-    def _add_rejection(self, run: Run, cause: Finding | None) -> None:
+    def _add_rejection(self, run: EventRun, cause: Finding | None) -> None:
         steps, wait = self.steps, self._wait
-        key = run.likeness if cause is None else (cause.code, cause.resource)
+        key = run.similarity_key if cause is None else (cause.code, cause.resource)
         if wait is not None and cause is not None and wait.key != key and _is_premature(wait, run):
             steps.remove(wait)  # programs take a moment to agree on the cause
             wait = self._wait = steps[-1] if steps and steps[-1].end is wait.first else None
-        if wait is not None and cause is not None and wait.key == wait.runs[0].likeness:
+        if wait is not None and cause is not None and wait.key == wait.runs[0].similarity_key:
             wait.key, wait.stage = key, cause.stage  # its cause was not known, as in a pruned log
         if wait is not None and (wait.key == key or cause is None):
             wait.runs.append(run)
             wait.end, wait.ending = None, ""
             return
         self.end_wait(run.first, _OTHER_CAUSE)
-        self._wait = Step(key, [run], Stage.SCHEDULING if cause is None else cause.stage)
+        self._wait = StoryStep(key, [run], Stage.SCHEDULING if cause is None else cause.stage)
         steps.append(self._wait)
 
 
@@ -183,31 +185,31 @@ _GATES: Final = (Code.SCHEDULING_MINIMUM, Code.SCHEDULING_GATES, Code.SCHEDULING
 """The events after which a refused gang may not be tried any more, and the causes for that."""
 
 
-def _follows_from(before: Step, run: Run) -> bool:
+def _only_carries_out(before: StoryStep, run: EventRun) -> bool:
     """Whether `run` only carries out the admission or the eviction `before` it."""
-    told = before.told
-    if told.turn is not Turn.EVICTED:
-        return told.turn is Turn.ADMITTED and run.turn is Turn.RESUMED
+    main = before.main_run
+    if main.turn is not Turn.EVICTED:
+        return main.turn is Turn.ADMITTED and run.turn is Turn.RESUMED
     if not isinstance(run.payloads[0], ev.PodDeleted):
         return run.turn is Turn.EVICTED and not run.preemptors
     victims = {pod for each in before.runs for pod in each.objects}
-    return told.change is not None or victims.issuperset(run.objects)
+    return main.change is not None or victims.issuperset(run.objects)
 
 
-def _only_announces(before: Step, run: Run) -> bool:
-    """Whether `run` says better what was said just `before`: that the job is evicted, or has succeeded."""
+def _only_announces(before: StoryStep, run: EventRun) -> bool:
+    """Return True if `before` only announces the eviction or success that `run` reports better."""
     if run.turn is Turn.EVICTED:
         return before.stage is not None and _is_premature(before, run)
     has_succeeded = before.key == ("PodUpdated", False, "Succeeded")
     return run.turn is Turn.ENDED and not run.is_rejection and has_succeeded
 
 
-def _is_premature(wait: Step, run: Run) -> bool:
+def _is_premature(wait: StoryStep, run: EventRun) -> bool:
     """Whether another program began `wait` just before `run`. An attempt of ganger is never left out."""
     return run.first.at - wait.first.at < SECOND and not wait.attempts
 
 
-def _ending(stage: Stage | None, run: Run, has_pending: bool) -> str | None:
+def _wait_ending_text(stage: Stage | None, run: EventRun, has_pending: bool) -> str | None:
     """Return how `run` ends a wait at `stage`; None if the wait goes on."""
     is_early = stage in (Stage.CONTROLLER, Stage.QUEUE)
     match run.payloads[0]:
@@ -235,15 +237,15 @@ def _ending(stage: Stage | None, run: Run, has_pending: bool) -> str | None:
             )
 
 
-def _without_repetitions(steps: Sequence[Step]) -> list[Step]:
+def _fold_repetitions(steps: Sequence[StoryStep]) -> list[StoryStep]:
     last = {step.key: step for step in steps}
-    earliest: dict[Hashable, Step] = {}
-    kept = []
+    earliest: dict[Hashable, StoryStep] = {}
+    distinct = []
     for step in steps:
         first = earliest.setdefault(step.key, step)
-        is_routine = step.told.is_routine and not any(each.is_last for each in step.unrefused)
+        is_routine = step.main_run.is_routine and not any(each.is_last for each in step.unrefused)
         if step is first or (step is last[step.key] and not is_routine):
-            kept.append(step)
+            distinct.append(step)
         else:
             first.repeats.append(step)
-    return kept
+    return distinct

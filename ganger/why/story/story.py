@@ -15,19 +15,19 @@ from ganger.history.lives import Life
 from ganger.history.read_changes import Turn
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.story.excerpt import Excerpt
-from ganger.why.story.item_texts import item_of
+from ganger.why.story.item_texts import build_story_item
 from ganger.why.story.items import StoryItem, StoryPage
 from ganger.why.story.past_job import PastJob
 from ganger.why.story.rivals import Rivals
-from ganger.why.story.runs import ON_NODE, PENDING, SUCCEEDED, Run
-from ganger.why.story.steps import Step
+from ganger.why.story.runs import ON_NODE, PENDING, SUCCEEDED, EventRun
+from ganger.why.story.steps import StoryStep
 
 _HELD_BACK, _CANNOT_START, _MINIMUM = "held back", "cannot start", "minimum"
 _SEEN_LATE_US: Final = 5 * SECOND
 """An object that is so much older than its first event was created while the log did not follow it."""
 
 
-def story_of(
+def build_story_page(
     excerpt: Excerpt,
     *,
     after: int = 0,
@@ -38,44 +38,45 @@ def story_of(
     sees: Callable[[str], bool] = sees_all,
     on_rivals: Callable[[Rivals], None] = lambda _: None,
 ) -> StoryPage:
-    """Up to `limit` items between two positions; with `types` only those.
+    """Return up to `limit` items between two positions; with `types` only those.
 
     Steps are made of all that the excerpt has of a life, so an item is the same on whichever page it is.
     `on_rivals` gets those of each wait, also the ones that the reader does not see.
     """
     past, audience = PastJob(excerpt), Audience(excerpt.ref.namespace, sees)
-    every: dict[int, tuple[Step, Life] | StoryItem] = {}
+    every: dict[int, tuple[StoryStep, Life] | StoryItem] = {}
 
-    def asked() -> list[int]:
+    def page_positions() -> list[int]:
         positions = (each for each in every if each > after and (before is None or each < before))
         return sorted(positions, reverse=newest_first)
 
     for life in excerpt.lives[:: -1 if newest_first else 1]:
         first, last = life.events[0].position, life.events[-1].position
-        beyond = [] if limit is None else asked()[limit : limit + 1]
+        beyond = [] if limit is None else page_positions()[limit : limit + 1]
         is_off_page = any(last < each if newest_first else first > each for each in beyond)
         if last > after and (before is None or first < before) and not is_off_page:
             steps = past.steps_of(life, excerpt.begins_after)[1]
             every |= {
                 step.first.position: (step, life)
                 for step in steps
-                if not types or step.told.first.type in types
+                if not types or step.main_run.first.type in types
             }
-    every |= {gap.position: gap for gap in _gaps(past) if not types or gap.type in types}
-    page = (every[position] for position in asked()[:limit])
+    every |= {gap.position: gap for gap in _gap_items(past) if not types or gap.type in types}
+    page = (every[position] for position in page_positions()[:limit])
     items = tuple(
-        each if isinstance(each, StoryItem) else item_of(*each, past, audience, on_rivals) for each in page
+        each if isinstance(each, StoryItem) else build_story_item(*each, past, audience, on_rivals)
+        for each in page
     )
-    following = items[-1].position if len(items) < len(asked()) else None
-    return StoryPage(summary=_summary(past), items=items, next=following)
+    following = items[-1].position if len(items) < len(page_positions()) else None
+    return StoryPage(summary=_story_summary(past), items=items, next=following)
 
 
-def _gaps(past: PastJob) -> Iterator[StoryItem]:
+def _gap_items(past: PastJob) -> Iterator[StoryItem]:
     """Yield the last gap of the record, after one item for all earlier ones."""
     gaps, lives = past.excerpt.gaps(), past.excerpt.lives
     if gaps and lives:
         runs, steps = past.steps_of(lives[-1], past.excerpt.begins_after)
-        if steps and steps[-1].told.turn is Turn.ENDED:
+        if steps and steps[-1].main_run.turn is Turn.ENDED:
             gaps = [gap for gap in gaps if gap.position <= runs[-1].first.position]
     for alike in filter(None, (gaps[:-1], gaps[-1:])):
         gap, more = alike[0], f" ({so_many(len(alike) - 1, 'more gap')})" if alike[1:] else ""
@@ -84,7 +85,7 @@ def _gaps(past: PastJob) -> Iterator[StoryItem]:
         )
 
 
-def _summary(past: PastJob) -> str | None:
+def _story_summary(past: PastJob) -> str | None:
     lives, kind = past.excerpt.lives, past.excerpt.ref.kind
     if not lives or not (known_kind(kind) is None or kind in SCHEDULED_KINDS):
         return None
@@ -106,13 +107,14 @@ def _summary(past: PastJob) -> str | None:
 
 
 def _summary_of_life(
-    life: Life, runs: Sequence[Run], steps: Sequence[Step], now: int, *, is_gang: bool
+    life: Life, runs: Sequence[EventRun], steps: Sequence[StoryStep], now: int, *, is_gang: bool
 ) -> str:
     """Return a sentence such as `waited 9d19h, and ran for 3m5s`. The story ends at the time `now`."""
     waited = ran = partly = starts = 0
     levels, is_running, is_waiting, is_off_nodes = Counter[str](), False, False, True
     moments = [
-        (at, list(changes)) for at, changes in groupby(sorted(_changes(life, runs, steps)), lambda c: c[0])
+        (at, list(changes))
+        for at, changes in groupby(sorted(_level_changes(life, runs, steps)), lambda c: c[0])
     ]
     for (at, changes), (until, _) in pairwise([*moments, (now, [])]):
         for _, name, step in changes:
@@ -132,7 +134,7 @@ def _summary_of_life(
         return "waits" if is_waiting else "runs" if is_running else "neither waits nor runs"
     was_bound = any(each.stage == ON_NODE for run in runs for each in run.pod_changes)
     starts = starts or (was_bound and not (partly or is_waiting))
-    text = _sentence(waited, ran, starts, is_running=is_running, is_waiting=is_waiting)
+    text = _describe_wait_and_run(waited, ran, starts, is_running=is_running, is_waiting=is_waiting)
     if partly >= max(SECOND, (waited + ran) // 10):
         text += f"; for {exact_duration(partly)}, only some of its Pods had nodes"
     if late >= _SEEN_LATE_US:
@@ -141,7 +143,7 @@ def _summary_of_life(
     return text
 
 
-def _sentence(waited: int, ran: int, starts: int, *, is_running: bool, is_waiting: bool) -> str:
+def _describe_wait_and_run(waited: int, ran: int, starts: int, *, is_running: bool, is_waiting: bool) -> str:
     wait, run = exact_duration(waited), exact_duration(ran)
     if not starts:
         if is_waiting:
@@ -157,7 +159,9 @@ def _sentence(waited: int, ran: int, starts: int, *, is_running: bool, is_waitin
     return f"{first}, and {'has run' if is_running else 'ran'} {length}"
 
 
-def _changes(life: Life, runs: Sequence[Run], steps: Sequence[Step]) -> Iterator[tuple[int, str, int]]:
+def _level_changes(
+    life: Life, runs: Sequence[EventRun], steps: Sequence[StoryStep]
+) -> Iterator[tuple[int, str, int]]:
     """Yield the times at which the number of Pods of a stage, the number of waits, or minCount changes."""
     stages: dict[str, str | None] = {}
     pods = sorted(change for run in runs for change in run.pod_changes)

@@ -1,6 +1,6 @@
-"""An observed cluster as it would be if another system admitted a gang that it keeps waiting.
+"""An observed cluster as it would be if another system admitted a gang that it gates.
 
-Some systems create the Pods of a gang only then, others keep them from being scheduled with a gate. Whether
+Some systems create the Pods of a gang only then, others give them a scheduling gate. Whether
 there is room for the gang can be asked all the same.
 """
 
@@ -26,19 +26,21 @@ from ganger.why.trial.planned_claims import PlannedClaims, number_of_claims
 from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 
-MOST_PLANNED_PODS: Final = 20_000
+MAX_PLANNED_PODS: Final = 20_000
 """A larger gang without Pods is not judged. Each Pod is made in memory, and any user can ask for billions."""
 
-MOST_PLANNED_CLAIMS: Final = 2_000
+MAX_PLANNED_CLAIMS: Final = 2_000
 """The same for the claims of these Pods, which take longer to judge."""
 
-_NOT_NEEDED: Final = re.compile(r".*[cC]ontainers\[\d+\]\.(image|name|resources\.limits)|.*\.csi\.driver")
+_IRRELEVANT_FIELDS: Final = re.compile(
+    r".*[cC]ontainers\[\d+\]\.(image|name|resources\.limits)|.*\.csi\.driver"
+)
 """Fields which a Pod must have, but which do not decide whether it fits. Older logs lack the CSI driver."""
 ALL_ROLES: Final = ""
 
 
-def if_admitted(trial: Trial, group: Group) -> Trial:
-    """`trial` itself, with all the Pods that `group` is to have, and none of them gated."""
+def assume_admitted(trial: Trial, group: Group) -> Trial:
+    """Change `trial` so that `group` has all its Pods, none of them gated. Returns `trial`."""
     state = trial.state
     waiting = [
         state.pods[pod]
@@ -49,68 +51,72 @@ def if_admitted(trial: Trial, group: Group) -> Trial:
         manifests = trial.manifests_at(pod.manifest for pod in waiting)
         return trial.assume(
             [
-                PodUpdated(key=pod.key, group=pod.group, object=_raw(_without_gates(manifests[pod.manifest])))
+                PodUpdated(
+                    key=pod.key,
+                    group=pod.group,
+                    object=_encode_manifest(_without_gates(manifests[pod.manifest])),
+                )
                 for pod in waiting
             ],
         )
-    return trial.assume(_pods_to_come(trial, group))
+    return trial.assume(_planned_pod_events(trial, group))
 
 
-def one_by_one(trial: Trial, group: Group) -> Trial:
-    """`trial` itself, with a `group` whose Pods start without waiting for each other."""
+def assume_basic_policy(trial: Trial, group: Group) -> Trial:
+    """Change `trial` so that the Pods of `group` need not wait for each other. Returns `trial`."""
     manifest = trial.manifest_at(group.manifest)
     spec = {**manifest["spec"], "schedulingPolicy": {"basic": {}}}
-    return trial.assume([PodGroupUpdated(key=group.key, object=_raw({**manifest, "spec": spec}))])
+    return trial.assume([PodGroupUpdated(key=group.key, object=_encode_manifest({**manifest, "spec": spec}))])
 
 
-def planned_pods(cluster: Cluster, state: State, group: Group) -> tuple[int, int]:
-    """How many Pods a `group` that has none is to have, and their priority, as far as it says."""
+def planned_size_and_priority(cluster: Cluster, state: State, group: Group) -> tuple[int, int]:
+    """Return how many Pods a `group` that has none is to have, and their priority."""
     spec = cluster.manifest_at(group.manifest)["spec"]
     sets = spec.get("podSets") or ()
     if not sets:
         return group.min_count, group.priority
-    return sum(pods["number"] for pods in sets), priority_of(state, sets[0]["spec"], spec)
+    return sum(pods["number"] for pods in sets), resolve_pod_priority(state, sets[0]["spec"], spec)
 
 
-def why_not_planned(cluster: Cluster, state: State, group: Group) -> str:
-    """Why the Pods of a PodGroup that has none cannot be made in memory; empty if nothing prevents that."""
+def unplannable_group_reason(cluster: Cluster, state: State, group: Group) -> str:
+    """Return why the Pods of an empty PodGroup cannot be made in memory; empty if nothing prevents it."""
     if not _is_without_pods(state, group):
         return ""
     sets = cluster.manifest_at(group.manifest)["spec"].get("podSets")
     if not sets:
         return "it does not say what each of its Pods requests"
-    return why_not_made([(f"spec.podSets[{index}]", pods) for index, pods in enumerate(sets)])
+    return unplannable_sets_reason([(f"spec.podSets[{index}]", pods) for index, pods in enumerate(sets)])
 
 
-def why_not_made(sets: Sequence[tuple[str, Mapping[str, Any]]]) -> str:
-    """Why sets of Pods cannot be made in memory; empty if they can.
+def unplannable_sets_reason(sets: Sequence[tuple[str, Mapping[str, Any]]]) -> str:
+    """Return why sets of Pods cannot be made in memory; empty if they can.
 
     Each comes after the name of its field, and has a `number`, `labels` and a `spec`.
     """
     for field, pods in sets:
-        if fault := next(_faults(pods), None):
+        if fault := next(_pod_set_errors(pods), None):
             return f"it is invalid: {field}{'.' if field else ''}{fault}"
         if pods["spec"].get("nodeName"):
             return "its Pods have a nodeName, so no scheduler places them"
     number = sum(pods["number"] for _, pods in sets)
-    if number > MOST_PLANNED_PODS:
-        return f"a gang of more than {MOST_PLANNED_PODS:,} Pods is not evaluated before its Pods exist"
-    if sum(pods["number"] * number_of_claims(pods["spec"]) for _, pods in sets) > MOST_PLANNED_CLAIMS:
-        return f"a gang with more than {MOST_PLANNED_CLAIMS:,} claims is not evaluated before its Pods exist"
+    if number > MAX_PLANNED_PODS:
+        return f"a gang of more than {MAX_PLANNED_PODS:,} Pods is not evaluated before its Pods exist"
+    if sum(pods["number"] * number_of_claims(pods["spec"]) for _, pods in sets) > MAX_PLANNED_CLAIMS:
+        return f"a gang with more than {MAX_PLANNED_CLAIMS:,} claims is not evaluated before its Pods exist"
     return "" if number else "it asks for no Pods"
 
 
-def volumes_left_out(cluster: Cluster, state: State, group: Group) -> Iterator[str]:
+def unjudged_volume_clauses(cluster: Cluster, state: State, group: Group) -> Iterator[str]:
     """A clause for each volume that the planned Pods of `group` lack, since it cannot be judged."""
-    for pods in _planned_sets(cluster, state, group):
+    for pods in _planned_pod_sets(cluster, state, group):
         for name, why in PlannedClaims(
             Trial(cluster, state, 0), group.namespace, pods["spec"]
         ).left_out.items():
             yield f"its ephemeral volume {name} {why}"
 
 
-def _planned_sets(cluster: Cluster, state: State, group: Group) -> list[Mapping[str, Any]]:
-    if not _is_without_pods(state, group) or why_not_planned(cluster, state, group):
+def _planned_pod_sets(cluster: Cluster, state: State, group: Group) -> list[Mapping[str, Any]]:
+    if not _is_without_pods(state, group) or unplannable_group_reason(cluster, state, group):
         return []
     return list(cluster.manifest_at(group.manifest)["spec"]["podSets"])
 
@@ -119,7 +125,7 @@ def _is_without_pods(state: State, group: Group) -> bool:
     return group.kind == POD_GROUP and not state.members_of(group.key).created_count
 
 
-def _faults(pods: Mapping[str, Any]) -> Iterator[str]:
+def _pod_set_errors(pods: Mapping[str, Any]) -> Iterator[str]:
     """The errors in a set of Pods. An API server does not validate a template in a custom resource."""
     if pods["number"] < 0:
         yield str(faults.not_at_least("count", pods["number"], 0))
@@ -129,7 +135,7 @@ def _faults(pods: Mapping[str, Any]) -> Iterator[str]:
         yield f"template: {error}"
         return
     for fault in pod_faults(pod):
-        if not _NOT_NEEDED.fullmatch(fault.field):
+        if not _IRRELEVANT_FIELDS.fullmatch(fault.field):
             yield f"template.{fault}"
 
 
@@ -143,18 +149,18 @@ def pod_with_defaults(pods: Mapping[str, Any]) -> Pod:
     return pod
 
 
-def _pods_to_come(trial: Trial, group: Group) -> Iterator[Payload]:
+def _planned_pod_events(trial: Trial, group: Group) -> Iterator[Payload]:
     """The Pods of a PodGroup that has none, their claims, and the priority that it gets from them."""
     state = trial.state
-    sets = _planned_sets(trial.cluster, state, group)
+    sets = _planned_pod_sets(trial.cluster, state, group)
     if not sets:
         return
     manifest = trial.manifest_at(group.manifest)
     spec = manifest["spec"]
-    priorities = [priority_of(state, pods["spec"], spec) for pods in sets]
+    priorities = [resolve_pod_priority(state, pods["spec"], spec) for pods in sets]
     if priorities[0] != group.priority:
         yield PodGroupUpdated(
-            key=group.key, object=_raw({**manifest, "spec": {**spec, "priority": priorities[0]}})
+            key=group.key, object=_encode_manifest({**manifest, "spec": {**spec, "priority": priorities[0]}})
         )
     numbers = count(1)
     for pods, priority in zip(sets, priorities, strict=True):
@@ -168,11 +174,10 @@ def _pods_to_come(trial: Trial, group: Group) -> Iterator[Payload]:
                 "namespace": group.namespace,
                 "uid": f"{group.uid}-{number}",
             }
-            yield from claims.with_pod(metadata, {**template, "priority": priority}, group.key)
+            yield from claims.events_for_pod(metadata, {**template, "priority": priority}, group.key)
 
 
-def priority_of(state: State, pod: Mapping[str, Any], group: Mapping[str, Any]) -> int:
-    """The priority that a Pod will have."""
+def resolve_pod_priority(state: State, pod: Mapping[str, Any], group: Mapping[str, Any]) -> int:
     if "priority" in pod:
         return int(pod["priority"])
     name = pod.get("priorityClassName") or group.get("priorityClassName")
@@ -188,12 +193,12 @@ def _without_gates(manifest: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def _raw(manifest: dict[str, Any]) -> msgspec.Raw:
+def _encode_manifest(manifest: dict[str, Any]) -> msgspec.Raw:
     return msgspec.Raw(canonical_json(manifest))
 
 
-class QueuePlacing(NamedTuple):
-    """What a queue adds to Pods when it admits them, such as the nodes of a ResourceFlavor."""
+class QueueAdditions(NamedTuple):
+    """The selector and tolerations that a queue adds to Pods on admission, as for a ResourceFlavor."""
 
     node_selector: Mapping[str, str]
     tolerations: Sequence[Mapping[str, Any]] = ()

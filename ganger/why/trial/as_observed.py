@@ -17,7 +17,7 @@ from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.why.trial.trial import Trial
 
 
-def as_observed(
+def observed_events_for(
     trial: Trial, objects: Iterable[Mapping[str, Any]], known: Iterable[Mapping[str, Any]] = ()
 ) -> list[ev.Payload]:
     """The events for `objects` on `trial`, which does not change. `known` are jobs that it has already.
@@ -27,22 +27,25 @@ def as_observed(
     state = trial.state
     observer = Observer(schedules=lambda: state.schedules, readers=lambda: readers_in(state))
 
-    def told(manifest: Mapping[str, Any]) -> Iterator[ev.Payload]:
+    def observe(manifest: Mapping[str, Any]) -> Iterator[ev.Payload]:
         group, _, version = str(manifest["apiVersion"]).rpartition("/")
         seen = Observation("ADDED", group, manifest["kind"], dict(manifest), version=version)
         return observer.observe(seen, trial.now)
 
     for job in known:
-        list(told(job))
-    payloads = [payload for manifest in objects for payload in told(manifest)]
+        list(observe(job))
+    payloads = [payload for manifest in objects for payload in observe(manifest)]
     for payload in payloads:
         if isinstance(payload, ev.NotUnderstood):
             raise BadRequest(f'{payload.kind} "{payload.key.rpartition("/")[2]}" is invalid: {payload.error}')
-    return [*(_among_existing(state, each) for each in payloads), *_priorities(trial, payloads)]
+    return [
+        *(_as_update_if_exists(state, each) for each in payloads),
+        *_gang_priority_updates(trial, payloads),
+    ]
 
 
-def _among_existing(state: State, payload: ev.Payload) -> ev.Payload:
-    """The observer has not seen the objects of `state`, so it takes each as new."""
+def _as_update_if_exists(state: State, payload: ev.Payload) -> ev.Payload:
+    """Turn the event into an update if `state` has the object, which the observer takes as new."""
     if isinstance(payload, ev.PodAdded) and payload.key in state.pods:
         return ev.PodUpdated(key=payload.key, group=payload.group, object=payload.object)
     if not isinstance(payload, ev.Added | ev.Updated) or not isinstance(payload.object, Raw):
@@ -56,8 +59,8 @@ def _among_existing(state: State, payload: ev.Payload) -> ev.Payload:
     return ev.PAYLOADS[f"{kind}Updated"](**fields)
 
 
-def _priorities(trial: Trial, payloads: list[ev.Payload]) -> Iterator[ev.Payload]:
-    """A gang of another system that has had no Pods gets the priority of its highest new Pod."""
+def _gang_priority_updates(trial: Trial, payloads: list[ev.Payload]) -> Iterator[ev.Payload]:
+    """Yield updates that give a foreign gang without Pods the priority of its highest new Pod."""
     state, highest = trial.state, dict[str, int]()
     made = {each.key for each in payloads if isinstance(each, ev.PodGroupAdded)}
     for each in payloads:

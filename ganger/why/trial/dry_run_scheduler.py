@@ -1,4 +1,4 @@
-"""What ganger decides about a Pod or a group of a cluster that another scheduler runs.
+"""Computes what ganger would decide about a Pod or a group of a cluster that another scheduler runs.
 
 It decides on any State of the cluster, in memory: now, and as it was when the other scheduler refused it.
 Nothing is written, nothing is bound, and no Pod ends that has not ended there.
@@ -27,13 +27,13 @@ from ganger.why.trial.trial import Trial
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import manifest_in, record_of
 
-_RECENT: Final = 20
+_RECENT_EVENTS: Final = 20
 """So many events about a group are looked at for Pods that came as it was refused."""
-_AT_A_TIME: Final = 200
+_READ_AHEAD_SIZE: Final = 200
 
 
 class Opinion(NamedTuple):
-    """What ganger decided on `before`; `after` is the State in which that is known.
+    """The decision of ganger on `before`; `after` is the State in which it is known.
 
     `judged` names the fields of another system that it has followed. `rule` is one of that system, in words,
     by which it refuses.
@@ -51,19 +51,19 @@ class Opinion(NamedTuple):
         return self.decision.attempt.outcome != "scheduled"
 
     @property
-    def recorded(self) -> RecordedAttempt:
+    def as_recorded_attempt(self) -> RecordedAttempt:
         """The decision as if it stood in the log."""
         position = self.after.position
         return RecordedAttempt(position, self.decision.attempt, position, self.decision.attempt)
 
     @property
-    def room(self) -> str:
-        """For how many Pods there is room, and on which nodes."""
+    def room_text(self) -> str:
+        """Describe for how many Pods there is room, and on which nodes."""
         return room_on([payload.node for payload in self.decision.bindings], len(self.decision.pods))
 
     @property
-    def awaited(self) -> str | None:
-        """What a Pod waits for, if its scheduler has already chosen its volumes or devices."""
+    def awaited_claim_text(self) -> str | None:
+        """Describe what a Pod waits for, if its scheduler has already chosen its volumes or devices."""
         for place in self.decision.bindings:
             pod = replace(self.before.pods[place.pod], node=place.node)
             found = binding_blocker(self.before, pod) if isinstance(place, PodAssumed) else None
@@ -75,8 +75,9 @@ class Opinion(NamedTuple):
 class SharedCopy:
     """One copy of `state` on which the refusals of many entities are assumed.
 
-    A refusal takes no room, so it changes nothing for the next one. `computed` is for `Case.once_for_all`.
-    With `for_headlines`, findings that cannot be a job's headline may be left out.
+    A refusal takes no room, so it changes nothing for the next one. `computed` is for
+    `Case.cached_for_all_jobs`. With `for_headlines`, findings that cannot be a job's headline may be left
+    out.
     """
 
     def __init__(self, cluster: Cluster, state: State, now: int, *, for_headlines: bool = False) -> None:
@@ -86,16 +87,19 @@ class SharedCopy:
         self.computed: dict[object, object] = {}
         self._state = state
 
-    def is_of(self, state: State) -> bool:
+    def is_copy_of(self, state: State) -> bool:
         return state is self._state
 
-    def takes(self, state: State, entity: Entity) -> bool:
+    def can_assume_refusal(self, state: State, entity: Entity) -> bool:
         """Whether it is a copy of `state` on which `entity` was not refused yet."""
-        return self.is_of(state) and self.trial.state.queue.entities[entity.name].attempts == entity.attempts
+        return (
+            self.is_copy_of(state)
+            and self.trial.state.queue.entities[entity.name].attempts == entity.attempts
+        )
 
 
 class DryRunScheduler:
-    """What ganger decides about one Pod or group, at the time `now` or before.
+    """Decides about one Pod or group without effect, at the time `now` or before.
 
     With `admitted` it is taken as admitted by the system that queues it. With `single` its Pods need not wait
     for each other. `made` has the manifests of a State that is a copy. `shared` is for questions about many
@@ -122,58 +126,66 @@ class DryRunScheduler:
         self.shared = shared
         self._opinion: tuple[State, Opinion | None] | None = None
 
-    def on(self, state: State) -> Opinion | None:
+    def opinion_on(self, state: State) -> Opinion | None:
         """The opinion on `state`; None if nothing waits there, or not all of it is there."""
         if self._opinion is None or self._opinion[0] is not state:
             self._opinion = state, self._decide(state)
         return self._opinion[1]
 
     @property
-    def last(self) -> Opinion | None:
-        """The opinion that was formed last. After `refused` has said True, it is that refusal."""
+    def last_opinion(self) -> Opinion | None:
+        """Return the last opinion. After `confirms_refusal` has returned True, it is that refusal."""
         return None if self._opinion is None else self._opinion[1]
 
     def _decide(self, state: State) -> Opinion | None:
-        entity = self._entity(state)
-        group = self._group(state)
-        from ganger.why.trial.admitted_gangs import if_admitted, one_by_one
+        entity = self._entity_in(state)
+        group = self._group_in(state)
+        from ganger.why.trial.admitted_gangs import assume_admitted, assume_basic_policy
 
         trial = Trial(self.cluster, state, 0, self.made)
         if self.admitted and group is not None:
-            trial = if_admitted(trial, group)
+            trial = assume_admitted(trial, group)
             state = trial.state
-            entity = self._entity(state)
+            entity = self._entity_in(state)
         if entity is not None and entity.gate is not None and self.single and group is not None:
-            trial = one_by_one(trial.fork(), group)
+            trial = assume_basic_policy(trial.fork(), group)
             state = trial.state
-            entity = self._entity(state)
+            entity = self._entity_in(state)
         if entity is None or entity.gate is not None:
             return None
         if group is None or not group.foreign:
-            return self._tried(state, entity)
-        from ganger.why.trial.own_rules import narrow, with_own_topology
+            return self._try_entity(state, entity)
+        from ganger.why.trial.volcano_kai_rules import apply_stricter_rules, apply_system_topology
 
-        trial, group = trial.fork(), self._group(state) or group
-        judged = with_own_topology(trial, group)
-        opinion = self._tried(trial.state, trial.state.queue.entities[entity.name])._replace(judged=judged)
-        trial, group = trial.fork(), self._group(trial.state) or group
-        if not opinion.refuses and (rule := narrow(trial, group, list(state.pending_of(entity)))):
-            narrowed = self._tried(trial.state, trial.state.queue.entities[entity.name])
-            if narrowed.refuses and self._entity(trial.state) is not None:
+        trial, group = trial.fork(), self._group_in(state) or group
+        judged = apply_system_topology(trial, group)
+        opinion = self._try_entity(trial.state, trial.state.queue.entities[entity.name])._replace(
+            judged=judged
+        )
+        trial, group = trial.fork(), self._group_in(trial.state) or group
+        if not opinion.refuses and (
+            rule := apply_stricter_rules(trial, group, list(state.pending_of(entity)))
+        ):
+            narrowed = self._try_entity(trial.state, trial.state.queue.entities[entity.name])
+            if narrowed.refuses and self._entity_in(trial.state) is not None:
                 return narrowed._replace(judged=judged, rule=rule)
         return opinion
 
-    def _tried(self, state: State, entity: Entity) -> Opinion:
+    def _try_entity(self, state: State, entity: Entity) -> Opinion:
         now = max(self.now, state.at)
         decision = Trial(self.cluster, state, now).decide(entity)
         if decision.attempt.outcome == "scheduled":
             return Opinion(state, state, decision)
         shared = self.shared
-        trial = shared.trial if shared and shared.takes(state, entity) else Trial(self.cluster, state, now)
+        trial = (
+            shared.trial
+            if shared and shared.can_assume_refusal(state, entity)
+            else Trial(self.cluster, state, now)
+        )
         attempted = trial.assume([decision.attempt])  # alone: no Pod is evicted
         return Opinion(state, attempted.state, decision)
 
-    def refused(self, state: State, refusal: Refusal, *, listed: bool = False) -> bool | None:
+    def confirms_refusal(self, state: State, refusal: Refusal, *, listed: bool = False) -> bool | None:
         """Whether ganger refuses it, or part of it, on what there was at the `refusal` of a scheduler.
 
         `state` is the present one. None if it was not there, or if that moment was pruned and has no advice.
@@ -182,34 +194,37 @@ class DryRunScheduler:
         sources = "" if state.observed is None else state.observed.source
         has_history = bool({"watch", "audit"} & set(sources.split()))
         if self.shared is not None and has_history:
-            entity = self._entity(state)
+            entity = self._entity_in(state)
             return (entity is not None and not state.queue.is_woken(entity) and self._refuses(state)) or None
         if self.shared is not None and refusal.at < self.shared.newest_node_us:
             return None
         if listed and has_history and self._refused_when_recorded(state, refusal):
             return True
         if listed or not has_history:
-            return self._refuses(self._before_later_nodes(state, refusal))
-        seen = self._seen(state, refusal)
+            return self._refuses(self._without_later_nodes(state, refusal))
+        seen = self._states_at_refusal(state, refusal)
         answer = next(map(self._refuses, seen), None)
         if answer is None and refusal.position < self.cluster.log.begins_after():
-            return self._advised_refusal(state)
-        return answer or any(self._is_tried(then) and self._refuses(then) for then in seen) or answer
+            return self._last_advice_refuses(state)
+        return answer or any(self._may_be_tried(then) and self._refuses(then) for then in seen) or answer
 
     def _refused_when_recorded(self, state: State, refusal: Refusal) -> bool:
         """Whether ganger refuses all its present members on a State near `refusal`.
 
         A recorder which catches up gives advice only at the end. Room can have become free by then.
         """
-        entity = self._entity(state)
+        entity = self._entity_in(state)
         if entity is None:
             return False
         complete = max((pod.arrival for pod in state.pending_of(entity)), default=0)
-        return any(then.position >= complete and self._refuses(then) for then in self._seen(state, refusal))
+        return any(
+            then.position >= complete and self._refuses(then)
+            for then in self._states_at_refusal(state, refusal)
+        )
 
-    def _advised_refusal(self, state: State) -> bool | None:
-        """Whether the last advice refuses it. A prune keeps that advice."""
-        entity = self._entity(state)
+    def _last_advice_refuses(self, state: State) -> bool | None:
+        """Whether the last advice refuses it. A prune preserves that advice."""
+        entity = self._entity_in(state)
         if entity is None or self.admitted or self.single:  # advice is not on such a changed State
             return None
         advice = last_advice(self.cluster, entity.name, until=state.position)
@@ -217,25 +232,25 @@ class DryRunScheduler:
             return None
         return advice.agreement == AGREES
 
-    def _is_tried(self, state: State) -> bool:
+    def _may_be_tried(self, state: State) -> bool:
         """Whether its scheduler may try it in `state`. kube-scheduler tries no gang that lacks members."""
-        entity, group = self._entity(state), self._group(state)
+        entity, group = self._entity_in(state), self._group_in(state)
         return entity is None or entity.gate is None or group is None or group.foreign
 
     def _refuses(self, state: State) -> bool | None:
-        opinion = self.on(state)
+        opinion = self.opinion_on(state)
         if opinion is not None:
             return not opinion.decision.binds_all
-        return None if self._entity(state) is None else True  # it lacks members
+        return None if self._entity_in(state) is None else True  # it lacks members
 
-    def _seen(self, state: State, refusal: Refusal) -> Iterator[State]:
+    def _states_at_refusal(self, state: State, refusal: Refusal) -> Iterator[State]:
         """The States that the scheduler may have seen, the likeliest first.
 
-        It writes what it says a moment after it has decided, and what it decides about others at the same
+        It writes its verdict a moment after it has decided, and what it decides about others at the same
         time can come later still. So other States within that second count, too. Its verdicts on the
         members of a large gang take several seconds, so the State at the first one counts as well.
         """
-        entity, cluster, log = self._entity(state), self.cluster, self.cluster.log
+        entity, cluster, log = self._entity_in(state), self.cluster, self.cluster.log
         changed = entity is None or state.queue.is_woken(entity)
         begins = log.begins_after()
         if not changed:
@@ -247,10 +262,10 @@ class DryRunScheduler:
         second = cluster.event(refusal.position).at // SECOND * SECOND
         yield cluster.state_at(max(log.position_at(second - 1), begins))
         yield cluster.state_at(min(log.position_at(second + SECOND - 1), state.position))
-        group = self._group(state)
+        group = self._group_in(state)
         subject = self.subject if group is None else group.subject
         for stored in log.history(
-            subject, after=begins, until=refusal.position, limit=_RECENT, newest_first=True
+            subject, after=begins, until=refusal.position, limit=_RECENT_EVENTS, newest_first=True
         ):
             if stored.at >= second and stored.type == PodAdded.__name__:
                 yield cluster.state_at(stored.position - 1)
@@ -258,24 +273,24 @@ class DryRunScheduler:
         if group is not None:
             yield cluster.state_at(first_verdict_of_attempt(cluster, subject, refusal.position))
 
-    def _before_later_nodes(self, state: State, refusal: Refusal) -> State:
-        """A list is one moment after the refusal: `state` without the nodes that came in between."""
+    def _without_later_nodes(self, state: State, refusal: Refusal) -> State:
+        """Return `state` without the nodes created after `refusal`: a list shows only a later moment."""
         later = [node for node in state.node_records.values() if node.created_us > refusal.at]
         gone = [NodeDeleted(key=node.key, uid=node.uid) for node in later]
         return Trial(self.cluster, state, 0, self.made).assume(gone).state
 
-    def _entity(self, state: State) -> Entity | None:
+    def _entity_in(self, state: State) -> Entity | None:
         record = record_of(state, *self.subject.split("/", 1))
         return entity_of(state, record) if isinstance(record, Pod | Group) else None
 
-    def _group(self, state: State) -> Group | None:
+    def _group_in(self, state: State) -> Group | None:
         """The group itself, or that of the Pod."""
         record = record_of(state, *self.subject.split("/", 1))
         return group_of(state, record) if isinstance(record, Pod | Group) else None
 
 
 def entity_of(state: State, record: Pod | Group) -> Entity | None:
-    """What waits for `record` in the queue; None if nothing does."""
+    """Return the entity with which `record` waits in the queue; None if it does not wait."""
     if isinstance(record, Group):
         return state.entity_of_group(record.kind, record.key)
     return None if record.node is not None or record.terminal else state.entity_of(record)
@@ -289,7 +304,7 @@ def group_of(state: State, record: Pod | Group) -> Group | None:
 
 
 class ReadAhead:
-    """It expects questions about the attempts of the queue, and about the gangs of other systems."""
+    """A cache that reads the events of queued attempts and of other systems' gangs in blocks."""
 
     def __init__(self, cluster: Cluster, state: State) -> None:
         self._cluster, self._state = cluster, state
@@ -298,8 +313,8 @@ class ReadAhead:
     def event(self, position: int) -> Event:
         """As `Cluster.event`."""
         if position not in self._events:
-            first = bisect_left(self._expected, position) // _AT_A_TIME * _AT_A_TIME
-            self._events |= self._cluster.events_at(self._expected[first : first + _AT_A_TIME])
+            first = bisect_left(self._expected, position) // _READ_AHEAD_SIZE * _READ_AHEAD_SIZE
+            self._events |= self._cluster.events_at(self._expected[first : first + _READ_AHEAD_SIZE])
         return self._events.get(position) or self._cluster.event(position)
 
     def manifest_at(self, position: int) -> Mapping[str, Any]:

@@ -40,13 +40,13 @@ from ganger.domain.workloads.kept.declaration import ReadKind
 from ganger.domain.workloads.other_kinds import is_job_kind
 from ganger.domain.workloads.read_kinds.keeping import picked
 from ganger.domain.workloads.registry import READ_KINDS
-from ganger.why.counterfactuals.search_context import as_asked
+from ganger.why.counterfactuals.search_context import as_user_manifest
 from ganger.worker.batch import Batch
 
 _DECLARED: Final = {kind.name: kind for kind in READ_KINDS}
 
 
-def make(batch: Batch, edit: Edit, *, at_once: bool = False) -> list[Edit]:
+def apply_edit(batch: Batch, edit: Edit, *, at_once: bool = False) -> list[Edit]:
     """Make an edit on `batch` like a request of a user. Raises a Refused if it is not admitted.
 
     Returns edits that do the same without a Rewrite. With `at_once`, what is deleted waits for no grace
@@ -58,31 +58,34 @@ def make(batch: Batch, edit: Edit, *, at_once: bool = False) -> list[Edit]:
         case Configure(document):
             batch.configure(document)
         case DeleteObject(kind, key) if at_once:
-            _stored(batch, kind, key)
+            _require_stored(batch, kind, key)
             batch.remove(kind_named(kind), key)
         case DeleteObject(kind, key):
             batch.delete(kind_named(kind), key)
         case ChangeObject(kind, key, rewrite):
-            return [_apply(batch, deepcopy(_stored(batch, kind, key)), rewrite)]
+            return [_rewrite_and_apply(batch, deepcopy(_require_stored(batch, kind, key)), rewrite)]
         case RecreateObjects(pods, others, rewrite):
             members = [("Pod", key) for key in pods]
-            made = [as_asked(_stored(batch, *each)) for each in others]
-            made += [as_asked(batch.with_scheduling_group(key, _stored(batch, "Pod", key))) for key in pods]
+            made = [as_user_manifest(_require_stored(batch, *each)) for each in others]
+            made += [
+                as_user_manifest(batch.with_scheduling_group(key, _require_stored(batch, "Pod", key)))
+                for key in pods
+            ]
             deletions = [DeleteObject(*each) for each in (*members, *reversed(others))]
             for deletion in deletions:
-                make(batch, deletion, at_once=at_once)
-            return [*deletions, *(_apply(batch, manifest, rewrite) for manifest in made)]
+                apply_edit(batch, deletion, at_once=at_once)
+            return [*deletions, *(_rewrite_and_apply(batch, manifest, rewrite) for manifest in made)]
     return [edit]
 
 
-def _stored(batch: Batch, kind: str, key: str) -> Manifest:
+def _require_stored(batch: Batch, kind: str, key: str) -> Manifest:
     stored = batch.get(kind, key)
     if stored is None:
         raise not_found(kind_named(kind), key.rpartition("/")[2])
     return dict(stored)
 
 
-def _apply(batch: Batch, manifest: Manifest, rewrite: Rewrite) -> PutObject:
+def _rewrite_and_apply(batch: Batch, manifest: Manifest, rewrite: Rewrite) -> PutObject:
     rewrite(manifest)
     batch.apply(manifest, namespace=None)
     return PutObject(manifest)
@@ -91,7 +94,7 @@ def _apply(batch: Batch, manifest: Manifest, rewrite: Rewrite) -> PutObject:
 # Edits of kinds that are only read, and what the controller of a job does after one.
 
 
-def declared_for(manifest: Mapping[str, Any], readers: Readers = READER_OF) -> ReadKind | None:
+def read_kind_for(manifest: Mapping[str, Any], readers: Readers = READER_OF) -> ReadKind | None:
     """The kind of `manifest`, if that is only read."""
     kind = qualified_kind(manifest)
     return readers[kind].declared if kind in readers else _DECLARED.get(kind)
@@ -100,7 +103,7 @@ def declared_for(manifest: Mapping[str, Any], readers: Readers = READER_OF) -> R
 def read_kind_of(edit: Edit, readers: Readers) -> ReadKind | None:
     """The kind of the object that `edit` changes, if that is only read."""
     if isinstance(edit, PutObject):
-        return declared_for(edit.manifest, readers)
+        return read_kind_for(edit.manifest, readers)
     if isinstance(edit, ChangeObject | DeleteObject):
         return readers[edit.kind].declared if is_job_kind(edit.kind) else _DECLARED.get(edit.kind)
     return None
@@ -113,52 +116,57 @@ def ref_of(kind: ReadKind, manifest: Mapping[str, Any]) -> Ref:
     return Ref(kind.kind.name, namespace, name)
 
 
-def read_edit(state: State, manifests_at: ManifestsAt, kind: ReadKind, edit: Edit, uid: str) -> list[Payload]:
+def read_kind_edit_events(
+    state: State, manifests_at: ManifestsAt, kind: ReadKind, edit: Edit, uid: str
+) -> list[Payload]:
     """The events of an edit of an object of `kind`. A new object gets `uid`. Raises NotFound, BadRequest."""
     assert isinstance(edit, PutObject | ChangeObject | DeleteObject)
     key = ref_of(kind, edit.manifest).key if isinstance(edit, PutObject) else edit.key
     ref = Ref.of(f"{kind.kind.name}/{key}")
     reader = readers_in(state)[kind.name] if is_job_kind(kind.name) else None
-    known = state.read_objects.get(kind.name, {}).get(key)
+    stored = state.read_objects.get(kind.name, {}).get(key)
     if isinstance(edit, PutObject):
-        manifest = _applied(
-            kind, ref, edit.manifest, {"metadata": {"uid": uid}} if known is None else known.manifest
+        manifest = _merge_applied(
+            kind, ref, edit.manifest, {"metadata": {"uid": uid}} if stored is None else stored.manifest
         )
-    elif known is None:
+    elif stored is None:
         raise not_found(kind.kind, ref.name)
     elif isinstance(edit, ChangeObject):
-        edit.rewrite(manifest := known.manifest)
+        edit.rewrite(manifest := stored.manifest)
     elif reader is None:
-        return [ObjectGone(key=key, kind=kind.name, uid=known.uid)]
+        return [ObjectGone(key=key, kind=kind.name, uid=stored.uid)]
     else:
-        return list(deletion_of(view_of(state, manifests_at, ref)))
+        return list(job_deletion_events(view_of(state, manifests_at, ref)))
     facts = None if reader is None else facts_in(reader, manifest)
     body = Raw(canonical_json(manifest if reader is None else with_summary(reader, manifest, facts)))
-    seen = ObjectObserved(key=key, kind=kind.name, object=body, uid=uid if known is None else known.uid)
-    if reader is None or facts is None or known is None:
+    seen = ObjectObserved(key=key, kind=kind.name, object=body, uid=uid if stored is None else stored.uid)
+    if reader is None or facts is None or stored is None:
         return [seen]
     job = view_of(state, manifests_at, ref)
     before = job.parts[0].facts if job.parts else None
     if reader.keeps_its_size and before is not None and facts.roles != before.roles:
-        return [seen, *deletion_of(job._replace(parts=job.parts[1:], groups=()))]  # it is submitted again
-    return [seen, *map(_gone, _outdated(job, reader, facts))]
+        # It is submitted again.
+        return [seen, *job_deletion_events(job._replace(parts=job.parts[1:], groups=()))]
+    return [seen, *map(_pod_deleted_event, _outdated_pods(job, reader, facts))]
 
 
-def _applied(kind: ReadKind, ref: Ref, wanted: Mapping[str, Any], known: Mapping[str, Any]) -> dict[str, Any]:
-    """The kept fields of `wanted`, with what the cluster has written into the `known` object."""
+def _merge_applied(
+    kind: ReadKind, ref: Ref, wanted: Mapping[str, Any], known: Mapping[str, Any]
+) -> dict[str, Any]:
+    """Return the trimmed fields of `wanted`, with what the cluster wrote into the `known` object."""
     metadata = {**known["metadata"], **wanted["metadata"], "name": ref.name, "namespace": ref.namespace}
     metadata["uid"] = known["metadata"].get("uid", "")
     try:
-        kept = picked(kind, {**wanted, "metadata": metadata, "status": known.get("status")})
+        trimmed = picked(kind, {**wanted, "metadata": metadata, "status": known.get("status")})
     except ValueError as error:
         raise BadRequest(f'{ref.kind} "{ref.name}" is invalid: {error}') from error
-    manifest: dict[str, Any] = json.decode(kept.body)
+    manifest: dict[str, Any] = json.decode(trimmed.body)
     return manifest
 
 
-def deletion_of(job: JobView) -> Iterator[Payload]:
+def job_deletion_events(job: JobView) -> Iterator[Payload]:
     """The events with which a job goes, and all that it owns."""
-    yield from map(_gone, job.pods)
+    yield from map(_pod_deleted_event, job.pods)
     for group in job.groups:
         deleted = PodGroupDeleted if group.kind == POD_GROUP else CompositePodGroupDeleted
         yield deleted(key=group.key, uid=group.uid)
@@ -167,7 +175,7 @@ def deletion_of(job: JobView) -> Iterator[Payload]:
             yield ObjectGone(key=part.ref.key, kind=part.declared.name, uid=part.uid)
 
 
-def _outdated(job: JobView, reader: JobReader, facts: JobFacts) -> list[Pod]:
+def _outdated_pods(job: JobView, reader: JobReader, facts: JobFacts) -> list[Pod]:
     """The Pods that a job loses if its object says `facts`. Those that it then lacks are planned anew."""
     before = job.parts[0].facts if job.parts else None
     if before is None:
@@ -178,10 +186,10 @@ def _outdated(job: JobView, reader: JobReader, facts: JobFacts) -> list[Pod]:
     if facts.roles == before.roles:
         return []
     size = sum(role.number for role in facts.roles)
-    if reader.rolls_out and not job.groups:  # the Pods that it keeps have their claims
+    if reader.rolls_out and not job.groups:  # the Pods that stay have their claims
         return [*job.bound, *sorted(job.pending, key=lambda pod: (len(pod.name), pod.name))][size:]
     return [*job.pending, *job.bound[size:]]
 
 
-def _gone(pod: Pod) -> PodDeleted:
+def _pod_deleted_event(pod: Pod) -> PodDeleted:
     return PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node)

@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 
 
 def number_of_claims(spec: Mapping[str, Any]) -> int:
-    """How many claims are made for each Pod with `spec`."""
+    """Count the claims that controllers create for each Pod with `spec`."""
     volumes = sum("ephemeral" in volume for volume in spec.get("volumes") or ())
     return volumes + sum(bool(entry.template) for entry in claim_entries(spec))
 
@@ -50,7 +50,7 @@ class PlannedClaims:
                 self._devices[entry.name] = (found.get("spec") or {}).get("spec") or {}
 
     def _plan_volume(self, state: State, objects: "Batch", name: str, spec: Mapping[str, Any]) -> None:
-        """Only the volume of a delayed claim follows its Pod. Any other can be in any zone."""
+        """Plan a WaitForFirstConsumer volume; leave out any other, since it can be in any zone."""
         if spec.get("storageClassName") is None:
             spec = {**spec, "storageClassName": default_class(objects) or ""}
         storage_class = state.volumes.classes.get(spec["storageClassName"])
@@ -61,7 +61,7 @@ class PlannedClaims:
         else:
             self._volumes[name] = spec
 
-    def with_pod(
+    def events_for_pod(
         self, metadata: Mapping[str, Any], spec: Mapping[str, Any], group: str | None
     ) -> Iterator[Payload]:
         """The events that add the claims of one Pod, and then the Pod."""
@@ -74,14 +74,16 @@ class PlannedClaims:
             (ResourceClaimAdded, RESOURCE_CLAIM, self._devices),
         ):
             for name, asked in specs.items():
-                claim = _manifest(kind, {**shared, "name": f"{pod}-{name}", "uid": f"{uid}-{name}"}, asked)
+                claim = _build_manifest(
+                    kind, {**shared, "name": f"{pod}-{name}", "uid": f"{uid}-{name}"}, asked
+                )
                 yield added(key=f"{key}-{name}", object=Raw(canonical_json(claim)))
         volumes = [each for each in spec.get("volumes") or () if each.get("name", "") not in self.left_out]
         made = [{"name": name, "resourceClaimName": f"{pod}-{name}"} for name in self._devices]
-        body = _manifest(POD, metadata, {**spec, "volumes": volumes})
+        body = _build_manifest(POD, metadata, {**spec, "volumes": volumes})
         body["status"] = {"resourceClaimStatuses": made}
         yield PodAdded(key=key, group=group, object=Raw(canonical_json(body)))
 
 
-def _manifest(kind: Kind, metadata: Mapping[str, Any], spec: Mapping[str, Any]) -> dict[str, Any]:
+def _build_manifest(kind: Kind, metadata: Mapping[str, Any], spec: Mapping[str, Any]) -> dict[str, Any]:
     return {"apiVersion": kind.api_version, "kind": kind.name, "metadata": metadata, "spec": spec}

@@ -1,4 +1,4 @@
-"""What has gone wrong under the policy `gpu` must not heal by itself while a remedy is tested.
+"""Stops the setbacks of the policy `gpu` from healing by themselves while a remedy is tested.
 
 On a copy, every kubelet stops every Pod and admits every Pod, and a pause is over in no time. A remedy would
 then seem to be enough although it relies on a stuck Pod ending, or on a node that refuses the job.
@@ -19,8 +19,8 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_kinds.events import events_about
 
-_PATIENCE_US: Final = 60 * SECOND
-"""How long after the grace period a kubelet may need."""
+_TERMINATION_SLACK_US: Final = 60 * SECOND
+"""The time that a kubelet may need after the grace period."""
 
 
 def prolong_setbacks(state: State, now: int, end: int) -> None:
@@ -73,15 +73,17 @@ def relies_on_healing(before: State, after: State, entity: Entity, happened: Ite
     )
 
 
-def is_overdue(state: State, pod: Pod, now: int) -> bool:
+def is_termination_overdue(state: State, pod: Pod, now: int) -> bool:
     """Whether ganger has given up on `pod`, or it is past its grace period by a minute."""
     if (deletion := pod.deletion) is None:
         return False
-    return now > deletion.at + deletion.grace * SECOND + _PATIENCE_US or is_given_up(state, pod)
+    return now > deletion.at + deletion.grace * SECOND + _TERMINATION_SLACK_US or is_declared_stuck(
+        state, pod
+    )
 
 
-def is_given_up(state: State, pod: Pod) -> bool:
-    """Whether the policy `gpu` has found `pod` stuck. Without its store, the Event PodStuck tells that."""
+def is_declared_stuck(state: State, pod: Pod) -> bool:
+    """Whether the policy `gpu` has found `pod` stuck. Without its store, the Event PodStuck reports that."""
     if pod.key in state.gpu.setbacks.stuck:
         return True
     if pod.deletion is None or not state.others_decide:

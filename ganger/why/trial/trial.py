@@ -35,17 +35,17 @@ from ganger.domain.state.objects import starting_or_ending_keys
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.why.counterfactuals.goal import Goal
+from ganger.why.counterfactuals.goal import StartGoal
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.counterfactuals.would_help import waiting_entity
-from ganger.why.trial.setbacks import is_overdue, prolong_setbacks
+from ganger.why.trial.setbacks import is_termination_overdue, prolong_setbacks
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
     from ganger.worker.batch import Batch
 
-LONGEST = 3_600 * SECOND
-"""How long a Trial runs at most: longer than any backoff."""
+MAX_TRIAL_US = 3_600 * SECOND
+"""Longer than any backoff."""
 _BUDGET: Final[ContextVar[SearchBudget | None]] = ContextVar("budget", default=None)
 
 
@@ -62,7 +62,7 @@ class Trial:
         self.cluster = cluster
         self.state = state
         self.now = max(now, state.at)
-        self.made = MadeManifests(made)
+        self.made = LazyManifests(made)
         self.payloads: list[Payload] = []
         self._logged: dict[int, Mapping[str, Any]] = {}
         self._owns_state = False
@@ -72,7 +72,7 @@ class Trial:
         """Another Trial that goes on from here."""
         self._owns_state = False
         other = copy(self)
-        other.made, other.payloads = MadeManifests(self.made), list(self.payloads)
+        other.made, other.payloads = LazyManifests(self.made), list(self.payloads)
         return other
 
     def manifests_at(self, positions: Iterable[int]) -> dict[int, Mapping[str, Any]]:
@@ -98,7 +98,7 @@ class Trial:
         other deletion takes time either.
         """
         from ganger.domain.workloads.jobs.registry import readers_in
-        from ganger.why.trial.editing import make, read_edit, read_kind_of
+        from ganger.why.trial.editing import apply_edit, read_kind_edit_events, read_kind_of
 
         plain: list[Edit] = []
         batch, gone = self.new_batch(), dict[Payload, None]()
@@ -108,10 +108,10 @@ class Trial:
                 self._append(gone)
                 batch, gone = self.new_batch(), {}
             if kind is None:
-                plain += make(batch, edit, at_once=at_once)
+                plain += apply_edit(batch, edit, at_once=at_once)
                 continue
             self._append(batch.payloads)
-            payloads = read_edit(self.state, self.manifests_at, kind, edit, self.new_uid())
+            payloads = read_kind_edit_events(self.state, self.manifests_at, kind, edit, self.new_uid())
             if isinstance(edit, DeleteObject):  # jobs go together, so that their owners are indexed only once
                 gone |= dict.fromkeys(payloads)
             else:
@@ -142,31 +142,31 @@ class Trial:
         anew.findings = b""
         return decide_for(self.state, anew, self.now)
 
-    def run(self, goal: Goal, budget: SearchBudget) -> tuple[str, ...] | None:
+    def run(self, goal: StartGoal, budget: SearchBudget) -> tuple[str, ...] | None:
         """Run in virtual time until `goal` is reached; return the evicted Pods, None if it never is.
 
-        No other waiting entity is tried, but it keeps the nodes that are nominated or reserved for it. No Pod
-        ends by itself, no stuck Pod ends, and no avoided node opens. Nodes and controllers act before the
+        No other waiting entity is tried, but it retains the nodes that are nominated or reserved for it. No
+        Pod ends by itself, no stuck Pod ends, and no avoided node opens. Nodes and controllers act before the
         scheduler, as in the worker. Raises CutOff.
         """
         with interrupted_by(budget):
-            return self._run(goal, budget)
+            return self._run_until_goal(goal, budget)
 
-    def _run(self, goal: Goal, budget: SearchBudget) -> tuple[str, ...] | None:
+    def _run_until_goal(self, goal: StartGoal, budget: SearchBudget) -> tuple[str, ...] | None:
         from ganger.worker.controllers.manager import ControllerManager
         from ganger.worker.cycle_worker import earliest
         from ganger.worker.kubelet import Kubelet
 
-        state, end = self._own_state(), self.now + LONGEST
+        state, end = self._writable_state(), self.now + MAX_TRIAL_US
         self._append(new_stuck_events(state, self.now))
         prolong_setbacks(state, self.now, end + 1)
         changing = [key for key in starting_or_ending_keys(state.pods.values()) if not self._is_stuck(key)]
         for key in changing:
-            _run_on(state, key)
+            _prolong_pod(state, key)
         kubelet, controllers = Kubelet(state, changing), ControllerManager(state)
         evicted: list[str] = []
         refused_at: tuple[int, int] | None = None  # a position and a time
-        while not goal.reached(state):
+        while not goal.is_reached(state):
             batch, due = self.new_batch(), kubelet.next_due(state)
             if due is not None and due <= self.now:
                 kubelet.run_due_transitions(state, batch, self.now)
@@ -188,17 +188,17 @@ class Trial:
                 if isinstance(each, PodEvicted):
                     evicted.append(each.pod)
                 elif isinstance(each, PodAdded | PodUpdated) and each.key in state.pods:
-                    _run_on(state, each.key)
+                    _prolong_pod(state, each.key)
             kubelet.plan_for_events(state, events)
             controllers.enqueue_for_events(state, events)
         return tuple(evicted)
 
     def _is_stuck(self, key: str) -> bool:
-        """A simulated kubelet stops every Pod in time, so there only the policy gives up on a Pod."""
+        """Return True if the Pod is stuck terminating. In a simulation only the policy decides that."""
         state = self.state
         if state.observed is None:
             return key in state.gpu.setbacks.stuck
-        return is_overdue(state, state.pods[key], self.now)
+        return is_termination_overdue(state, state.pods[key], self.now)
 
     def new_batch(self) -> "Batch":
         """An empty batch on `state` as it is now."""
@@ -210,7 +210,7 @@ class Trial:
         self._uids += 1
         return f"{self.state.position:08x}-0000-4000-9000-{self._uids:012x}"
 
-    def _own_state(self) -> State:
+    def _writable_state(self) -> State:
         if not self._owns_state:
             self.state.nodes.arrange()  # once for all its forks
             self.state, self._owns_state = self.state.fork(), True
@@ -219,7 +219,7 @@ class Trial:
     def _append(self, payloads: Iterable[Payload]) -> Sequence[Event]:
         events = [Event(at, self.now, each) for at, each in enumerate(payloads, self.state.position + 1)]
         if events:
-            fold(self._own_state(), events)
+            fold(self._writable_state(), events)
         for event in events:
             self.payloads.append(payload := event.payload)
             if isinstance(payload, Added | Updated | PodAdded | PodUpdated) and payload.object is not UNSET:
@@ -227,18 +227,18 @@ class Trial:
         return events
 
 
-def _run_on(state: State, key: str) -> None:
+def _prolong_pod(state: State, key: str) -> None:
     """Let a Pod outlast the Trial. For a hold it is still one that ends by itself."""
     if (pod := state.pods[key]).run_us is not None or pod.spec.deadline_s is not None:
         state.writable_pod(key).run_us = LATEST
 
 
-class MadeManifests(Mapping[int, Mapping[str, Any]]):
+class LazyManifests(Mapping[int, Mapping[str, Any]]):
     """Manifests by position. Few of them are ever read, so each is decoded only then."""
 
     def __init__(self, earlier: Mapping[int, Mapping[str, Any]] | None) -> None:
         self._all: dict[int, msgspec.Raw | Mapping[str, Any]] = {}
-        self._all.update(earlier._all if isinstance(earlier, MadeManifests) else earlier or {})
+        self._all.update(earlier._all if isinstance(earlier, LazyManifests) else earlier or {})
 
     def add(self, position: int, manifest: msgspec.Raw) -> None:
         self._all[position] = manifest
@@ -271,9 +271,9 @@ def interrupted_by(budget: SearchBudget) -> Iterator[None]:
         _BUDGET.reset(token)
 
 
-def _check() -> None:
+def _check_budget() -> None:
     if (budget := _BUDGET.get()) is not None:
         budget.check_stop()
 
 
-CHECKS.append(_check)
+CHECKS.append(_check_budget)

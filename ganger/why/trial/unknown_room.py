@@ -1,4 +1,4 @@
-"""The limits of what ganger knows about the capacity for a gang that another system keeps waiting."""
+"""The limits of what ganger knows about the capacity for a gang that another system gates."""
 
 from typing import Final
 
@@ -16,29 +16,33 @@ from ganger.domain.state.state import State
 from ganger.why.trial.dry_run_scheduler import Opinion
 from ganger.worker.cluster import Cluster
 
-_OF_ROLES: Final = "node-role.kubernetes.io/"
+_ROLE_TAINT_PREFIX: Final = "node-role.kubernetes.io/"
 
 
-def why_unknown(cluster: Cluster, state: State, group: Group, opinion: Opinion | None) -> str:
-    """Why ganger cannot tell whether there is room for `group`; empty if it can.
+def unknown_room_reason(cluster: Cluster, state: State, group: Group, opinion: Opinion | None) -> str:
+    """Return why ganger cannot tell whether there is room for `group`; empty if it can.
 
     `opinion` is that on `state` with the group admitted.
     """
     if opinion is not None and not opinion.refuses:
-        return _unjudged_claims(cluster, state, group, opinion)
+        return _unjudged_claims_reason(cluster, state, group, opinion)
     if (unread := unread_nodes(cluster, state)) is not None:
         return unread.text
     if opinion is None:
-        from ganger.why.trial.admitted_gangs import why_not_planned
+        from ganger.why.trial.admitted_gangs import unplannable_group_reason
 
-        return "" if shortage_in_all(cluster, state, group) else why_not_planned(cluster, state, group)
+        return (
+            ""
+            if describe_total_shortage(cluster, state, group)
+            else unplannable_group_reason(cluster, state, group)
+        )
     if _fits_without_taints(opinion):
         return "it fits only with tainted nodes, and it is not known which tolerations its Pods get"
     return ""
 
 
-def shortage_in_all(cluster: Cluster, state: State, group: Group) -> str:
-    """What all nodes together lack for a gang that only says the sum of its requests; empty if nothing.
+def describe_total_shortage(cluster: Cluster, state: State, group: Group) -> str:
+    """Describe what all nodes together lack for a gang that has only a sum of requests, or "".
 
     The sum includes Pods that already run. Devices of a DeviceClass are not among the resources of a node.
     """
@@ -57,12 +61,12 @@ def shortage_in_all(cluster: Cluster, state: State, group: Group) -> str:
     return ""
 
 
-def _unjudged_claims(cluster: Cluster, state: State, group: Group, opinion: Opinion) -> str:
-    """Why the room that `opinion` has found proves nothing; empty if all volumes and devices were judged."""
-    from ganger.why.trial.admitted_gangs import volumes_left_out
+def _unjudged_claims_reason(cluster: Cluster, state: State, group: Group, opinion: Opinion) -> str:
+    """Return why the room in `opinion` proves nothing; empty if all volumes and devices were judged."""
+    from ganger.why.trial.admitted_gangs import unjudged_volume_clauses
 
-    fits = f"{opinion.room} by the rules that ganger models"
-    if volume := next(volumes_left_out(cluster, state, group), None):
+    fits = f"{opinion.room_text} by the rules that ganger models"
+    if volume := next(unjudged_volume_clauses(cluster, state, group), None):
         return f"{fits}, but {volume}"
     pods = [opinion.before.pods[place.pod] for place in opinion.decision.bindings]
     unread = unread_kinds(opinion.before, pods)
@@ -70,14 +74,21 @@ def _unjudged_claims(cluster: Cluster, state: State, group: Group, opinion: Opin
 
 
 def _fits_without_taints(opinion: Opinion) -> bool:
-    """A PodGroup of Volcano has no tolerations. Kueue adds those of a ResourceFlavor when it admits."""
+    """Return True if the gang would fit with the taints tolerated that its Pods may tolerate.
+
+    A PodGroup of Volcano has no tolerations. Kueue adds those of a ResourceFlavor when it admits.
+    """
     nodes = opinion.before.nodes
     tainted = [facts for facts in map(nodes.facts, nodes.names()) if facts.taints]
     if not tainted:
         return False
     state = copy_state(opinion.before)
     for facts in tainted:
-        stay = (each for each in facts.taints if each.key.startswith(_OF_ROLES) or not may_be_tolerated(each))
+        stay = (
+            each
+            for each in facts.taints
+            if each.key.startswith(_ROLE_TAINT_PREFIX) or not may_be_tolerated(each)
+        )
         state.nodes.put(replace(facts, taints=tuple(stay)))
     attempt = opinion.decision.attempt
     return decide_for(state, state.queue.entities[attempt.entity], attempt.at).attempt.outcome == "scheduled"

@@ -30,16 +30,16 @@ from ganger.history.lookup.jobs import all_jobs
 from ganger.store.log import EventLog
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.outlook import outlook_of
-from ganger.why.checks.started import has_started, plainly_runs
-from ganger.why.waiting.many_jobs import ManyJobs, demand_of, waits_since
+from ganger.why.checks.started import has_started, is_obviously_running
+from ganger.why.waiting.many_jobs import ManyJobs, gpu_demand_of, wait_start_of
 from ganger.worker.cluster import Cluster
 
-AGAIN_AFTER_US: Final = 60 * SECOND
+RECHECK_INTERVAL_US: Final = 60 * SECOND
 
-_OF_ONE_JOB: Final = frozenset(
+_JOB_SCOPED_KINDS: Final = frozenset(
     (*SCHEDULED_KINDS, POD_STATUS.name, KUBE_EVENT.name, *(kind.partition(".")[0] for kind in READER_OF))
 )
-_MOST_EVENTS: Final = 50_000
+_MAX_EVENTS: Final = 50_000
 """To read more takes longer than to check all jobs."""
 
 
@@ -73,7 +73,7 @@ class _ChangesSince:
     names: defaultdict[str, set[str]] = field(default_factory=lambda: defaultdict(set))
     shared: set[str] = field(default_factory=set)
 
-    def concern(self, namespace: str) -> bool:
+    def affect_namespace(self, namespace: str) -> bool:
         """Whether any job of `namespace` may have another cause now."""
         return self.everything or not self.shared.isdisjoint(("", namespace))
 
@@ -86,35 +86,44 @@ class KnownJobs(NamedTuple):
 
 
 class JobsByCause:
-    """Follows the jobs of `cluster`. One thread at a time may call `current`, and any thread `known`."""
+    """Follows the jobs of `cluster`.
+
+    One thread at a time may call `refresh_jobs`, and any thread `cached_jobs`.
+    """
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
         self._position = 0
         self._checked: dict[str, dict[Ref, _CheckedJob]] = {}
-        """The jobs that do not plainly run, by namespace. For `known`, no key changes in place."""
+        """The jobs that do not plainly run, by namespace. For `cached_jobs`, no key changes in place."""
 
-    def current(self, between_jobs: Callable[[], None] = lambda: None) -> list[JobWithCause]:
+    def refresh_jobs(self, between_jobs: Callable[[], None] = lambda: None) -> list[JobWithCause]:
         """The jobs that have not started in the present State of the cluster. Raises StoreError, Expired."""
         cluster = self._cluster
         now = cluster.clock.now()
-        due = {place for place, jobs in self._checked.items() if any(_is_due(j, now) for j in jobs.values())}
+        due = {
+            place
+            for place, jobs in self._checked.items()
+            if any(_needs_recheck(j, now) for j in jobs.values())
+        }
         with cluster.lock:
             now = cluster.clock.now()
             is_same = cluster.state.position == self._position and not due
             state = None if is_same else cluster.state.fork(share_pods=False)
         if state is not None:
-            self._move_to(state, now, due, between_jobs)
-        return self.known().jobs
+            self._recheck_jobs(state, now, due, between_jobs)
+        return self.cached_jobs().jobs
 
-    def known(self) -> KnownJobs:
-        """The last cause of each job, also while `current` is at work."""
+    def cached_jobs(self) -> KnownJobs:
+        """The last cause of each job, also while `refresh_jobs` is at work."""
         every = [job for jobs in self._checked.values() for job in jobs.values()]
         return KnownJobs([job.cause for job in every if job.cause], sum(job.at is None for job in every))
 
-    def _move_to(self, state: State, now: int, due: set[str], between_jobs: Callable[[], None]) -> None:
+    def _recheck_jobs(self, state: State, now: int, due: set[str], between_jobs: Callable[[], None]) -> None:
         changes = _changes_in(self._cluster.log, self._position, state.position)
-        places = {*due, *changes.names, *changes.shared, *filter(changes.concern, self._checked)} - {""}
+        places = {*due, *changes.names, *changes.shared, *filter(changes.affect_namespace, self._checked)} - {
+            ""
+        }
         if changes.everything:
             places.update(namespaces_in(state))
         # 1. Find the jobs, and those of them that need a check.
@@ -125,21 +134,21 @@ class JobsByCause:
             jobs = checked[place] = {}
             for case in map(many.case_of, all_jobs(self._cluster, state, place)):
                 between_jobs()
-                if not plainly_runs(case):
-                    job = jobs[case.ref] = _same_job(case, earlier.get(case.ref))
-                    if _is_due(job, now) or _has_changed(case, job, changes):
+                if not is_obviously_running(case):
+                    job = jobs[case.ref] = _carry_over_check(case, earlier.get(case.ref))
+                    if _needs_recheck(job, now) or _has_changed(case, job, changes):
                         outdated.append(case)
         self._checked = {place: jobs for place, jobs in checked.items() if jobs}
-        # 2. Check them. A Case is dropped at once, since it keeps its analysis.
+        # 2. Check them. A Case is dropped at once, since it caches its analysis.
         while outdated:
             between_jobs()
             jobs = checked[(case := outdated.popleft()).ref.namespace]
-            cause = _cause_of(many, case, jobs[case.ref].cause)
-            jobs[case.ref] = _CheckedJob(now, _uid_of(case), _names_in(case), cause)
+            cause = _check_job(many, case, jobs[case.ref].cause)
+            jobs[case.ref] = _CheckedJob(now, _uid_of(case), _object_names_in(case), cause)
         self._position = state.position
 
 
-def _same_job(case: Case, earlier: _CheckedJob | None) -> _CheckedJob:
+def _carry_over_check(case: Case, earlier: _CheckedJob | None) -> _CheckedJob:
     """`earlier`, unless that is another job with the same name."""
     uid = _uid_of(case)
     return (
@@ -148,12 +157,16 @@ def _same_job(case: Case, earlier: _CheckedJob | None) -> _CheckedJob:
 
 
 def _has_changed(case: Case, job: _CheckedJob, changes: _ChangesSince) -> bool:
-    place, names = case.ref.namespace, _names_in(case)
-    return job.names != names or not names.isdisjoint(changes.names.get(place, ())) or changes.concern(place)
+    place, names = case.ref.namespace, _object_names_in(case)
+    return (
+        job.names != names
+        or not names.isdisjoint(changes.names.get(place, ()))
+        or changes.affect_namespace(place)
+    )
 
 
-def _is_due(job: _CheckedJob, now: int) -> bool:
-    return job.at is None or (job.cause is not None and now - job.at >= AGAIN_AFTER_US)
+def _needs_recheck(job: _CheckedJob, now: int) -> bool:
+    return job.at is None or (job.cause is not None and now - job.at >= RECHECK_INTERVAL_US)
 
 
 def _uid_of(case: Case) -> str:
@@ -161,26 +174,31 @@ def _uid_of(case: Case) -> str:
     return (job.parts or job.groups or job.pods)[0].uid
 
 
-def _names_in(case: Case) -> frozenset[str]:
+def _object_names_in(case: Case) -> frozenset[str]:
     job = case.job
     leaves = (leaf for root in job.groups for leaf in case.state.leaves_of(root.kind, root.key))
     keys = (*(part.ref.key for part in job.parts), *(each.key for each in (*job.pods, *job.groups)), *leaves)
     return frozenset(key.partition("/")[2] for key in keys)
 
 
-def _cause_of(many: ManyJobs, case: Case, before: JobWithCause | None) -> JobWithCause | None:
-    """A wait goes on while Pods and Events are replaced. At the latest, it began when it was first seen."""
-    case, findings = many.checked(case)
+def _check_job(many: ManyJobs, case: Case, before: JobWithCause | None) -> JobWithCause | None:
+    """Return the job with its cause; None if it has started.
+
+    A wait goes on while Pods and Events are replaced. At the latest, it began when it was first seen.
+    """
+    case, findings = many.run_checks(case)
     if has_started(case, findings):
         return None
-    since = waits_since(case, findings[0]) or case.now
+    since = wait_start_of(case, findings[0]) or case.now
     if before is not None:
         since = min(since, before.since)
-    return JobWithCause(case.ref, findings[0].code, outlook_of(case, findings), demand_of(case).gpus, since)
+    return JobWithCause(
+        case.ref, findings[0].code, outlook_of(case, findings), gpu_demand_of(case).gpus, since
+    )
 
 
 def _changes_in(log: EventLog, after: int, until: int) -> _ChangesSince:
-    if after <= log.begins_after() or not 0 <= until - after <= _MOST_EVENTS:
+    if after <= log.begins_after() or not 0 <= until - after <= _MAX_EVENTS:
         return _ChangesSince(everything=True)
     changes = _ChangesSince()
     for stored in log.read(after, until):
@@ -188,7 +206,7 @@ def _changes_in(log: EventLog, after: int, until: int) -> _ChangesSince:
         refs = [] if isinstance(payload, Advised) else list(map(Ref.of, subjects_of_event(payload)))
         for ref in [each for each in refs if each.namespace] or refs:  # a Pod does not change its node
             changes.everything |= ref.kind == CLUSTER
-            if ref.kind in _OF_ONE_JOB:
+            if ref.kind in _JOB_SCOPED_KINDS:
                 changes.names[ref.namespace].add(ref.name)
             else:
                 changes.shared.add(ref.namespace)

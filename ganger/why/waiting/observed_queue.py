@@ -33,22 +33,22 @@ from ganger.history.gaps import not_watched_at
 from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
 from ganger.why.explaining.members_that_differ import cause_of_difference
-from ganger.why.trial.admitted_gangs import planned_pods
+from ganger.why.trial.admitted_gangs import planned_size_and_priority
 from ganger.worker.cluster import Cluster
 
 _LANES = (BINDING, *Lane)
 
 
-class HeldGang(NamedTuple):
-    """A `group` without Pods that `system` does not let go on. `said` is why, as far as it is known."""
+class GatedGang(NamedTuple):
+    """A `group` without Pods that `system` gates. `said` is the reason that it reports."""
 
     group: Group
     system: Adapter
     said: VerdictObserved
 
 
-def held_gangs(cluster: Cluster, state: State) -> Iterator[HeldGang]:
-    """The gangs in `state` that have no Pods because their system holds them, by name."""
+def gated_gangs(cluster: Cluster, state: State) -> Iterator[GatedGang]:
+    """Yield the gangs in `state` that have no Pods because their system gates them, by name."""
     if state.observed is None:
         return
     with_pods = {pod.group for pod in state.pods.values()}
@@ -62,30 +62,30 @@ def held_gangs(cluster: Cluster, state: State) -> Iterator[HeldGang]:
         if system is None or admission is None or admission.status != "False":
             continue
         refusal = refusal_of(cluster, state, group)
-        yield HeldGang(group, system, admission if refusal is None else refusal.words)
+        yield GatedGang(group, system, admission if refusal is None else refusal.words)
 
 
 def observed_queue(cluster: Cluster, state: State, now: int) -> QueueListing:
-    """The queue of `state` at `now` (microseconds). Held gangs are the last of the gated ones."""
+    """Return the queue of `state` at `now` (microseconds). Gangs without Pods end the gated lane."""
     listing = replace(list_queue(state, now), not_watched=not_watched_at(cluster.log, now) or UNSET)
     rows = list(listing.waiters)
     if not cluster.log.is_fork():
-        rows = [_as_observed(state, row) for row in rows]
-    rows = [_as_agreed(state, row) for row in rows]
-    rows += (_row(cluster, state, gang, now) for gang in held_gangs(cluster, state))
+        rows = [_with_observed_lane(state, row) for row in rows]
+    rows = [_with_mismatch_reason(state, row) for row in rows]
+    rows += (_gated_gang_row(cluster, state, gang, now) for gang in gated_gangs(cluster, state))
     places = {lane: count(1) for lane in _LANES}
     order = order_at(state, now)
 
-    def turn(row: QueuedEntity) -> tuple[int, tuple[Any, ...]]:
+    def sort_key(row: QueuedEntity) -> tuple[int, tuple[Any, ...]]:
         """Only the unschedulable rows can come from several lanes."""
         within = order(state.queue.entities[row.entity]) if row.lane == Lane.UNSCHEDULABLE else ()
         return _LANES.index(row.lane), within
 
-    rows.sort(key=turn)
+    rows.sort(key=sort_key)
     return replace(listing, waiters=tuple(replace(row, place=next(places[row.lane])) for row in rows))
 
 
-def _as_observed(state: State, waiter: QueuedEntity) -> QueuedEntity:
+def _with_observed_lane(state: State, waiter: QueuedEntity) -> QueuedEntity:
     """`waiter` in the queue state that the objects of the cluster show."""
     entity = state.queue.entities[waiter.entity]
     if entity.gate is not None:
@@ -101,8 +101,8 @@ def _as_observed(state: State, waiter: QueuedEntity) -> QueuedEntity:
     return waiter
 
 
-def _as_agreed(state: State, waiter: QueuedEntity) -> QueuedEntity:
-    """`waiter`, which no node helps if its own Pods and groups differ where they must not."""
+def _with_mismatch_reason(state: State, waiter: QueuedEntity) -> QueuedEntity:
+    """Replace `waits_for` if the waiter's own Pods and groups differ, since no node helps then."""
     if waiter.lane != Lane.UNSCHEDULABLE:
         return waiter
     entity = state.queue.entities[waiter.entity]
@@ -114,8 +114,8 @@ def _as_agreed(state: State, waiter: QueuedEntity) -> QueuedEntity:
     )
 
 
-def _row(cluster: Cluster, state: State, gang: HeldGang, now: int) -> QueuedEntity:
-    pods, priority = planned_pods(cluster, state, gang.group)
+def _gated_gang_row(cluster: Cluster, state: State, gang: GatedGang, now: int) -> QueuedEntity:
+    pods, priority = planned_size_and_priority(cluster, state, gang.group)
     return QueuedEntity(
         entity=gang.group.subject,
         lane=Lane.GATED,
@@ -125,12 +125,12 @@ def _row(cluster: Cluster, state: State, gang: HeldGang, now: int) -> QueuedEnti
         attempts=gang.said.attempts,
         since=rfc3339_micro(gang.group.created_us),
         due=None,
-        waits_for=_waits_for(Case(cluster, state, now, Ref.of(gang.group.subject), 0), gang),
+        waits_for=_describe_gang_wait(Case(cluster, state, now, Ref.of(gang.group.subject), 0), gang),
     )
 
 
-def _waits_for(case: Case, gang: HeldGang) -> str:
-    """What has to happen first: `when Kueue admits it: quota for cpu is in use, 2 more needed`.
+def _describe_gang_wait(case: Case, gang: GatedGang) -> str:
+    """Describe what must happen first: `when Kueue admits it: quota for cpu is in use, 2 more needed`.
 
     Where ganger knows no remedy, the message of the queue says more than its finding.
     """

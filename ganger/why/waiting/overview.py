@@ -27,13 +27,13 @@ from ganger.history.times.moments import Moment
 from ganger.why.answer.outlook import with_outlook
 from ganger.why.case.case import Case
 from ganger.why.checks.outlook import outlook_of
-from ganger.why.checks.started import counts_of, has_started, plainly_runs
-from ganger.why.waiting.many_jobs import ManyJobs, demand_of, waits_since
+from ganger.why.checks.started import has_started, is_obviously_running, job_pod_counts
+from ganger.why.waiting.many_jobs import ManyJobs, gpu_demand_of, wait_start_of
 from ganger.why.waiting.overview_items import UnstartedJob, UnstartedJobs
 from ganger.worker.cluster import Cluster
 
 
-class CheckingTime:
+class CheckTimeLimit:
     """Allows checks for `seconds` from the first one on, or with None for ever. It counts those `refused`."""
 
     def __init__(self, seconds: float | None) -> None:
@@ -71,7 +71,7 @@ def overview_at(
         state, now = cluster.state_at(moment.position), moment.now
     recorded = recorded_namespaces(state)
     has_pods = has_read_pods(cluster, state) and (recorded is None or namespace in (None, *recorded))
-    limit = CheckingTime(within_s)
+    limit = CheckTimeLimit(within_s)
     items = tuple(unstarted_jobs(cluster, state, now, namespace, sees, on_started, limit))
     return UnstartedJobs(
         at=LogMoment(position=state.position, time=rfc3339_micro(now)),
@@ -79,14 +79,14 @@ def overview_at(
         items=items,
         unchecked=limit.refused,
         lacks=(
-            *([_not_checked(limit.refused)] if limit.refused else ()),
-            *_lacks(state, namespace, recorded),
+            *([_unchecked_jobs_note(limit.refused)] if limit.refused else ()),
+            *_incompleteness_notes(state, namespace, recorded),
             *(() if has_pods else (f"{NO_PODS}. So a job that is not listed may wait, too",)),
         ),
         has_read_pods=has_pods,
         is_restricted=is_forbidden(state, POD),
         not_watched=(state.observed is not None and not_watched_at(cluster.log, now)) or UNSET,
-        not_looked_at=_not_looked_at(state, namespace, recorded) if state.observed and has_pods else "",
+        not_looked_at=_unread_kinds_note(state, namespace, recorded) if state.observed and has_pods else "",
     )
 
 
@@ -97,7 +97,7 @@ def unstarted_jobs(
     namespace: str | None,
     sees: Callable[[str], bool] = sees_all,
     on_started: Callable[[Case], None] = lambda _: None,
-    limit: CheckingTime | None = None,
+    limit: CheckTimeLimit | None = None,
 ) -> list[UnstartedJob]:
     """The jobs of `namespace`, or of all, that one `sees` and that are not known to have started.
 
@@ -106,42 +106,45 @@ def unstarted_jobs(
     """
     many, open_cases = ManyJobs(cluster, state, now), list[tuple[int, Case]]()
     for place, ref in enumerate(ref for ref in all_jobs(cluster, state, namespace) if sees(ref.subject)):
-        if plainly_runs(case := many.case_of(ref)):
+        if is_obviously_running(case := many.case_of(ref)):
             on_started(case)
         else:
             open_cases.append((place, case))
     open_cases.sort(key=lambda each: (_created_us(each[1]), each[0]), reverse=True)
-    found = {}
-    while open_cases:  # the oldest first. A Case is dropped at once, since it keeps its analysis.
+    unstarted = {}
+    while open_cases:  # the oldest first. A Case is dropped at once, since it caches its analysis.
         place, case = open_cases.pop()
         if limit is not None and not limit.allows_another():
             continue
-        if has_started(*(checked := many.checked(case))):
+        if has_started(*(checked := many.run_checks(case))):
             on_started(case)
         else:
-            found[place] = _judged(*checked, sees)
-    sizes = Counter(each.code for each in found.values())
-    return [found[at] for at in sorted(found, key=lambda at: (-sizes[found[at].code], found[at].code, at))]
+            unstarted[place] = _build_unstarted_job(*checked, sees)
+    sizes = Counter(each.code for each in unstarted.values())
+    return [
+        unstarted[at]
+        for at in sorted(unstarted, key=lambda at: (-sizes[unstarted[at].code], unstarted[at].code, at))
+    ]
 
 
 def _created_us(case: Case) -> int:
     return 0 if case.record is None else case.record.created_us
 
 
-def _judged(case: Case, findings: list[Finding], sees: Callable[[str], bool]) -> UnstartedJob:
+def _build_unstarted_job(case: Case, findings: list[Finding], sees: Callable[[str], bool]) -> UnstartedJob:
     audience = Audience(case.ref.namespace, sees)
     if case.record is not None:
         about, uid = Ref.of(case.record.subject), case.record.uid
     else:
         about, uid = case.ref, case.job.parts[0].uid
-    since, demand = waits_since(case, findings[0]), demand_of(case)
+    since, demand = wait_start_of(case, findings[0]), gpu_demand_of(case)
     findings = with_outlook(case, findings)
     return UnstartedJob(
         gpus=rounded_up(demand.gpus),
         exact_gpus=as_number(demand.gpus),
         unknown_shares=demand.unknown or UNSET,
         waiting_since=rfc3339_micro(since) if since else None,
-        job=counts_of(case),
+        job=job_pod_counts(case),
         started=has_started(case, findings),
         findings=tuple(shown_finding(each, audience) for each in findings),
         outlook=outlook_of(case, findings),
@@ -149,18 +152,18 @@ def _judged(case: Case, findings: list[Finding], sees: Callable[[str], bool]) ->
     )
 
 
-def _not_checked(jobs: int) -> str:
+def _unchecked_jobs_note(jobs: int) -> str:
     verbs = number_of(jobs, "was not checked in time, and is", "were not checked in time, and are")
     return f"{so_many(jobs, 'job')} that may wait {verbs} not listed; `ganger why -A` checks all jobs"
 
 
-def _lacks(state: State, namespace: str | None, recorded: set[str] | None) -> Iterator[str]:
+def _incompleteness_notes(state: State, namespace: str | None, recorded: set[str] | None) -> Iterator[str]:
     if recorded is not None and namespace not in recorded:
         unknown = "could not be read" if is_forbidden(state, POD) else "are not recorded"
         yield f"the jobs of namespaces that {unknown} are not listed"
-    elif namespace is not None and _is_unknown(state, namespace):
+    elif namespace is not None and _is_unknown_namespace(state, namespace):
         yield f'there is no namespace "{namespace}" among those that were read'
-    read = _kinds_read(state, namespace, recorded)
+    read = _job_kinds_read(state, namespace, recorded)
     if state.observed is not None and not read:
         yield "no Job or other kind of job was read, so one that has no Pods is not listed"
     elif refused := [
@@ -172,22 +175,22 @@ def _lacks(state: State, namespace: str | None, recorded: set[str] | None) -> It
         yield f"{', '.join(refused)} could not be read, so one that has no Pods is not listed"
 
 
-def _is_unknown(state: State, namespace: str) -> bool:
+def _is_unknown_namespace(state: State, namespace: str) -> bool:
     """Whether Namespaces of a real cluster were read, and neither they nor any job show this one."""
     known = state.other_objects.get(NAMESPACE.name, {})
     is_absent = bool(known) and namespace not in known and namespace not in namespaces_in(state)
     return state.observed is not None and is_absent
 
 
-def _not_looked_at(state: State, namespace: str | None, recorded: set[str] | None) -> str:
-    kinds = ", ".join(dict.fromkeys(["Pods", *map(plural, _kinds_read(state, namespace, recorded))]))
+def _unread_kinds_note(state: State, namespace: str | None, recorded: set[str] | None) -> str:
+    kinds = ", ".join(dict.fromkeys(["Pods", *map(plural, _job_kinds_read(state, namespace, recorded))]))
     return (
         f"ganger looked at {kinds}. It did not look at jobs of other kinds that have no Pod: "
         "ask `ganger why KIND/NAME`."
     )
 
 
-def _kinds_read(state: State, namespace: str | None, recorded: set[str] | None) -> list[str]:
+def _job_kinds_read(state: State, namespace: str | None, recorded: set[str] | None) -> list[str]:
     """The kinds of job of which all objects are known. Of a kind without a reader, some may be skipped."""
     asked = recorded if recorded and namespace is None else {namespace or ""}
     readers, listed = readers_in(state), {name for name, _ in state.listed}

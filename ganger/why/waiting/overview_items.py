@@ -66,25 +66,25 @@ class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """How many jobs may wait, but were not checked in time. They are not in `items`, and `lacks` says so."""
 
     @property
-    def is_whole(self) -> bool:
+    def is_complete(self) -> bool:
         return self.has_read_pods and not self.lacks and not self.not_watched
 
     @property
-    def if_empty(self) -> str:
-        """What the terminal and the page say if there are no `items`."""
+    def empty_message(self) -> str:
+        """Return the text that the terminal and the page show if there are no `items`."""
         where = "" if self.namespace is None else f" in namespace {self.namespace}"
         if not self.has_read_pods:
             return f"Cannot tell whether a job{where} waits: no Pod was read."
-        return f"No job{where} {'waits to start' if self.is_whole else 'is known to wait'}."
+        return f"No job{where} {'waits to start' if self.is_complete else 'is known to wait'}."
 
     @property
-    def guessed(self) -> str:
+    def guessed_shares_note(self) -> str:
         """A sentence about the `unknown_shares` of all jobs; empty without any."""
         return guessed_shares(name for each in self.items for name in each.unknown_shares or ())
 
     @property
     def verb(self) -> str:
-        """What stands between the number of `items` and `started`."""
+        """Return the words between the number of `items` and `started`, such as `have not`."""
         if all(each.started is None for each in self.items):
             return "may not have"
         return number_of(len(self.items), "has not", "have not")

@@ -9,11 +9,11 @@ from ganger.domain.describing.queue_listing import QueuedEntity, QueueListing, l
 from ganger.domain.state.state import State
 from ganger.worker.cluster import Cluster
 
-MOST_ENTITIES: Final = 100
-"""Entities that a wide listing tells this of, the first ones: it takes milliseconds for each."""
+MAX_WIDE_ENTITIES: Final = 100
+"""A wide listing shows contention for the first entities only: each takes milliseconds."""
 
 
-def queue_of(cluster: Cluster, state: State, now: int, *, wide: bool = False) -> QueueListing:
+def queue_listing_of(cluster: Cluster, state: State, now: int, *, wide: bool = False) -> QueueListing:
     """The queue of `state` at `now` (microseconds). If it is `wide`, also who has what each entity lacks."""
     if not state.others_decide:
         listing = list_queue(state, now)
@@ -28,11 +28,11 @@ def queue_of(cluster: Cluster, state: State, now: int, *, wide: bool = False) ->
 
 def with_contention(state: State, listing: QueueListing) -> QueueListing:
     """`listing` with `held_by` and `overtaken_by`, from the Pods that exist in `state`."""
-    first, rest = listing.waiters[:MOST_ENTITIES], listing.waiters[MOST_ENTITIES:]
-    return replace(listing, waiters=(*(_with_contention(state, each) for each in first), *rest))
+    first, rest = listing.waiters[:MAX_WIDE_ENTITIES], listing.waiters[MAX_WIDE_ENTITIES:]
+    return replace(listing, waiters=(*(_waiter_with_contention(state, each) for each in first), *rest))
 
 
-def _with_contention(state: State, waiter: QueuedEntity) -> QueuedEntity:
+def _waiter_with_contention(state: State, waiter: QueuedEntity) -> QueuedEntity:
     entity = state.queue.entities.get(waiter.entity)
     contention = None if entity is None else contention_of(state, entity)
     if contention is None:

@@ -110,7 +110,7 @@ def test_without_the_store_the_figures_stay_and_show_their_age(recorded, monkeyp
 
     before = recorded.client.get("/metrics")
     assert _values(before, "checked_timestamp_seconds") == {(): recorded.clock.now() / SECOND}
-    monkeypatch.setattr(JobsByCause, "current", gone)
+    monkeypatch.setattr(JobsByCause, "refresh_jobs", gone)
     recorded.clock.advance_to(recorded.clock.now() + 900 * SECOND)
     after = recorded.client.get("/metrics")
     for name in ("jobs", "checked_timestamp_seconds"):
@@ -120,7 +120,7 @@ def test_without_the_store_the_figures_stay_and_show_their_age(recorded, monkeyp
 
 def test_a_scrape_does_not_wait_for_a_slow_check_or_start_another_too_soon(recorded, monkeypatch):
     jobs, checks = JobMetrics([recorded.served.cluster]), []
-    monkeypatch.setattr(JobsByCause, "current", lambda *_: checks.append(go.wait()) or [])
+    monkeypatch.setattr(JobsByCause, "refresh_jobs", lambda *_: checks.append(go.wait()) or [])
     client, go = TestClient(metrics_app("default", RecorderProgress(), jobs=jobs)), Event()
     jobs.patience_s, jobs.pause = 0, 1e9
     assert not any(_values(client.get("/metrics"), "checked_timestamp_seconds").values())
@@ -132,7 +132,7 @@ def test_a_scrape_does_not_wait_for_a_slow_check_or_start_another_too_soon(recor
 
 
 def test_a_scrape_during_a_check_counts_the_jobs_that_it_leaves_out(recorded, monkeypatch):
-    checked, is_at_third, go, check = [], Event(), Event(), ManyJobs.checked
+    checked, is_at_third, go, check = [], Event(), Event(), ManyJobs.run_checks
 
     def slow_at_third(many, case):
         checked.append(case.ref)
@@ -141,7 +141,7 @@ def test_a_scrape_during_a_check_counts_the_jobs_that_it_leaves_out(recorded, mo
             go.wait()
         return check(many, case)
 
-    monkeypatch.setattr(ManyJobs, "checked", slow_at_third)
+    monkeypatch.setattr(ManyJobs, "run_checks", slow_at_third)
     jobs = JobMetrics([recorded.served.cluster])
     client, jobs.patience_s = TestClient(metrics_app("default", RecorderProgress(), jobs=jobs)), 0
     client.get("/metrics")

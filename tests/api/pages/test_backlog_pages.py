@@ -19,7 +19,7 @@ from ganger.sources.reading.files import Tally, opened_source
 from ganger.sources.reading.following import follow
 from ganger.store.files.compression import open_archive
 from ganger.store.files.importing import import_log
-from ganger.why.waiting.overview import CheckingTime
+from ganger.why.waiting.overview import CheckTimeLimit
 from support.objects.build import node, pod
 from support.pages.html_pages import Page
 from support.paths import TESTS
@@ -166,9 +166,9 @@ def test_a_page_out_of_time_says_what_it_left_out(either: Api) -> None:
 def test_the_totals_of_some_jobs_do_not_claim_to_be_whole(
     backlog: Api, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    allows = CheckingTime.allows_another
+    allows = CheckTimeLimit.allows_another
     turns = iter((True, True))
-    monkeypatch.setattr(CheckingTime, "allows_another", lambda limit: next(turns, None) or allows(limit))
+    monkeypatch.setattr(CheckTimeLimit, "allows_another", lambda limit: next(turns, None) or allows(limit))
     backlog.served.pages.patience_s = 0
     text = _page(backlog, "/ui").text
     assert f"At least 2 jobs have not started. {COPIES - 1} more may wait." in text

@@ -12,7 +12,7 @@ from ganger.api.pages.node_map import map_template_values
 from ganger.api.pages.templating import render_template
 from ganger.domain.kube.times import SECOND
 from ganger.testing.manifests import configuration
-from ganger.why.explaining.map_of_nodes import node_map
+from ganger.why.explaining.map_of_nodes import build_node_map
 from support.objects.build import MemoryLog, group, node, pod
 from support.running.api_world import CORE, GROUPS, PODS, Api
 
@@ -69,7 +69,7 @@ def test_a_large_cluster_is_folded_and_small(per_rack: int, opened: int, drawn: 
     names = [hashlib.sha256(str(index).encode()).hexdigest()[:17] for index in range(1200)]
     nodes = [node(name, labels={"rack": f"r{index // per_rack}"}) for index, name in enumerate(names)]
     log = MemoryLog(*nodes, pod("p", cpu="9"))
-    values = map_template_values(node_map(log.state, log.why("Pod/default/p")))
+    values = map_template_values(build_node_map(log.state, log.why("Pod/default/p")))
     text = render_template(
         "map.html", values | {"error": "", "links": Links(Request({"type": "http"}), None)}
     )

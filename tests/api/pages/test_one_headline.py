@@ -10,7 +10,7 @@ from ganger.sources.reading.files import Tally, opened_source
 from ganger.sources.reading.following import follow
 from ganger.testing.manifests import priority_class
 from ganger.why.answer.headline import headline_of
-from ganger.why.checks.runner import because
+from ganger.why.checks.runner import headline_text_for
 from ganger.why.question import why
 from support.commands.agent import in_process
 from support.objects.build import group, node, pod
@@ -54,7 +54,7 @@ def test_an_event_has_the_cause_in_the_headline_of_the_tenant(api: Api) -> None:
     cluster.apply([node("n0", gpu=8), holder, group("g", 1), pod("a", gpu=8, group="g")])
     api.settle()
     headline = headline_of(why(cluster, POD_GROUP, "default/g", sees=Audience.tenant("default").sees))
-    event = because(cluster, "PodGroup/default/g", api.clock.now())
+    event = headline_text_for(cluster, "PodGroup/default/g", api.clock.now())
     summary, _, clauses = event.partition(": ")
     assert summary == "its Pod does not fit"
     assert summary in headline.summary

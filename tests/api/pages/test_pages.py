@@ -336,7 +336,7 @@ def test_a_page_is_whole_when_the_search_for_help_is_refused(
 
 def test_a_failed_search_is_noted(rejected: Api, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(search_budget, "SURVIVED_ERRORS", (KeyError,))
-    monkeypatch.setattr(job_search, "help_on", Mock(side_effect=KeyError("a fault")))
+    monkeypatch.setattr(job_search, "search_changes_on", Mock(side_effect=KeyError("a fault")))
     failures = rejected.get(f"{BOOK}{GANG}/why")["wouldHelpFailures"]
     helps = _page(rejected, f"/ui{GANG}").text.partition("Would help")[2]
     assert failures

@@ -7,7 +7,7 @@ import pytest
 from ganger.domain.describing.figures import Cause, CauseKind
 from ganger.history.wait import wait_in
 from ganger.testing.manifests import Manifest, composite, group, node, pod, priority_class, within
-from ganger.why.explaining.map_of_nodes import node_map
+from ganger.why.explaining.map_of_nodes import build_node_map
 from support.objects.books import MemoryCluster
 from support.objects.claim_users import GPU_CLASS, GPU_NODE, TEMPLATE, gpu_user
 from support.objects.devices import COSTLY, DRIVER, claim, device, gpus, holding, model_is, pool, request
@@ -138,7 +138,7 @@ def test_a_node_of_the_map_takes_no_more_pods_than_it_has_devices() -> None:
     members = (gpu_user(name, group="g") for name in "abc")
     cluster = MemoryCluster(*GPU_NODE, TEMPLATE, group("g", 3), *members)
     cluster.settle().apply([pool(gpus(3)), group("g", 4), gpu_user("d", group="g")])
-    found = node_map(cluster.state, cluster.why("PodGroup/default/g"))
+    found = build_node_map(cluster.state, cluster.why("PodGroup/default/g"))
     assert [each.takes for domain in found.domains for each in domain.nodes] == [3]
 
 

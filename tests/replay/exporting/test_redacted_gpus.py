@@ -40,7 +40,7 @@ def cards_of_node(cluster):
 @pytest.mark.parametrize("way", WAYS)
 def test_nodes_pods_and_templates(redacted, way):
     cluster = redacted(*supply(way), *job_with(way, "secret", 3, "Running", "Unbound"))
-    assert [job.gpus for job in JobsByCause(cluster).current()] == [WAYS[way].of(3) * CARD]
+    assert [job.gpus for job in JobsByCause(cluster).refresh_jobs()] == [WAYS[way].of(3) * CARD]
     assert cards_of_node(cluster).total == WAYS[way].cards * CARD
 
 

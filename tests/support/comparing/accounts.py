@@ -25,15 +25,15 @@ from ganger.report.projection import projection_of
 from ganger.report.report import report_of
 from ganger.report.totals import ReportGroup
 from ganger.why.case.case import Case
-from ganger.why.case.job_gpus import of_pods
+from ganger.why.case.job_gpus import gpus_per_pod
 from ganger.why.checks.started import (
     failing_containers,
+    life_stage_of_pods,
     runs_elsewhere,
     runs_on_lost_node,
-    stage_of_pods,
 )
 from ganger.why.question import why_job
-from ganger.why.waiting.many_jobs import demand_of
+from ganger.why.waiting.many_jobs import gpu_demand_of
 from ganger.why.waiting.overview import overview_at
 from ganger.why.waiting.overview_items import UnstartedJob
 from ganger.worker.cluster import Cluster
@@ -87,7 +87,7 @@ def _of_job(job: Job) -> Iterator[str]:
     if row is None:
         yield from () if _is_no_run(case) else ("it has no row",)
         return
-    gpus = listed.exact_gpus if listed else as_number(demand_of(case).gpus)
+    gpus = listed.exact_gpus if listed else as_number(gpu_demand_of(case).gpus)
     if gpus != row.exact_gpus and not _may_have_other_size(case, row):
         yield f"GPUs: {gpus} in why, and {row.exact_gpus} in report"
     if (row.started is None) if job.started else (row.started is not None and not _has_run(case, row)):
@@ -138,7 +138,7 @@ def _stages(job: Job) -> set[str]:
     case, view = job.case, job.case.job
     facts = view.parts[0].facts if view.parts else None
     codes = {each.code for each in job.listed.findings} if job.listed else set()
-    stage = Stage.RUNNING if runs_elsewhere(case) else stage_of_pods(case)
+    stage = Stage.RUNNING if runs_elsewhere(case) else life_stage_of_pods(case)
     if facts and facts.has_ended:  # its run lasts while it has Pods on nodes
         stages = set(Stage) if view.bound else {Stage.ENDED}
     elif not (facts or view.bound or view.pending) and (
@@ -182,7 +182,7 @@ def _counts_more_pods(case: Case) -> bool:
 def _of_sums(cluster: Cluster, jobs: list[Job]) -> Iterator[str]:
     metrics = metrics_of(cluster)
     last = with_gpus(cluster, timeline(cluster, points=LEAST_POINTS), is_asked=True).moments[-1].gpus
-    on_nodes = total_of(each for job in jobs for each in of_pods(job.case, job.case.job.bound))
+    on_nodes = total_of(each for job in jobs for each in gpus_per_pod(job.case, job.case.job.bound))
     unstarted = sum(job.listed.exact_gpus for job in jobs if job.listed)
     figures = {
         "allocatable": (last.allocatable, metrics["ganger_allocatable_gpus"]),

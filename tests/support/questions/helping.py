@@ -6,9 +6,9 @@ from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.goal import goal_for
-from ganger.why.remedies.job_search import help_on, other_job
-from ganger.why.trial.editing import make
-from ganger.why.trial.trial import LONGEST, Trial
+from ganger.why.remedies.job_search import other_job_of, search_changes_on
+from ganger.why.trial.editing import apply_edit
+from ganger.why.trial.trial import MAX_TRIAL_US, Trial
 from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -18,10 +18,12 @@ from ganger.worker.cycle_worker import Worker
 def starts(cluster: Cluster, clock: VirtualClock, kind: str, key: str, proved: Remedy) -> bool:
     """Whether the object starts once a user has made the change."""
     goal = goal_for(cluster.state, kind, key)
-    (made,) = cluster.execute_requests([Request(lambda batch: [make(batch, edit) for edit in proved.edits])])
+    (made,) = cluster.execute_requests(
+        [Request(lambda batch: [apply_edit(batch, edit) for edit in proved.edits])]
+    )
     assert isinstance(made, list), f"the change is refused: {made}"
-    worker, end = Worker(cluster), clock.now() + LONGEST
-    while not goal.reached(cluster.state):
+    worker, end = Worker(cluster), clock.now() + MAX_TRIAL_US
+    while not goal.is_reached(cluster.state):
         if not worker.step():
             due = worker.next_due()
             if due is None or due > end:
@@ -37,4 +39,4 @@ def help_for(cluster, state, kind, key, *, now, budget):
 
 def changes_on(trial, kind, key, budget, **options):
     case = Case(trial.cluster, trial.state, trial.now, Ref.of(f"{kind}/{key}"))
-    return help_on(trial, kind, key, budget, job_of=partial(other_job, case), **options)
+    return search_changes_on(trial, kind, key, budget, job_of=partial(other_job_of, case), **options)

@@ -4,7 +4,7 @@ import pytest
 
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.workloads.jobs.manifests import Section
-from ganger.why.case.cron_schedules import next_run
+from ganger.why.case.cron_schedules import next_run_time
 
 SATURDAY = parse_rfc3339("2026-03-28T12:00:00Z")
 
@@ -23,7 +23,7 @@ SATURDAY = parse_rfc3339("2026-03-28T12:00:00Z")
     ],
 )
 def test_the_next_run(schedule, expected):
-    found = next_run(Section({"schedule": schedule}), SATURDAY)
+    found = next_run_time(Section({"schedule": schedule}), SATURDAY)
     assert found == (expected and parse_rfc3339(f"2026-{expected}:00Z"))
 
 
@@ -32,4 +32,4 @@ def test_the_next_run(schedule, expected):
 )
 def test_an_invalid_schedule_is_named(schedule):
     with pytest.raises(ValueError, match="schedule: "):
-        next_run(Section({"schedule": schedule}), SATURDAY)
+        next_run_time(Section({"schedule": schedule}), SATURDAY)

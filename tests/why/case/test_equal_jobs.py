@@ -59,7 +59,7 @@ def test_equal_jobs_are_checked_once_and_all_on_one_copy(cluster, monkeypatch):
 def test_jobs_that_are_not_checked_in_time_are_counted(cluster, monkeypatch):
     monkeypatch.setattr(overview, "time", SimpleNamespace(monotonic=count(1).__next__))
     jobs = overview.overview_at(cluster, None, None, within_s=4)
-    assert (len(jobs.items), jobs.unchecked, jobs.is_whole) == (4, 5, False)
+    assert (len(jobs.items), jobs.unchecked, jobs.is_complete) == (4, 5, False)
     assert jobs.lacks[0].startswith("5 jobs that may wait were not checked in time, and are not listed")
 
 

@@ -88,7 +88,7 @@ def half_created(used="8", **metadata):
 def test_a_quota_is_told_with_its_figures_and_users(tmp_path):
     with case_of(tmp_path, *half_created(), event(EXCEEDED)) as case:
         [finding] = creation_findings(case)
-        assert [creation_findings(case.after(each.edits)) for each in finding.remedies] == [[], []]
+        assert [creation_findings(case.after_edits(each.edits)) for each in finding.remedies] == [[], []]
     assert (finding.status, finding.agrees, finding.said.by) == (Effect.BLOCKS, True, "job-controller")
     assert list(
         map(text, (finding.summary, *finding.clauses, *(each.phrase for each in finding.remedies)))
@@ -108,7 +108,7 @@ def test_a_quota_is_told_with_its_figures_and_users(tmp_path):
 def test_use_by_pods_that_were_not_read_stays_on_a_copy(tmp_path):
     with case_of(tmp_path, job(TWO_GPUS), quota({GPUS: "8"}, {GPUS: "6"})) as case:
         [finding] = creation_findings(case)
-        [after] = creation_findings(case.after(()))
+        [after] = creation_findings(case.after_edits(()))
     assert text(finding.clauses[1]) == "6 by Pods that were not read"
     assert text(finding.summary) == text(after.summary) == "1 of its 2 Pods cannot be created"
 
@@ -231,8 +231,10 @@ class TestEachCause:
     def test_its_remedies_lift_it_and_nothing_else_does(self, tmp_path, cause, spec, objects, message, words):
         with case_of(tmp_path, job(spec), *objects, event(message)) as case:
             [finding] = creation_findings(case)
-            left = [creation_findings(case.after(each.edits)) for each in finding.remedies if each.edits]
-            assert [each.needs_change for each in creation_findings(case.after(()))] == [True]
+            left = [
+                creation_findings(case.after_edits(each.edits)) for each in finding.remedies if each.edits
+            ]
+            assert [each.needs_change for each in creation_findings(case.after_edits(()))] == [True]
         assert finding.agrees is True
         assert left
         assert not any(left)

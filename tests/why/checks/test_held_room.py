@@ -17,9 +17,9 @@ from ganger.domain.state.stored_manifests import FOLLOWERS
 from ganger.schedule.status_reporter import NewReservations
 from ganger.store.log import EventLog
 from ganger.testing.manifests import group, pod
-from ganger.why.checks.runner import because
+from ganger.why.checks.runner import headline_text_for
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.explaining.map_of_nodes import node_map
+from ganger.why.explaining.map_of_nodes import build_node_map
 from ganger.why.question import why, why_job
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 from support.objects.services import observe, replica
@@ -66,7 +66,10 @@ def test_a_job_that_is_kept_off_is_told_for_whom(ask, sqlite_store):
     assert "the whole cluster has 0 free" in told.proof_by
     assert {"addNodes", "raisePriority"} <= {each.kind for each in told.would_help if each.proved}
     stored = in_log(cluster, EventLog(sqlite_store, "events"))
-    assert because(stored, "Pod/default/small", cluster.now) == told.findings[0].text.partition("; ")[2]
+    assert (
+        headline_text_for(stored, "Pod/default/small", cluster.now)
+        == told.findings[0].text.partition("; ")[2]
+    )
 
 
 def test_a_tenant_is_not_told_the_name_of_the_holder(ask):
@@ -97,7 +100,7 @@ def test_the_holder_is_first_in_the_queue():
 
 def test_the_map_has_the_held_nodes(ask):
     def mapped(subject):
-        (domain,) = node_map(cluster.state, ask(cluster, subject)).domains
+        (domain,) = build_node_map(cluster.state, ask(cluster, subject)).domains
         return [(each.finding, each.held_for) for each in domain.nodes]
 
     cluster, big = holding(), ("PodGroup/default/big",)

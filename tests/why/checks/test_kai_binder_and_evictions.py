@@ -11,7 +11,7 @@ from ganger.domain.findings.phrase import Audience
 from ganger.history.lookup.jobs import all_jobs
 from ganger.replay.exporting.redact import redact_log
 from ganger.store.files.importing import import_log
-from ganger.why.answer.headline import quotes_of, warnings_beside
+from ganger.why.answer.headline import quotes_with_opinions, unquoted_warnings
 from ganger.why.checks.runner import findings_of
 from ganger.why.question import why_job
 from ganger.worker.cluster import Cluster
@@ -124,10 +124,10 @@ def test_a_redacted_log_has_the_cause_and_no_name(name, code, words):
 
 
 def test_a_refusal_from_before_the_choice_of_nodes_is_not_quoted():
-    assert not quotes_of(answer(saved("binder-down"), TRAIN))
+    assert not quotes_with_opinions(answer(saved("binder-down"), TRAIN))
 
 
 def test_an_eviction_is_told_once():
     told = answer(saved("was-reclaimed"), TRAIN)
     assert "Evict" in {each.reason for each in told.warnings}
-    assert "Evict" not in {each.reason for _, each in warnings_beside(told, ())}
+    assert "Evict" not in {each.reason for _, each in unquoted_warnings(told, ())}

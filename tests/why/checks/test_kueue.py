@@ -6,7 +6,7 @@ import re
 
 import pytest
 
-from ganger.why.case.warnings import warnings_about
+from ganger.why.case.warnings import current_warnings
 from support.commands.cli_world import Ganger
 from support.objects.busy_clusters import BusyCluster
 from support.objects.job_objects import batch_job, pod
@@ -151,7 +151,7 @@ def test_pods_that_are_not_ready_are_a_warning_only_after_the_admission(is_admit
         {**own["status"]["conditions"][0], "type": "PodsReady", "status": "False", **said}
     )
     with case_of(objects, f"Job/n02/{name}") as case:
-        assert ("WaitForStart" in [each.said.reason for each in warnings_about(case)]) == is_admitted
+        assert ("WaitForStart" in [each.said.reason for each in current_warnings(case)]) == is_admitted
 
 
 def add_earlier_workload(objects, name, count=None):

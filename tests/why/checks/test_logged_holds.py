@@ -19,12 +19,12 @@ from ganger.store.engine import open_store
 from ganger.store.files.importing import import_log
 from ganger.store.log import EventLog
 from ganger.testing.manifests import pod
-from ganger.why.counterfactuals.goal import Goal
+from ganger.why.counterfactuals.goal import StartGoal
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.explaining.map_of_nodes import node_map
+from ganger.why.explaining.map_of_nodes import build_node_map
 from ganger.why.question import why
 from ganger.why.story.excerpt import Excerpt
-from ganger.why.story.story import story_of
+from ganger.why.story.story import build_story_page
 from ganger.why.trial.trial import Trial
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -74,7 +74,7 @@ def test_the_page_and_why_have_the_reservations_of_the_scheduler_at_every_moment
         state = cluster.state_at(position)
         for name in sorted({*reserved, *waiting}):
             told = ask(cluster, name, position=position, now=now)
-            mapped = [node for domain in node_map(state, told).domains for node in domain.nodes]
+            mapped = [node for domain in build_node_map(state, told).domains for node in domain.nodes]
             marked = {(gang, node.name) for node in mapped for gang in node.held_for or ()}
             assert marked == {(gang, node) for gang, each in reserved.items() for node in each.nodes}
             said, own = texts(told), reserved.get(name)
@@ -131,7 +131,7 @@ def test_diff_and_the_story_tell_of_a_hold(stored):
     assert [(each.object, [(one.field, one.after) for one in each.fields]) for each in changes] == [
         (BIG, [("heldNodes", "n[0-1]")])
     ]
-    story = story_of(Excerpt(stored(memory), Ref.of(BIG)), types=[ev.NodesHeld.__name__])
+    story = build_story_page(Excerpt(stored(memory), Ref.of(BIG)), types=[ev.NodesHeld.__name__])
     assert [each.text for each in story.items] == [
         "reserves 2 nodes: n0, n1; expected to be free at 2026-01-01T02:00:00Z"
     ]
@@ -162,7 +162,7 @@ def test_a_trial_tries_no_other_gang_but_keeps_its_hold(stored):
     memory = GpuCluster(*nodes(2), holdAfter="0s", holdFactor=0, order="oldest").submit(job("a", 1))
     memory.apply([*job("big", 8, 2), *job("small", 1)])
     trial = Trial(stored(memory), memory.state, memory.now)
-    goal = Goal("Pod", "default/small", 0, False)
+    goal = StartGoal("Pod", "default/small", 0, False)
     assert trial.run(goal, SearchBudget(50)) == ()
     assert memory.run(0).state.gpu.holds != {}
     assert Trial(trial.cluster, memory.state, memory.now).run(goal, SearchBudget(50)) is None

@@ -133,7 +133,7 @@ def ask(tmp_path):
             found = findings_of(case)
             if then:
                 remedies = next(each.remedies for each in found if each.code == then)
-                found = findings_of(case.after(next(each.edits for each in remedies if each.edits)))
+                found = findings_of(case.after_edits(next(each.edits for each in remedies if each.edits)))
             shown = [
                 shown_finding(each, Audience("team"))
                 for each in found

@@ -7,7 +7,7 @@ import pytest
 
 from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.findings.phrase import Ref
-from ganger.why.answer.headline import other_findings, state_of_job
+from ganger.why.answer.headline import describe_job_state, secondary_findings
 from ganger.why.question import why_job
 from support.objects.build import node, pod
 from support.paths import REPO, TESTS
@@ -118,7 +118,7 @@ def test_a_required_topology_is_judged_without_the_queues():
 
 def test_a_workload_that_has_finished_lacks_nothing():
     told = answer(objects("kueue-finished", GANGS), TRAIN)
-    assert state_of_job(told) == "has finished"
+    assert describe_job_state(told) == "has finished"
     assert "finished at 2026-12-17T07:10:00Z" in told.findings[0].text
     assert (told.quorum, told.waiting_since) == (None, None)
 
@@ -137,7 +137,7 @@ def test_a_workload_in_a_worker_cluster_is_to_be_asked_about_there(has_job):
 def test_an_annotation_names_the_group_of_a_pod():
     told = answer(objects("kueue-group-annotation", GANGS), "Pod/default/train-0")
     assert told.findings[0].text.startswith("it has too few Pods: 2 of 3 Pods exist")
-    assert not any("2 of 3" in each.text for _, each in other_findings(told))
+    assert not any("2 of 3" in each.text for _, each in secondary_findings(told))
 
 
 def test_what_decides_and_is_not_read_is_named():

@@ -18,7 +18,7 @@ from ganger.domain.state.stored_manifests import TASK_MINIMUMS
 from ganger.store.log import EventLog
 from ganger.testing.manifests import group, node, pod
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.explaining.map_of_nodes import node_map
+from ganger.why.explaining.map_of_nodes import build_node_map
 from ganger.why.question import why, why_job
 from support.objects.build import VIRTUAL_START_US
 from support.objects.devices import gpus, pool, resource
@@ -106,7 +106,7 @@ def test_a_job_is_told_which_node_it_skips(staged, fault, seconds, reason, step)
     assert told.outlook == "waiting"
     assert step in untested(told)
     assert {"add a node like n0", "delete Job blue/other"} <= proved(told)
-    (domain,) = node_map(cluster.world.state, ask(cluster)).domains
+    (domain,) = build_node_map(cluster.world.state, ask(cluster)).domains
     assert [each.finding for each in domain.nodes] == ["full", "ruledOut"]
 
 

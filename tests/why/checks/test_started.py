@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
-from ganger.why.answer.headline import pod_counts
+from ganger.why.answer.headline import format_pod_counts
 from ganger.why.question import why_job
 from ganger.why.waiting.by_cause import JobsByCause
 from support.commands.cli_world import Ganger
@@ -57,7 +57,7 @@ def test_what_is_under_way_says_where_and_for_how_long_and_is_waiting(name):
     code, age = UNDER_WAY[name]
     with case_of(CASES[name]["items"], TRAIN) as case:
         headline = why_job(case.cluster, case.ref).findings[0]
-        (counted,) = JobsByCause(case.cluster).current()
+        (counted,) = JobsByCause(case.cluster).refresh_jobs()
     assert (headline.code, counted.code, counted.outlook) == (code, code, "waiting")
     assert headline.text.endswith(f"on node n1 for {age}")
 
@@ -119,9 +119,9 @@ def test_the_wait_of_a_crashed_container_begins_at_its_restart_and_ends_with_tim
     with case_of([NODE, job, restarted(job, 12)], subject(job)) as case:
         followed = JobsByCause(case.cluster)
         case.cluster.clock.advance_to(RESTART + SECOND)
-        assert [each.since for each in followed.current()] == [RESTART]
+        assert [each.since for each in followed.refresh_jobs()] == [RESTART]
         case.cluster.clock.advance_to(RESTART + 100 * SECOND)
-        assert followed.current() == []
+        assert followed.refresh_jobs() == []
 
 
 @pytest.mark.parametrize(
@@ -280,4 +280,4 @@ def test_failed_pods_are_counted_as_created():
     job = batch_job(parallelism=2)
     told = answer([NODE, job, pod("a", job, "Failed"), pod("b", job, "Failed")], subject(job))
     assert (told.job.created, told.job.failed) == (0, 2)
-    assert pod_counts(told) == "2 wanted, 2 created, 2 failed, 0 bound, 0 running"
+    assert format_pod_counts(told) == "2 wanted, 2 created, 2 failed, 0 bound, 0 running"

@@ -12,7 +12,7 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.snapshots.codec import encode_state
-from ganger.why.answer.explanation import at_level
+from ganger.why.answer.explanation import explanation_at_level
 from support.objects.build import GPU, VIRTUAL_START_US, MemoryLog, composite, group, node, pod
 
 GROUP = "PodGroup/default/trainer"
@@ -652,11 +652,11 @@ def test_the_json_has_the_names_of_the_interface() -> None:
 
 def test_levels() -> None:
     told = refused().why(GROUP)
-    assert at_level(told, 1) is told
+    assert explanation_at_level(told, 1) is told
     brief = {"object", "at", "verdict", "summary", "note", "job", "started", "findings"}
-    assert set(msgspec.to_builtins(at_level(told, 0))) == brief
+    assert set(msgspec.to_builtins(explanation_at_level(told, 0))) == brief
     with pytest.raises(ValueError, match="level: Invalid value: 4"):
-        at_level(told, 4)
+        explanation_at_level(told, 4)
 
 
 def test_a_composite_tells_of_the_groups_right_below_it() -> None:

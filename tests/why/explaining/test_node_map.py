@@ -8,7 +8,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from ganger.why.explaining.map_of_nodes import node_map
+from ganger.why.explaining.map_of_nodes import build_node_map
 from ganger.why.explaining.map_parts import MappedNode, NodeFit, NodeMap
 from support.objects.books import MemoryCluster
 from support.objects.build import Manifest, MemoryLog, composite, group, node, pod
@@ -27,7 +27,7 @@ def members(count: int, **spec: Any) -> list[Manifest]:
 
 
 def mapped(log: MemoryLog, subject: str = GANG) -> NodeMap:
-    return node_map(log.state, log.why(subject))
+    return build_node_map(log.state, log.why(subject))
 
 
 def nodes_of(found: NodeMap) -> dict[str, MappedNode]:

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.filter import fits
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.why.explaining.proofs.infeasibility import infeasible
+from ganger.why.explaining.proofs.infeasibility import infeasibility_reason
 from support.objects.build import MemoryLog, group, node, pod
 
 GANG = "PodGroup/default/trainer"
@@ -74,7 +74,7 @@ def placeable(story: MemoryLog) -> bool:
 
 @given(gangs())
 def test_infeasible_means_that_no_placement_exists(story: MemoryLog) -> None:
-    argument = infeasible(story.state, story.state.queue.entities[GANG], story.state.at)
+    argument = infeasibility_reason(story.state, story.state.queue.entities[GANG], story.state.at)
     event("shown to be infeasible" if argument else "not shown")
     if argument is not None:
         assert not placeable(story)
@@ -82,5 +82,5 @@ def test_infeasible_means_that_no_placement_exists(story: MemoryLog) -> None:
 
 @given(gangs(shapes=1))
 def test_for_a_gang_of_one_shape_every_infeasibility_is_shown(story: MemoryLog) -> None:
-    argument = infeasible(story.state, story.state.queue.entities[GANG], story.state.at)
+    argument = infeasibility_reason(story.state, story.state.queue.entities[GANG], story.state.at)
     assert (argument is None) == placeable(story)

@@ -16,8 +16,8 @@ from ganger.store.log import EventLog
 from ganger.testing.manifests import configuration
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.counterfactuals.search_context import as_asked
-from ganger.why.question import advised, why, why_job
+from ganger.why.counterfactuals.search_context import as_user_manifest
+from ganger.why.question import findings_with_advice, why, why_job
 from ganger.worker.batch import Request
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -49,13 +49,19 @@ def test_where_ganger_schedules_new_nodes_start_the_job_or_one_of_its_rivals(num
         live = Live(store)
         settings = configuration(ganger={"policy": policy})
         live.cluster.execute_requests([Request(lambda batch: batch.configure(settings))])
-        live.apply(*(as_asked(each) | {"status": each["status"]} for each in busy.of_kind("Node")))
-        live.apply(*(as_asked(each) for each in busy.objects if each["kind"] not in ("Job", "Node"))).settle()
+        live.apply(*(as_user_manifest(each) | {"status": each["status"]} for each in busy.of_kind("Node")))
+        live.apply(
+            *(as_user_manifest(each) for each in busy.objects if each["kind"] not in ("Job", "Node"))
+        ).settle()
         assert (live.cluster.state.policy is not None) == (policy == "gpu")
         waiting = list(live.cluster.state.queue.entities)
         ref = Ref.of(waiting[len(waiting) // 2])
         case = Case(live.cluster, copy_state(live.cluster.state), live.clock.now(), ref)
-        (nodes,) = (each for each in advised(case, SearchBudget(2000)).remedies if each.kind == "addNodes")
+        (nodes,) = (
+            each
+            for each in findings_with_advice(case, SearchBudget(2000)).remedies
+            if each.kind == "addNodes"
+        )
         has_started = starts(live.cluster, live.clock, ref.kind, ref.key, nodes)
         assert has_started or set(nodes.rivals) - set(live.cluster.state.queue.entities)
 

@@ -12,13 +12,13 @@ from ganger.domain.findings.phrase import Audience
 from ganger.whatif.applying import apply_any
 from ganger.whatif.whatif import whatif
 from ganger.why.answer.shown_remedies import helpful_changes
-from ganger.why.case.edit_commands import commands_for
-from ganger.why.case.planned_pods import planned
+from ganger.why.case.edit_commands import kubectl_commands_for
+from ganger.why.case.planned_pods import planned_job
 from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.remedies.proving import with_remedies
 from ganger.why.remedies.side_effects import with_side_effects
-from ganger.why.trial.admitted_gangs import ALL_ROLES, QueuePlacing
+from ganger.why.trial.admitted_gangs import ALL_ROLES, QueueAdditions
 from support.questions.creating import case_of, job, spec_of, thing
 
 GPU = "nvidia.com/gpu"
@@ -50,29 +50,29 @@ def helps(case, budget=None, sees=lambda subject: True):
 
 def test_all_pods_of_a_job_wait_as_one_gang(tmp_path):
     with case_of(tmp_path, node("a"), job(ONE_GPU, 4), pod_of("train", 0, "a"), pod_of("train", 1)) as case:
-        before, plan = case.state.position, planned(case)
+        before, plan = case.state.position, planned_job(case)
         assert (len(plan.pods), len(plan.roles), plan.trial.state.groups[plan.gang].min_count) == (3, 2, 3)
         assert (case.state.position, len(case.state.pods)) == (before, 2)
 
 
 def test_a_queue_can_add_tolerations(tmp_path):
     with case_of(tmp_path, node("a", 2, taints=[TAINT]), job(ONE_GPU)) as case:
-        plans = planned(case), planned(case, {ALL_ROLES: QueuePlacing({}, [TAINT])})
+        plans = planned_job(case), planned_job(case, {ALL_ROLES: QueueAdditions({}, [TAINT])})
         assert [each.trial.decide(each.entity).binds_all for each in plans] == [False, True]
 
 
 def test_a_huge_job_is_not_planned(tmp_path):
     with case_of(tmp_path, node("a"), job(ONE_GPU, 10**9)) as case:
-        assert "more than 20,000 Pods" in planned(case).reason
+        assert "more than 20,000 Pods" in planned_job(case).reason
 
 
 def test_a_changed_job_loses_its_waiting_pods_and_a_deleted_one_all(tmp_path):
     resize = ChangeObject("Job.batch", "team/train", lambda made: made["spec"].update(parallelism=2))
     with case_of(tmp_path, node("a"), job(ONE_GPU, 4), pod_of("train", 0, "a"), pod_of("train", 1)) as case:
-        smaller = case.after([resize]).job
+        smaller = case.after_edits([resize]).job
         assert (len(smaller.bound), smaller.pending, smaller.wanted) == (1, [], 2)
-        assert not case.after([DeleteObject("Job.batch", "team/train")]).state.pods
-        assert case.after([DeleteObject("Job.batch", "team/other")]) is None
+        assert not case.after_edits([DeleteObject("Job.batch", "team/train")]).state.pods
+        assert case.after_edits([DeleteObject("Job.batch", "team/other")]) is None
 
 
 def test_remedies_name_the_template(tmp_path):
@@ -196,7 +196,7 @@ def test_fewer_replicas_do_not_bind_the_claim_of_a_stateful_set(tmp_path):
     pod = owned(pod_of("train", 0), top, spec={**ONE_GPU, "volumes": volumes})
     claim = thing("PersistentVolumeClaim", "d-train-0", spec=asked)
     with case_of(tmp_path, node("a", 2), top, pod, claim, kind="StatefulSet") as case:
-        assert planned(case).left_out == ("its volume d has no known StorageClass",)
+        assert planned_job(case).left_out == ("its volume d has no known StorageClass",)
         assert not any(each.proved for each in helps(case).values())
 
 
@@ -290,9 +290,9 @@ def test_the_commands_for_nodes_make_all_of_a_change_or_are_left_out(tmp_path):
 
     broken = node("b", taints=[{"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}])
     with case_of(tmp_path, node("a", unschedulable=True, taints=[TAINT]), broken, job(ONE_GPU, 1)) as case:
-        assert commands_for(case, [ChangeObject("Node", "a", clear)]) == (
+        assert kubectl_commands_for(case, [ChangeObject("Node", "a", clear)]) == (
             "kubectl uncordon a",
             "kubectl taint node a pool:NoSchedule-",
             "kubectl label node a pool=ml --overwrite",
         )
-        assert commands_for(case, [ChangeObject("Node", name, clear) for name in "ab"]) == ()
+        assert kubectl_commands_for(case, [ChangeObject("Node", name, clear) for name in "ab"]) == ()

@@ -6,7 +6,7 @@ from ganger.domain.log.events import SchedulerConfigured
 from ganger.store.log import EventLog
 from ganger.testing.manifests import node, pod
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.remedies.job_search import preempting_others
+from ganger.why.remedies.job_search import try_preempt_others
 from ganger.why.trial.trial import Trial
 from support.questions.helping import changes_on
 from support.running.binding_world import BindingWorld
@@ -43,7 +43,7 @@ def flag_for(sqlite_store):
             world.server.put(each)
         world.settle()
         trial = Trial(world.cluster, world.state, world.state.at)
-        return preempting_others(trial, "Pod", "default/own", SearchBudget(200))
+        return try_preempt_others(trial, "Pod", "default/own", SearchBudget(200))
 
     return remedy
 

@@ -16,8 +16,8 @@ from ganger.whatif.tried_help import HelpTrials
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.counterfactuals.would_help import HelpfulChanges
-from ganger.why.kept_help import HelpQuestion, KeptHelp, change_names
-from ganger.why.question import advised
+from ganger.why.help_cache import HelpCache, HelpQuestion, change_names
+from ganger.why.question import findings_with_advice
 from support.objects.build import Manifest, composite, group, node, pod
 from support.objects.strategies import priority_class
 from support.objects.trees import leaf, within
@@ -440,7 +440,7 @@ def test_each_change_can_be_tried(store: Store, make: Make, subject: str, past: 
     question = HelpQuestion(kind_named(kind), key, Moment(live.position, live.clock.now()) if past else None)
     if past:
         live.wait(60).apply(priority_class("later", 7))
-    kept = KeptHelp(live.cluster)
+    kept = HelpCache(live.cluster)
     changes = [each for each in kept.why(question, lambda: False).explanation.would_help if each.proved]
     assert changes
     for change, name in zip(changes, change_names(changes), strict=True):
@@ -563,7 +563,7 @@ def test_whatever_is_offered_is_true(store: Store, batches: list[list[Manifest]]
     make = then(*batches)
     live = a_cluster(store, make)
     case = Case(live.cluster, copy_state(live.cluster.state), live.clock.now(), Ref.of(GANG))
-    remedies = advised(case, SearchBudget(None)).remedies
+    remedies = findings_with_advice(case, SearchBudget(None)).remedies
     changes = [each for each in remedies if each.proved and each.edits and not each.rivals]
     event(f"{len(changes)} changes")
     for proved in changes:

@@ -11,10 +11,10 @@ from ganger.domain.state.snapshots.codec import copy_state
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.why.counterfactuals.cordons import remove_cordon
-from ganger.why.counterfactuals.deletions import remove_others
+from ganger.why.counterfactuals.deletions import search_job_deletions
 from ganger.why.counterfactuals.goal import goal_for
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.counterfactuals.trials import fewest_enough, least_enough
+from ganger.why.counterfactuals.trials import minimal_subset, smallest_sufficient
 from ganger.why.trial.trial import Trial
 from support.objects.build import group, node, pod
 from support.questions.helping import changes_on
@@ -108,7 +108,9 @@ def test_each_kind_that_helps_is_offered_and_none_smaller_helps(store, uses, riv
 
 @given(st.integers(0, 20), st.integers(1, 24), st.integers(0, 24))
 def test_the_least_number_is_found_from_any_guess(most, needed, guess):
-    assert least_enough(most, lambda number: number >= needed, guess) == (needed if needed <= most else None)
+    assert smallest_sufficient(most, lambda number: number >= needed, guess) == (
+        needed if needed <= most else None
+    )
 
 
 @given(st.lists(st.integers(1, 8), max_size=20), st.integers(1, 60), st.integers(0, 20))
@@ -116,7 +118,7 @@ def test_none_of_the_fewest_items_could_be_left_out(sizes, needed, guess):
     def is_enough(chosen):
         return sum(sizes[each] for each in chosen) >= needed
 
-    kept = fewest_enough(range(len(sizes)), is_enough, guess)
+    kept = minimal_subset(range(len(sizes)), is_enough, guess)
     assert is_enough(kept) == (sum(sizes) >= needed)
     assert not any(is_enough(set(kept) - {each}) for each in kept)
 
@@ -185,7 +187,7 @@ def test_the_jobs_to_delete_are_counted_and_not_tried_one_by_one(store, monkeypa
     trial = trial_after(store, full, gang("wanted", 75, gpu=1))
     forks, fork = [], Trial.fork
     monkeypatch.setattr(Trial, "fork", lambda self: forks.append(self) or fork(self))
-    assert len(offered(trial, only=[remove_others])["delete"].subjects) == 75
+    assert len(offered(trial, only=[search_job_deletions])["delete"].subjects) == 75
     assert len(forks) <= 4
 
 

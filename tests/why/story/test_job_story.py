@@ -9,7 +9,7 @@ from ganger.api.app import create_app
 from ganger.api.clusters import Clusters
 from ganger.domain.findings.phrase import Ref
 from ganger.why.story.excerpt import Excerpt
-from ganger.why.story.story import story_of
+from ganger.why.story.story import build_story_page
 from support.objects.build import node, pod
 from support.questions.asking import report
 from support.running.observed import observed, refused
@@ -62,7 +62,8 @@ def excerpt(tmp_path):
 
 def test_the_story_of_a_deleted_job_has_every_stage(excerpt):
     told = [
-        (each.text, each.findings[0].stage if each.findings else None) for each in story_of(excerpt).items
+        (each.text, each.findings[0].stage if each.findings else None)
+        for each in build_story_page(excerpt).items
     ]
     assert told == [
         ("Job tune wants 2 Pods, suspended", "controller"),

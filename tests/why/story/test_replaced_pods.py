@@ -4,7 +4,7 @@ import pytest
 
 from ganger.domain.findings.phrase import Ref
 from ganger.why.story.excerpt import Excerpt
-from ganger.why.story.story import story_of
+from ganger.why.story.story import build_story_page
 from support.objects.build import node
 from support.objects.job_objects import TEMPLATE, made, owned
 from support.questions.creating import thing
@@ -24,7 +24,7 @@ def life(owner, name, uid, node_name, status):
 
 def story(tmp_path, owner, changes):
     with observed(tmp_path, [*added(node("n0"), node("n1"), owner), *changes]) as cluster:
-        return story_of(Excerpt(cluster, Ref("StatefulSet", "team", "db"))).items
+        return build_story_page(Excerpt(cluster, Ref("StatefulSet", "team", "db"))).items
 
 
 @pytest.mark.parametrize("successor", ["db-0", "db-1"], ids=["same name", "other name"])

@@ -3,12 +3,12 @@
 from ganger.domain.findings.phrase import Ref
 from ganger.store.log import EventLog
 from ganger.why.story.excerpt import Excerpt
-from ganger.why.story.story import story_of
+from ganger.why.story.story import build_story_page
 from support.running.staged_failures import StagedFailures
 
 
 def preemptions(staged, **how):
-    items = story_of(Excerpt(staged.world.cluster, Ref("Job", "blue", "low")), **how).items
+    items = build_story_page(Excerpt(staged.world.cluster, Ref("Job", "blue", "low")), **how).items
     return [each.text for each in items if each.type == "PodEvicted"]
 
 

@@ -20,7 +20,7 @@ from ganger.store.engine import open_store
 from ganger.testing.manifests import leaf
 from ganger.why.question import why
 from ganger.why.story.excerpt import Excerpt
-from ganger.why.story.story import story_of
+from ganger.why.story.story import build_story_page
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
@@ -53,7 +53,7 @@ class World:
 
     def story(self, subject=GANG):
         self.apply(node("elsewhere", cpu="0"))  # a story ends with the last event of the log
-        return story_of(Excerpt(self.cluster, Ref.of(subject)))
+        return build_story_page(Excerpt(self.cluster, Ref.of(subject)))
 
     def texts(self, subject=GANG):
         story = self.story(subject)

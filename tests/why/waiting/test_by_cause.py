@@ -8,8 +8,8 @@ from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import ClusterObserved
 from ganger.domain.observing.observer import Observer
 from ganger.why.question import why
-from ganger.why.story.excerpt import Edge, Excerpt
-from ganger.why.story.story import story_of
+from ganger.why.story.excerpt import Excerpt, ExcerptBound
+from ganger.why.story.story import build_story_page
 from ganger.why.waiting import many_jobs
 from ganger.why.waiting.by_cause import JobsByCause
 from ganger.why.waiting.overview import overview_at
@@ -37,7 +37,7 @@ def _listed(cluster):
 
 
 def _codes(by_cause):
-    return {each.ref.name: each.code for each in by_cause.current()}
+    return {each.ref.name: each.code for each in by_cause.refresh_jobs()}
 
 
 @pytest.mark.parametrize("name", sample(HISTORIES, every=13))
@@ -95,7 +95,7 @@ def _in_waves():
 )
 def test_what_is_known_of_a_job(objects, code, outlook, gpus, tmp_path):
     with observed(tmp_path, added(*objects), listed=True) as cluster:
-        (job,) = JobsByCause(cluster).current()
+        (job,) = JobsByCause(cluster).refresh_jobs()
     assert (job.code, job.outlook, job.gpus) == (code, outlook, gpus * CARD)
 
 
@@ -103,7 +103,7 @@ def test_what_is_known_of_a_job(objects, code, outlook, gpus, tmp_path):
 def test_a_gang_without_pods_and_job_says_its_gpus_itself(name, tmp_path):
     changes = [each for each in recorded(name) if each["object"]["kind"] not in ("Job", "Pod")]
     with observed(tmp_path, changes, listed=True) as cluster:
-        assert [each.gpus > 0 for each in JobsByCause(cluster).current()] == [True]
+        assert [each.gpus > 0 for each in JobsByCause(cluster).refresh_jobs()] == [True]
 
 
 class World:
@@ -124,7 +124,7 @@ class World:
             payloads = self.observer.observe(seen(each, change), self.live.clock.now())
             self.live.cluster.append_observed(list(payloads))
         self.checked.clear()
-        self.jobs = {each.ref.key: each for each in self.by_cause.current()}
+        self.jobs = {each.ref.key: each for each in self.by_cause.refresh_jobs()}
         return sorted(self.checked)
 
 
@@ -193,5 +193,7 @@ def test_under_ganger_schedule_the_jobs_of_other_schedulers_have_their_causes(wo
     (job,), (listed,) = world.jobs.values(), overview_at(cluster, None, None).items
     assert (job.code, job.outlook) == ("scheduling.resources", "stuck")
     assert listed.findings[0].text == why(cluster, POD, "default/huge").findings[0].text
-    story = story_of(Excerpt(cluster, job.ref, Edge.of(None, None), Edge.of(None, None)))
+    story = build_story_page(
+        Excerpt(cluster, job.ref, ExcerptBound.of(None, None), ExcerptBound.of(None, None))
+    )
     assert [each.findings[0].code for each in story.items if each.findings] == [job.code]

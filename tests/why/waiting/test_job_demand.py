@@ -9,7 +9,7 @@ import pytest
 from ganger.cli.text.overview import render_overview
 from ganger.domain.gpus.cards import CARD
 from ganger.domain.state.state import State
-from ganger.why.case.job_gpus import counts_in
+from ganger.why.case.job_gpus import gpu_counts_for
 from ganger.why.waiting.by_cause import JobsByCause
 from ganger.why.waiting.overview import overview_at
 from support.objects.mixed_gpus import WAYS, job_with, supply
@@ -21,7 +21,7 @@ from support.running.observed import added, observed
 @pytest.mark.parametrize("way", WAYS)
 def test_the_pods_that_a_job_has_and_lacks(way, phases, tmp_path):
     with observed(tmp_path, added(*supply(way), *job_with(way, "a", 3, *phases)), listed=True) as cluster:
-        (job,) = JobsByCause(cluster).current()
+        (job,) = JobsByCause(cluster).refresh_jobs()
     assert job.gpus == WAYS[way].of(3) * CARD
 
 
@@ -51,7 +51,7 @@ def test_a_remedy_stops_a_part_of_a_card():
 
 def test_the_counts_do_not_keep_their_state():
     state = State()
-    assert counts_in(state) is counts_in(state)
+    assert gpu_counts_for(state) is gpu_counts_for(state)
     gone = weakref.ref(state)
     del state
     gc.collect()

@@ -10,9 +10,9 @@ if TYPE_CHECKING:
 
 
 def queued_workload(case: Case) -> "QueuedWorkload | None":
-    """None if the job is not Kueue's, if it has ended, or if no ClusterQueue was read."""
+    """Return the job's Workload; None if it is not Kueue's, has ended, or no ClusterQueue was read."""
     if CLUSTER_QUEUE.name not in case.state.read_objects:
         return None
-    from ganger.why.case.kueue.queued_workload import read_workload
+    from ganger.why.case.kueue.queued_workload import build_queued_workload
 
-    return case.once(read_workload)
+    return case.cached(build_queued_workload)

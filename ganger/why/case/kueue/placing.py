@@ -1,4 +1,4 @@
-"""How a job comes to the scheduler when Kueue admits it: on the nodes of its flavors, without its victims."""
+"""A job as the scheduler gets it once Kueue admits it: on the nodes of its flavors, without its victims."""
 
 from collections.abc import Iterator, Sequence
 
@@ -10,19 +10,19 @@ from ganger.domain.quota.objects import KueuePodSet, ResourceFlavor, ResourceGro
 from ganger.domain.workloads.read_kinds.kueue import RESOURCE_FLAVOR
 from ganger.domain.workloads.read_kinds.objects import object_of
 from ganger.why.case.case import Case
-from ganger.why.case.job_edits import fewer_pods
+from ganger.why.case.job_edits import fewer_pods_remedy
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.why.trial.admitted_gangs import ALL_ROLES, QueuePlacing
+from ganger.why.trial.admitted_gangs import ALL_ROLES, QueueAdditions
 
 
-def flavors_of(queued: QueuedWorkload) -> dict[str, list[str]]:
-    """The flavors by pod set. For a job that waits, they are those that it is nearest to."""
-    found, groups = queued.admission, queued.queue.groups if queued.queue else ()
-    if found.flavors:
-        return {name: sorted(set(each.values())) for name, each in found.flavors.items()}
+def flavors_by_pod_set(queued: QueuedWorkload) -> dict[str, list[str]]:
+    """Return the assigned flavors; for a job that waits, those that it is nearest to getting."""
+    admission, groups = queued.admission, queued.queue.groups if queued.queue else ()
+    if admission.flavors:
+        return {name: sorted(set(each.values())) for name, each in admission.flavors.items()}
     return {
         pods.name: [
-            _nearest(queued, pods.name, group)
+            _best_candidate_flavor(queued, pods.name, group)
             for group in groups
             if group.flavors and not pods.requests.keys().isdisjoint(group.resources)
         ]
@@ -30,29 +30,29 @@ def flavors_of(queued: QueuedWorkload) -> dict[str, list[str]]:
     }
 
 
-def narrowing_flavors(queued: QueuedWorkload) -> list[str]:
-    """Those of its flavors that not all nodes have."""
+def node_restricting_flavors(queued: QueuedWorkload) -> list[str]:
+    """Return the Workload's flavors that not all nodes have."""
     every = len(list(queued.case.state.nodes.names()))
-    names = sorted({name for each in flavors_of(queued).values() for name in each})
-    return [name for name in names if len(queued.queues.nodes_of(name)) < every]
+    names = sorted({name for each in flavors_by_pod_set(queued).values() for name in each})
+    return [name for name in names if len(queued.queues.nodes_of_flavor(name)) < every]
 
 
-def changes_room(queued: QueuedWorkload) -> bool:
-    """Whether its admission decides on which nodes there is room, or for how many Pods."""
+def admission_affects_placement(queued: QueuedWorkload) -> bool:
+    """Return True if the admission decides on which nodes there is room, or for how many Pods."""
     is_partial = any(
         queued.admission.counts.get(each.name, each.count) < each.count for each in queued.workload.pod_sets
     )
-    tolerates = any(each.tolerations for each in placings_of(queued).values())
-    return bool(is_partial or tolerates or queued.admission.victims or narrowing_flavors(queued))
+    tolerates = any(each.tolerations for each in flavor_placings_of(queued).values())
+    return bool(is_partial or tolerates or queued.admission.victims or node_restricting_flavors(queued))
 
 
-def _nearest(queued: QueuedWorkload, pod_set: str, group: ResourceGroup) -> str:
+def _best_candidate_flavor(queued: QueuedWorkload, pod_set: str, group: ResourceGroup) -> str:
     tried = (
         each for each in queued.admission.grades if each.pod_set == pod_set and each.flavor in group.flavors
     )
 
     def distance(each: FlavorGrade) -> tuple[bool, ...]:
-        """Of the flavors that it must wait for, it gets the first once all are free."""
+        """Return a sort key. Of the flavors that a job must wait for, it gets the first once all are free."""
         is_given = each.chosen and (each.grade >= Grade.PREEMPTS or not each.can_serve)
         return not each.can_serve, not is_given, each.out is not None
 
@@ -60,22 +60,22 @@ def _nearest(queued: QueuedWorkload, pod_set: str, group: ResourceGroup) -> str:
     return group.flavors[0] if best is None else best.flavor
 
 
-def placings_of(queued: QueuedWorkload) -> dict[str, QueuePlacing]:
-    """By the name of a pod set, and by its index. If all have the same flavors, one is for all roles."""
-    flavors = flavors_of(queued)
+def flavor_placings_of(queued: QueuedWorkload) -> dict[str, QueueAdditions]:
+    """Return the flavors' selectors and tolerations by pod set name and index; one entry if all are equal."""
+    flavors = flavors_by_pod_set(queued)
     placings = {}
     for index, pods in enumerate(queued.workload.pod_sets):
-        placings[pods.name] = placings[str(index)] = _placing(queued, flavors.get(pods.name, ()))
+        placings[pods.name] = placings[str(index)] = _placing_for_flavors(queued, flavors.get(pods.name, ()))
     if len({tuple(each) for each in flavors.values()}) == 1 and placings:
         return {ALL_ROLES: placings["0"]}
     return placings
 
 
-def _placing(queued: QueuedWorkload, flavors: Sequence[str]) -> QueuePlacing:
+def _placing_for_flavors(queued: QueuedWorkload, flavors: Sequence[str]) -> QueueAdditions:
     specs = [
         (object_of(queued.case.state, RESOURCE_FLAVOR, name) or {}).get("spec") or {} for name in flavors
     ]
-    return QueuePlacing(
+    return QueueAdditions(
         {key: value for spec in specs for key, value in (spec.get("nodeLabels") or {}).items()},
         [each for spec in specs for each in spec.get("tolerations") or ()],
     )
@@ -95,20 +95,20 @@ def shape_in_flavors(pods: KueuePodSet, flavors: Sequence[ResourceFlavor]) -> Po
     )
 
 
-def as_admitted(queued: QueuedWorkload) -> Case:
-    """Its Case when the Pods of its victims have gone, and it has only as many Pods as it is given."""
-    case, found = queued.case, queued.admission
-    if queued.has_reservation or not found.counts:
+def case_after_admission(queued: QueuedWorkload) -> Case:
+    """Return the job's Case without the Pods of its victims, and with only as many Pods as are admitted."""
+    case, admission = queued.case, queued.admission
+    if queued.has_reservation or not admission.counts:
         return case
-    spared = sum(each.count for each in queued.workload.pod_sets) - sum(found.counts.values())
-    smaller = fewer_pods(case, by=spared) if spared else None
-    if smaller is None and not found.victims:
+    spared = sum(each.count for each in queued.workload.pod_sets) - sum(admission.counts.values())
+    smaller = fewer_pods_remedy(case, by=spared) if spared else None
+    if smaller is None and not admission.victims:
         return case
-    trial = case.trial().assume(_deletions(queued))
+    trial = case.trial().assume(_victim_deletion_events(queued))
     trial.edit(smaller.edits if smaller else ())
-    return case.on(trial)
+    return case.on_trial(trial)
 
 
-def _deletions(queued: QueuedWorkload) -> Iterator[PodDeleted]:
+def _victim_deletion_events(queued: QueuedWorkload) -> Iterator[PodDeleted]:
     pods = {pod.key: pod for each in queued.admission.victims for pod in queued.queues.pods_of(each.workload)}
     return (PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in pods.values())

@@ -27,14 +27,14 @@ from ganger.domain.workloads.queues.kueue.topology import TopologyRoom
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD, WORKLOAD_PRIORITY_CLASS
 from ganger.domain.workloads.read_kinds.objects import object_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
-from ganger.why.case.kueue.stored import condition_of, needs_no_room, stored_workload
+from ganger.why.case.kueue.stored import condition_of, is_finished_or_remote, stored_workload
 
 _RETRY_US: Final = 11 * SECOND
 """Kueue requeues Workloads after 1 s, or 10 s with a feature gate. Source: 0.19, requeueBatchPeriod."""
 
 
-class QueuesNow:
-    """Of the State and the time of `case`; its job does not count. Results must not be changed."""
+class KueueSnapshot:
+    """Kueue's queues at the State and time of `case`, shared by all jobs. Do not change its results."""
 
     def __init__(self, case: Case) -> None:
         self._case = case
@@ -55,10 +55,10 @@ class QueuesNow:
     def admissions(self) -> Admissions:
         return Admissions(self.tree, self.room.fits)
 
-    def root_of(self, queue: ClusterQueue) -> QuotaNode:
+    def cohort_root_of(self, queue: ClusterQueue) -> QuotaNode:
         return self.tree.path(queue.node)[-1]
 
-    def nodes_of(self, flavor: str) -> list[NodeFacts]:
+    def nodes_of_flavor(self, flavor: str) -> list[NodeFacts]:
         """The nodes with the nodeLabels of `flavor`."""
         if flavor not in self._nodes:
             nodes, known = self._case.state.nodes, self.objects.flavors.get(flavor)
@@ -67,8 +67,8 @@ class QueuesNow:
             self._nodes[flavor] = [each for each in every if labels.items() <= each.labels.items()]
         return self._nodes[flavor]
 
-    def holders(self, queue: ClusterQueue, pair: Pair, limit: QuotaNode) -> list[KueueWorkload]:
-        """Those in `queue`, and in queues that borrow under the same `limit`. The largest come first."""
+    def quota_users(self, queue: ClusterQueue, pair: Pair, limit: QuotaNode) -> list[KueueWorkload]:
+        """Return Workloads with quota in `queue`, or in queues that borrow under `limit`; largest first."""
         tree = self.tree
         queues = tree.queues(limit)
         near = [each for each in queues if each == queue.node or tree.borrowed(each, pair)]
@@ -77,17 +77,17 @@ class QueuesNow:
         return sorted(found, key=lambda each: -each.reservation.usage[pair] if each.reservation else 0)
 
     @cached_property
-    def last_returns(self) -> dict[QuotaNode, int]:
+    def last_quota_release_times(self) -> dict[QuotaNode, int]:
         """By the root of each tree, when a Workload there last gave quota back, in microseconds."""
-        return {root: at for at, root in sorted(self._returns())}
+        return {root: at for at, root in sorted(self._quota_releases())}
 
-    def _returns(self) -> Iterator[tuple[int, QuotaNode]]:
+    def _quota_releases(self) -> Iterator[tuple[int, QuotaNode]]:
         for key, each in self.objects.workloads.items():
             if (each.finished or each.evicted) and (queue := queue_of(self.objects, each)):
                 manifest = object_of(self._case.state, KUEUE_WORKLOAD, key) or {}
                 ended = condition_of(manifest, "Finished" if each.finished else "QuotaReserved")
                 if "lastTransitionTime" in ended:
-                    yield parse_rfc3339(ended["lastTransitionTime"]), self.root_of(queue)
+                    yield parse_rfc3339(ended["lastTransitionTime"]), self.cohort_root_of(queue)
 
     def job_of(self, key: str) -> Ref:
         """The job of a Workload, or else the Workload."""
@@ -119,10 +119,10 @@ class QueuedWorkload:
     """`workload` among `queues`. It is the one that Kueue would make if the job has none yet."""
 
     case: Case
-    queues: QueuesNow
+    queues: KueueSnapshot
     workload: KueueWorkload
     stops: tuple[QueueStop, ...]
-    """Those that the model cannot see in their objects."""
+    """The obstacles that the model cannot see in Kueue's objects."""
 
     @property
     def objects(self) -> QuotaObjects:
@@ -148,14 +148,14 @@ class QueuedWorkload:
         )
 
     @cached_property
-    def with_own(self) -> QuotaObjects:
+    def objects_with_workload(self) -> QuotaObjects:
         """`objects` with `workload` in place of the stored Workload."""
         return replace(self.objects, workloads={**self.objects.workloads, self.workload.key: self.workload})
 
     @cached_property
     def settlement(self) -> Settlement:
         """What Kueue would do now with all Workloads."""
-        return settle(self.with_own, self.room.fits)
+        return settle(self.objects_with_workload, self.room.fits)
 
     @cached_property
     def settlement_of_others(self) -> Settlement:
@@ -163,7 +163,7 @@ class QueuedWorkload:
         others = {key: each for key, each in self.objects.workloads.items() if key != self.workload.key}
         return settle(replace(self.objects, workloads=others), self.room.fits)
 
-    def would_pass(self, **changed: Any) -> bool:
+    def would_get_quota(self, **changed: Any) -> bool:
         """Whether the Workload would get quota with these fields."""
         if not self.wants_remedies:
             return False
@@ -183,14 +183,14 @@ class QueuedWorkload:
         return stored_workload(self.case)
 
     @property
-    def top(self) -> JobPart | None:
+    def top_level_part(self) -> JobPart | None:
         """The object that its user edits, if that was read."""
         parts = self.case.job.parts
         return parts[0] if parts and parts[0].manifest is not None and parts[0].declared else None
 
     @property
     def has_reservation(self) -> bool:
-        """Whether it holds quota, and keeps it."""
+        """Return True if the Workload has reserved quota, and is not evicted."""
         return (
             self.workload.reservation is not None
             and self.admission.outcome == "admitted"
@@ -198,18 +198,22 @@ class QueuedWorkload:
         )
 
     @property
-    def explains_hold(self) -> bool:
-        """Whether the checks of the model have the say, and not Kueue's message."""
+    def is_explained_by_model(self) -> bool:
+        """Return True if ganger's model of Kueue explains the wait, and not Kueue's message."""
         if self.has_reservation:
             return bool(self.admission.checks) and self.condition("Admitted").get("status") != "True"
-        original = self.case.original and self.case.original.once(read_workload)
+        original = self.case.original and self.case.original.cached(build_queued_workload)
         return self.admission.outcome != "unknown" and not (original or self).is_disputed
 
     @property
     def is_disputed(self) -> bool:
-        """Whether the model gives it quota which Kueue has refused. Then no change can be tested."""
+        """Return True if the model grants quota that Kueue has refused. Then no change can be tested."""
         found = self.admission
-        if found.outcome not in ("admitted", "preempts") or self.said is None or self.workload.evicted:
+        if (
+            found.outcome not in ("admitted", "preempts")
+            or self.kueue_message is None
+            or self.workload.evicted
+        ):
             return False
         is_preempting = any(self.objects.workloads[each.workload].evicted for each in found.victims)
         return not (is_preempting or self.awaits_retry)
@@ -217,10 +221,10 @@ class QueuedWorkload:
     @cached_property
     def awaits_retry(self) -> bool:
         """Whether quota of its cohort was given back so recently that Kueue may not have tried it again."""
-        if self.queue is None or (said := self.said) is None:
+        if self.queue is None or (said := self.kueue_message) is None:
             return False
         since = max(said.since, self.case.now - _RETRY_US) // SECOND * SECOND
-        last = self.queues.last_returns.get(self.queues.root_of(self.queue))
+        last = self.queues.last_quota_release_times.get(self.queues.cohort_root_of(self.queue))
         return last is not None and last >= since
 
     def usable_flavors(self, workload: KueueWorkload) -> set[str] | None:
@@ -233,10 +237,10 @@ class QueuedWorkload:
     def shares_quota_with(self, other: KueueWorkload) -> bool:
         """Whether `other` is in the same ClusterQueue, or in the same tree of cohorts."""
         own, theirs = self.queue, queue_of(self.objects, other)
-        return bool(own and theirs and self.queues.root_of(own) == self.queues.root_of(theirs))
+        return bool(own and theirs and self.queues.cohort_root_of(own) == self.queues.cohort_root_of(theirs))
 
     @property
-    def is_waiting(self) -> bool:
+    def exists_in_real_cluster(self) -> bool:
         """Whether the real Kueue has this Workload, with these objects."""
         return self.manifest is not None and self.case.forked_at is None
 
@@ -244,31 +248,31 @@ class QueuedWorkload:
         return condition_of(self.manifest or {}, name)
 
     @cached_property
-    def said(self) -> Quoted | None:
-        """Why Kueue gives it no quota, or which admission check is not ready."""
-        if not self.is_waiting:
+    def kueue_message(self) -> Quoted | None:
+        """Return Kueue's message on why the Workload gets no quota, or which check is not ready."""
+        if not self.exists_in_real_cluster:
             return None
         unit = self.case.unit
-        if unit is not None and unit.reported.holder is not None and not self.workload.replaces:
-            return unit.reported.said
+        if unit is not None and unit.reported.gating_system is not None and not self.workload.replaces:
+            return unit.reported.refusal_quote
         refusal = self.condition("QuotaReserved")
         if refusal.get("status") != "False" or not refusal.get("message"):
             return None
-        at = self._time_of(refusal)
+        at = self._transition_time(refusal)
         return Quoted(
             by="kueue", reason=refusal.get("reason", ""), message=refusal["message"], since=at, last=at
         )
 
-    def said_by_check(self, name: str) -> Quoted | None:
+    def admission_check_message(self, name: str) -> Quoted | None:
         """The message of the controller of an admission check."""
         for each in ((self.manifest or {}).get("status") or {}).get("admissionChecks") or ():
-            if self.is_waiting and each.get("name") == name and each.get("message"):
-                at = self._time_of(each)
+            if self.exists_in_real_cluster and each.get("name") == name and each.get("message"):
+                at = self._transition_time(each)
                 by, state = f"AdmissionCheck {name}", each.get("state", "")
                 return Quoted(by=by, reason=state, message=each["message"], since=at, last=at)
         return None
 
-    def _time_of(self, entry: dict[str, Any]) -> int:
+    def _transition_time(self, entry: dict[str, Any]) -> int:
         return parse_rfc3339(entry["lastTransitionTime"]) if "lastTransitionTime" in entry else self.case.now
 
     @cached_property
@@ -298,25 +302,25 @@ class QueuedWorkload:
     # Other Workloads
 
     @cached_property
-    def siblings(self) -> list[KueueWorkload]:
+    def waiting_siblings(self) -> list[KueueWorkload]:
         """The other Workloads of its job that wait: a LeaderWorkerSet has one for each group."""
-        uid = self.top and self.top.uid
+        uid = self.top_level_part and self.top_level_part.uid
         own = (each.workload for each in kueue_reading(self.case.state).stored.values() if uid in each.owners)
         return [
             each for each in own if each.key != self.workload.key and not (each.reservation or each.finished)
         ]
 
-    def holders(self, short: ResourceGrade) -> list[KueueWorkload]:
-        """Those in its own queue, and in queues that borrow under the same limit. The largest come first."""
+    def other_quota_users(self, short: ResourceGrade) -> list[KueueWorkload]:
+        """Return other jobs' Workloads in this queue, or borrowing under the same limit; largest first."""
         assert self.queue is not None
-        found = self.queues.holders(
+        found = self.queues.quota_users(
             self.queue, short.pair, short.limit.node if short.limit else self.queue.node
         )
-        return [each for each in found if each.key not in self.own_holders]
+        return [each for each in found if each.key not in self.own_reserved_workloads]
 
     @cached_property
-    def own_holders(self) -> tuple[str, ...]:
-        """The keys of those that hold quota for its own job: itself, and the slice that it replaces."""
+    def own_reserved_workloads(self) -> tuple[str, ...]:
+        """Return the keys of the job's own Workloads with quota: this one, and the slice it replaces."""
         stored = (
             self.objects.workloads.get(key or "") for key in (self.workload.key, self.workload.replaces)
         )
@@ -330,16 +334,16 @@ class QueuedWorkload:
     def job_of(self, key: str) -> Ref:
         return self.queues.job_of(key)
 
-    def few_jobs(self, keys: Sequence[str]) -> Phrase:
+    def describe_first_jobs(self, keys: Sequence[str]) -> Phrase:
         """The jobs of the first few Workloads, and how many more there are. Only these are looked up."""
         return few_of((self.job_of(key),) if n < MOST_SHOWN else () for n, key in enumerate(keys))
 
 
-def read_workload(case: Case) -> QueuedWorkload | None:
+def build_queued_workload(case: Case) -> QueuedWorkload | None:
     found = workload_of(case.state, case.job)
-    if found is None or found.workload.finished or needs_no_room(case):
+    if found is None or found.workload.finished or is_finished_or_remote(case):
         return None
     facts = case.job.parts[0].facts if case.job.parts else None
     if facts is not None and facts.has_ended:
         return None
-    return QueuedWorkload(case, case.once_for_all(QueuesNow), found.workload, found.stops)
+    return QueuedWorkload(case, case.cached_for_all_jobs(KueueSnapshot), found.workload, found.stops)

@@ -10,10 +10,10 @@ from ganger.why.case.case import Case
 
 
 def stored_workload(case: Case) -> dict[str, Any] | None:
-    return case.once(_stored)
+    return case.cached(_find_stored_workload)
 
 
-def _stored(case: Case) -> dict[str, Any] | None:
+def _find_stored_workload(case: Case) -> dict[str, Any] | None:
     if KUEUE_WORKLOAD.name not in case.state.read_objects:
         return None
     from ganger.domain.observing.gangs.memberships import also_called
@@ -21,10 +21,12 @@ def _stored(case: Case) -> dict[str, Any] | None:
     groups = case.job.groups or (case.unit.group if case.unit else None,)
     keys = (each.key.removesuffix(also_called("", "Kueue")) for each in groups if each and each.foreign)
     found = [manifest for key in keys if (manifest := object_of(case.state, KUEUE_WORKLOAD, key))]
-    return min(found, key=lambda each: (has_finished(each), not _is_next_slice(each)), default=None)
+    return min(
+        found, key=lambda each: (has_finished(each), not _is_pending_elastic_slice(each)), default=None
+    )
 
 
-def _is_next_slice(workload: Mapping[str, Any]) -> bool:
+def _is_pending_elastic_slice(workload: Mapping[str, Any]) -> bool:
     """Whether it is the larger Workload of an elastic job, and waits for quota."""
     annotations = workload["metadata"].get("annotations") or {}
     return REPLACED_SLICE in annotations and not (workload.get("status") or {}).get("admission")
@@ -35,7 +37,7 @@ def condition_of(workload: Mapping[str, Any], name: str) -> dict[str, Any]:
     return next((each for each in conditions if each.get("type") == name), {})
 
 
-def is_admitted(case: Case) -> bool:
+def is_workload_admitted(case: Case) -> bool:
     return condition_of(stored_workload(case) or {}, "Admitted").get("status") == "True"
 
 
@@ -48,8 +50,8 @@ def worker_cluster(workload: Mapping[str, Any]) -> str:
     return str((workload.get("status") or {}).get("clusterName") or "")
 
 
-def needs_no_room(case: Case) -> bool:
-    """Whether its Workload says that this cluster will get no more Pods of it."""
+def is_finished_or_remote(case: Case) -> bool:
+    """Return True if the job's Workload shows that this cluster will get no more Pods of it."""
     workload = stored_workload(case)
     return (
         workload is not None

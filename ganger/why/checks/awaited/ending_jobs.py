@@ -1,4 +1,4 @@
-"""Which jobs end by themselves, and whether a waiting job fits once they have ended."""
+"""Determines which jobs end by themselves, and whether a waiting job fits once they have ended."""
 
 import enum
 from collections import Counter
@@ -19,10 +19,10 @@ from ganger.domain.workloads.jobs.ownership import ownership_in
 from ganger.domain.workloads.jobs.registry import REPEATING_KINDS, readers_in
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.checks.awaited.standstill import standstill_of
-from ganger.why.checks.common.free_room import FreeRoom, ends_one_by_one, has_lone_pods
-from ganger.why.checks.common.pod_faults import pods_needed
-from ganger.why.counterfactuals.rivals import needs_only_resources, single_pods
+from ganger.why.checks.awaited.stalled_jobs import diagnose_stalled_job
+from ganger.why.checks.common.free_room import FreeRoom, is_non_indexed_batch_job, pods_end_one_by_one
+from ganger.why.checks.common.pod_faults import needed_pod_count
+from ganger.why.counterfactuals.rivals import needs_only_resources, single_pods_demand
 from ganger.worker.object_views import record_of
 
 if TYPE_CHECKING:
@@ -31,7 +31,7 @@ if TYPE_CHECKING:
     from ganger.why.case.kueue.queued_workload import QueuedWorkload
 
 
-_OF_TURNS: Final = frozenset(
+_CONTENTION_CODES: Final = frozenset(
     (
         *(f"scheduling.{cause}" for cause in CauseKind),
         Code.SCHEDULING_ROOM,
@@ -44,26 +44,26 @@ _OF_TURNS: Final = frozenset(
 """The causes that pass when other jobs end or start. Other causes pass with time, such as a closed node."""
 
 
-class Waiting(enum.Enum):
-    """What a search says about waiting for the end of other jobs."""
+class WaitOutcome(enum.Enum):
+    """The result of a search for other jobs whose end would let the job start."""
 
     HELPS = enum.auto()
     IN_VAIN = enum.auto()
     UNKNOWN = enum.auto()
     """No jobs were found whose end is enough, but it is not proved that there are none."""
     NOT_TESTED = enum.auto()
-    """Only a count can tell: see `fits_when_jobs_end`."""
+    """Only a count can decide: see `fits_when_jobs_end`."""
 
 
-def pod_ends(case: Case, pod: Pod) -> bool:
+def pod_will_end(case: Case, pod: Pod) -> bool:
     """Return True if `pod` ends some day: by the kind of its job, its restartPolicy or a deadline."""
-    by_kind = case.once_for_all(_ends_by_kind).get(pod.key)
+    by_kind = case.cached_for_all_jobs(_pod_ends_by_owner_kind).get(pod.key)
     ends = is_expected_to_end(pod) if by_kind is None else by_kind or pod.deletion is not None
     return ends or max_run_seconds(case.state, pod) is not None
 
 
-def _ends_by_kind(case: Case) -> dict[str, bool]:
-    """By the key of a Pod, whether it ends, if a kind above it decides that. The highest such kind does."""
+def _pod_ends_by_owner_kind(case: Case) -> dict[str, bool]:
+    """Return by Pod key whether it ends, if an owner's kind decides that. The highest such owner does."""
     state, ends = case.state, dict[str, bool]()
     for reader in sorted(
         (each for each in readers_in(state).values() if each.ends is not None),
@@ -83,7 +83,11 @@ def running_job_of(case: Case, pod: Pod) -> Ref:
     A Pod stands for itself if another system has made a group for it alone, as KAI does.
     """
     job = case.job_of(pod)
-    if job.kind == POD_GROUP and case.state.groups[job.key].foreign and len(case.about(job).job.pods) == 1:
+    if (
+        job.kind == POD_GROUP
+        and case.state.groups[job.key].foreign
+        and len(case.for_other_job(job).job.pods) == 1
+    ):
         return Ref.of(pod.subject)
     if job.kind not in REPEATING_KINDS:
         return job
@@ -91,55 +95,55 @@ def running_job_of(case: Case, pod: Pod) -> Ref:
     return run.ref
 
 
-def can_end(case: Case, ref: Ref) -> bool:
+def job_will_end(case: Case, ref: Ref) -> bool:
     """Return True if the job `ref` runs and will end. A half-started or stalled job does not."""
     if ref.kind in SCHEDULED_KINDS and record_of(case.state, ref.kind, ref.key) is None:
         return False
-    other = case.about(ref)
-    pods_end = all(pod_ends(case, pod) for pod in other.job.bound)
-    return pods_end and not lacks_pods(other) and standstill_of(case, ref) is None
+    other = case.for_other_job(ref)
+    pods_end = all(pod_will_end(case, pod) for pod in other.job.bound)
+    return pods_end and not needs_more_bound_pods(other) and diagnose_stalled_job(case, ref) is None
 
 
-def runs_later(case: Case, ref: Ref) -> bool:
+def job_will_run_later(case: Case, ref: Ref) -> bool:
     """Return True if the job `ref` only waits for nodes, gets them when running jobs end, and ends itself."""
-    other = case.about(ref)
+    other = case.for_other_job(ref)
     if (queued := queued_workload(other)) is not None and not queued.has_reservation:
         return False  # an elastic job can have quota, and wait for more
-    pods_end = other.job.pending and all(pod_ends(case, pod) for pod in other.job.pods)
-    return bool(pods_end and (fits_when_jobs_end(other) or runs_in_turn(other)))
+    pods_end = other.job.pending and all(pod_will_end(case, pod) for pod in other.job.pods)
+    return bool(pods_end and (fits_when_jobs_end(other) or can_run_pods_sequentially(other)))
 
 
-def runs_in_turn(case: Case) -> bool:
+def can_run_pods_sequentially(case: Case) -> bool:
     """Return True for a batch Job whose Pods need not meet, if one of them has a place when jobs end."""
     job, queued = case.job, queued_workload(case)
-    if not (job.parts and has_lone_pods(job.parts[0]) and makes_room_for_itself(case)):
+    if not (job.parts and is_non_indexed_batch_job(job.parts[0]) and frees_room_for_own_pods(case)):
         return False
     if queued is not None and not queued.has_reservation:
         return bool(fits_when_jobs_end(case))
     plain = (pod.spec.shape for pod in job.pending[:1] if needs_only_resources(case.state, pod))
-    return any(_has_places(case, single_pods(shape, 1, 0, "")) for shape in plain)
+    return any(_demand_fits_when_jobs_end(case, single_pods_demand(shape, 1, 0, "")) for shape in plain)
 
 
-def lacks_pods(case: Case) -> bool:
+def needs_more_bound_pods(case: Case) -> bool:
     """Return True if the job does no work until more of its Pods have nodes."""
     job = case.job
-    is_short = bool(job.pending) and len(job.bound) < (pods_needed(job) or 0)
-    return is_short and not (job.bound and makes_room_for_itself(case))
+    is_short = bool(job.pending) and len(job.bound) < (needed_pod_count(job) or 0)
+    return is_short and not (job.bound and frees_room_for_own_pods(case))
 
 
-def may_only_wait(findings: Sequence[Finding]) -> bool:
+def waits_only_for_other_jobs(findings: Sequence[Finding]) -> bool:
     """Return True if the job lacks what other jobs use, and nothing is under way for it."""
     is_under_way = any(each.status is Effect.WAITS and not each.is_used_by_others for each in findings)
     return (
         bool(findings)
-        and findings[0].code in _OF_TURNS
+        and findings[0].code in _CONTENTION_CODES
         and findings[0].is_blocking
         and findings[0].is_shortage
         and not is_under_way
     )
 
 
-def lasting_cause(findings: Sequence[Finding]) -> Finding | None:
+def persistent_cause(findings: Sequence[Finding]) -> Finding | None:
     """Return a cause behind the headline which the end of other jobs does not remove."""
     for each in findings[1:]:
         is_own = each.stage not in (findings[0].stage, Stage.SCHEDULING) and not each.results_from
@@ -150,31 +154,31 @@ def lasting_cause(findings: Sequence[Finding]) -> Finding | None:
 
 
 def fits_when_jobs_end(case: Case) -> bool | None:
-    """Tell by a count whether the job has nodes and Kueue's quota beside the Pods that never end.
+    """Determine by a count whether the job gets nodes and Kueue's quota beside the Pods that never end.
 
-    False is certain. None means that the job is not known well enough, or that other rules may keep it out.
+    False is certain. None means that the job is not known well enough, or that other rules may exclude it.
     """
     queued = queued_workload(case)
     if queued is not None and not queued.has_reservation:
-        has_quota = _has_quota(queued, queued.failed_grades)
-        return has_quota and turn_comes(queued)[1] and has_nodes_of_flavors(queued)
+        has_quota = _has_quota_when_jobs_end(queued, queued.failed_grades)
+        return has_quota and strict_fifo_blocker(queued)[1] and fits_on_flavor_nodes(queued)
     state, unit = case.state, case.unit
     entity = None if unit is None else unit.entity
     if case.shared is None and (case.job.missing or entity is None or entity.gate is not None):
-        from ganger.why.case.planned_pods import planned
+        from ganger.why.case.planned_pods import planned_job
 
-        state, entity = (plan := planned(case)).trial.state, plan.entity
+        state, entity = (plan := planned_job(case)).trial.state, plan.entity
     if entity is None or (demand := demand_of(state, entity)) is None:
         return None
     pods = list(state.pending_of(entity))
     if state.has_claims(pods):  # devices are not among the resources of a node
         return None
     if entity.is_pod and (waiting := case.job.pending):
-        lacking = min((pods_needed(case.job) or 0) - len(case.job.bound), len(waiting))
+        lacking = min((needed_pod_count(case.job) or 0) - len(case.job.bound), len(waiting))
         counts = Counter(pod.spec.shape for pod in waiting)
         demand = demand._replace(counts=tuple(counts.items()), needed=max(lacking, 1))
-    if not _has_places(case, demand):
-        goes_on = makes_room_for_itself(case) and _has_places(
+    if not _demand_fits_when_jobs_end(case, demand):
+        goes_on = frees_room_for_own_pods(case) and _demand_fits_when_jobs_end(
             case, demand._replace(needed=1, topology_key=None)
         )
         return None if goes_on or _may_preempt(case, demand.priority, pods[0]) else False
@@ -184,16 +188,16 @@ def fits_when_jobs_end(case: Case) -> bool | None:
     return (is_plain and all(needs_only_resources(state, pod) for pod in pods)) or None
 
 
-def makes_room_for_itself(case: Case) -> bool:
+def frees_room_for_own_pods(case: Case) -> bool:
     """Return True if the job's Pods are bound one by one, and each that ends makes room for the next."""
     schedulers = {pod.spec.scheduler for pod in case.job.pods}
     is_gang = any(not group.foreign or schedulers - {DEFAULT_SCHEDULER} for group in case.job.groups)
-    return ends_one_by_one(case) and not is_gang
+    return pods_end_one_by_one(case) and not is_gang
 
 
 def may_get_nodes(case: Case, demand: Demand, pod: Pod) -> bool:
     """Return False if Pods that never end leave too little for `demand`, which `pod` is part of."""
-    return _has_places(case, demand) or _may_preempt(case, demand.priority, pod)
+    return _demand_fits_when_jobs_end(case, demand) or _may_preempt(case, demand.priority, pod)
 
 
 def _may_preempt(case: Case, priority: int, pod: Pod) -> bool:
@@ -201,26 +205,31 @@ def _may_preempt(case: Case, priority: int, pod: Pod) -> bool:
     return lowest < priority and pod.spec.preemption_policy != "Never"
 
 
-def _has_places(case: Case, demand: Demand) -> bool:
-    return case.once_for_all(
-        lambda _: case.once_for_all(_room_when_jobs_end).may_hold(demand), (_has_places, demand)
+def _demand_fits_when_jobs_end(case: Case, demand: Demand) -> bool:
+    return case.cached_for_all_jobs(
+        lambda _: case.cached_for_all_jobs(_room_when_jobs_end).may_fit_demand(demand),
+        (_demand_fits_when_jobs_end, demand),
     )
 
 
-def ending_pods(case: Case) -> list[Pod]:
+def pods_that_will_end(case: Case) -> list[Pod]:
     """Return the Pods on nodes that end by themselves."""
     pods = case.state.pods.values()
-    return [pod for pod in pods if pod.node is not None and not pod.terminal and pod_ends(case, pod)]
+    return [pod for pod in pods if pod.node is not None and not pod.terminal and pod_will_end(case, pod)]
 
 
 def _room_when_jobs_end(case: Case) -> FreeRoom:
     room = FreeRoom(case.state)
-    room.take(case.once_for_all(ending_pods), -1)
+    room.subtract_pods(case.cached_for_all_jobs(pods_that_will_end), -1)
     return room
 
 
-def turn_comes(queued: "QueuedWorkload") -> tuple[str | None, bool | None]:
-    """Tell whether all Workloads ahead in a StrictFIFO queue get quota; if not, with the key of the first."""
+def strict_fifo_blocker(queued: "QueuedWorkload") -> tuple[str | None, bool | None]:
+    """Return the first Workload ahead in a StrictFIFO queue that may never get quota, and whether it does.
+
+    The second value is False, or None if that is not known. Without such a Workload, return `(None,
+    True)`.
+    """
     from ganger.domain.quota.order import place_of
     from ganger.domain.quota.stops import queue_of
 
@@ -228,23 +237,23 @@ def turn_comes(queued: "QueuedWorkload") -> tuple[str | None, bool | None]:
     if queue is None or queue.queueing_strategy != "StrictFIFO":
         return None, True
 
-    def first_in_doubt(_: Case) -> tuple["KueueWorkload | None", bool | None]:
+    def first_without_quota(_: Case) -> tuple["KueueWorkload | None", bool | None]:
         waiting = (each for each in objects.workloads.values() if not (each.reservation or each.finished))
         for each in sorted((each for each in waiting if queue_of(objects, each) is queue), key=place_of):
             admission, flavors = queued.queues.admissions.of(each), queued.usable_flavors(each)
             if flavors is None or admission.outcome != "waits":
                 continue
-            if not (has_quota := bool(flavors) and _has_quota(queued, admission.grades)):
+            if not (has_quota := bool(flavors) and _has_quota_when_jobs_end(queued, admission.grades)):
                 return each, has_quota
         return None, True
 
-    first, has_quota = queued.case.once_for_all(first_in_doubt, (turn_comes, queue.name))
+    first, has_quota = queued.case.cached_for_all_jobs(first_without_quota, (strict_fifo_blocker, queue.name))
     is_ahead = first and first.key != queued.workload.key and place_of(first) < place_of(queued.workload)
     return (first.key, has_quota) if first and is_ahead else (None, True)
 
 
-def _has_quota(queued: "QueuedWorkload", grades: Sequence["FlavorGrade"]) -> bool | None:
-    """Return None if it needs the quota of a job whose Pods all wait, and may never run."""
+def _has_quota_when_jobs_end(queued: "QueuedWorkload", grades: Sequence["FlavorGrade"]) -> bool | None:
+    """Return whether enough quota comes free; None if that needs an idle job, which may never run."""
     case, tree, queue = queued.case, queued.tree, queued.queue
     if queue is None:
         return None
@@ -252,35 +261,37 @@ def _has_quota(queued: "QueuedWorkload", grades: Sequence["FlavorGrade"]) -> boo
     def will_end(workload: str, with_idle: bool) -> bool:
         members = case.state.members_of(workload)
         if members.created_count and not members.bound:
-            return with_idle or runs_later(case, queued.job_of(workload))
-        return all(pod_ends(case, case.state.pods[key]) for key in members.bound)
+            return with_idle or job_will_run_later(case, queued.job_of(workload))
+        return all(pod_will_end(case, case.state.pods[key]) for key in members.bound)
 
     def free_quota(with_idle: bool) -> Mapping[object, int]:
         holders = tree.holders(tree.path(queue.node)[-1])
         with tree.without([each for each in holders if will_end(each.key, with_idle)]):
             return {pair: tree.free(queue.node, pair) for pair in queue.quotas}
 
-    def is_enough(*, with_idle: bool) -> bool:
-        free = case.once_for_all(lambda _: free_quota(with_idle), (_has_quota, queue.name, with_idle))
+    def has_enough_quota(*, with_idle: bool) -> bool:
+        free = case.cached_for_all_jobs(
+            lambda _: free_quota(with_idle), (_has_quota_when_jobs_end, queue.name, with_idle)
+        )
         return any(all(one.request <= free.get(one.pair, 0) for one in each.resources) for each in grades)
 
     grades = [each for each in grades if each.out is None]
-    if not grades or is_enough(with_idle=False):
+    if not grades or has_enough_quota(with_idle=False):
         return True
-    return None if is_enough(with_idle=True) else False
+    return None if has_enough_quota(with_idle=True) else False
 
 
-def has_nodes_of_flavors(queued: "QueuedWorkload") -> bool | None:
-    """Too few nodes prove nothing: an autoscaler acts only once the job has its quota."""
-    return all(_has_places(queued.case, need) for need in _needs_of_pod_sets(queued)) or None
+def fits_on_flavor_nodes(queued: "QueuedWorkload") -> bool | None:
+    """Return True if the Pods fit when jobs end, else None: an autoscaler acts only after admission."""
+    return all(_demand_fits_when_jobs_end(queued.case, need) for need in _pod_set_demands(queued)) or None
 
 
-def _needs_of_pod_sets(queued: "QueuedWorkload") -> Iterator[Demand]:
+def _pod_set_demands(queued: "QueuedWorkload") -> Iterator[Demand]:
     """Yield for each pod set what it needs of the nodes of the first flavor that can serve it."""
     from ganger.why.case.kueue.placing import shape_in_flavors
 
     for pods in queued.workload.pod_sets:
         grades = (each for each in queued.admission.grades if each.pod_set == pods.name and each.can_serve)
         shape = shape_in_flavors(pods, [queued.objects.flavors[each.flavor] for each in grades][:1])
-        needed = 1 if makes_room_for_itself(queued.case) else pods.min_count or pods.count
+        needed = 1 if frees_room_for_own_pods(queued.case) else pods.min_count or pods.count
         yield Demand(((shape, needed),), needed, 0, "", pods.required_topology)

@@ -12,7 +12,12 @@ from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.domain.workloads.reporters.binder import provisioning_failure
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.pod_faults import PodFault, advice, findings_for, unbound_pods
+from ganger.why.checks.common.pod_faults import (
+    PodFault,
+    findings_from_pod_faults,
+    unbound_pods,
+    untested_remedy,
+)
 
 
 class ClaimsNotReady(Check):
@@ -22,18 +27,21 @@ class ClaimsNotReady(Check):
         pods = unbound_pods(case)
         # Pods with a claim each would get a finding each if it were named.
         named = len({claim.uid for pod in pods for claim in _unbound_claims(case, pod)}) == 1
-        faults = ((pod, self._failed(case, pod) or self._waits(case, pod, named=named)) for pod in pods)
-        return findings_for(case, ((pod, fault) for pod, fault in faults if fault is not None))
+        faults = (
+            (pod, self._provisioning_fault(case, pod) or self._unready_claim_fault(case, pod, named=named))
+            for pod in pods
+        )
+        return findings_from_pod_faults(case, ((pod, fault) for pod, fault in faults if fault is not None))
 
-    def _failed(self, case: Case, pod: Pod) -> PodFault | None:
+    def _provisioning_fault(self, case: Case, pod: Pod) -> PodFault | None:
         for claim in _unbound_claims(case, pod):
-            if said := provisioning_failure(case.said(claim.uid)):
+            if said := provisioning_failure(case.kube_events_about(claim.uid)):
                 describe = kubectl("describe", "pvc", claim.name, namespace=pod.namespace)
                 return PodFault(
                     self.codes[0],
                     "cannot get a volume",
-                    ((f"{_maker(case, claim)} failed to create a volume",),),
-                    advice(
+                    ((f"{_describe_provisioner(case, claim)} failed to create a volume",),),
+                    untested_remedy(
                         "fixVolume",
                         "check the StorageClass, its provisioner and the storage's quota",
                         describe,
@@ -42,15 +50,15 @@ class ClaimsNotReady(Check):
                 )
         return None
 
-    def _waits(self, case: Case, pod: Pod, *, named: bool) -> PodFault | None:
-        """Of another scheduler, only a claim's selected node or the Pod's nominated node shows its choice."""
+    def _unready_claim_fault(self, case: Case, pod: Pod, *, named: bool) -> PodFault | None:
+        """Return what the binding awaits. Another scheduler's choice shows as selected or nominated node."""
         is_refused = (
             pod.assumed is None and pod.condition is not None and pod.condition.reason == "Unschedulable"
         )
         chosen = next((claim for claim in _unbound_claims(case, pod) if claim.selected_node), None)
         if chosen is not None and chosen.volume is None and not is_refused:
             which = f" for PersistentVolumeClaim {chosen.name}" if named else ""
-            awaited = f"{_maker(case, chosen)} has yet to create a volume{which}"
+            awaited = f"{_describe_provisioner(case, chosen)} has yet to create a volume{which}"
         elif (node := pod.node or pod.nominated) and not is_refused:
             found = binding_blocker(case.state, replace(pod, node=node))
             if found is None or found.waits_for is None:
@@ -62,7 +70,9 @@ class ClaimsNotReady(Check):
             self.codes[1],
             "cannot be bound before volumes or devices are ready",
             ((awaited,),),
-            advice("wait", "wait; if it takes minutes, check that the provisioner or the driver runs"),
+            untested_remedy(
+                "wait", "wait; if it takes minutes, check that the provisioner or the driver runs"
+            ),
             status=Effect.WAITS,
         )
 
@@ -73,6 +83,6 @@ def _unbound_claims(case: Case, pod: Pod) -> list[VolumeClaimFacts]:
     return [claim for claim in claims if claim is not None and not claim.is_bound]
 
 
-def _maker(case: Case, claim: VolumeClaimFacts) -> str:
+def _describe_provisioner(case: Case, claim: VolumeClaimFacts) -> str:
     found = case.state.volumes.class_of(claim)
     return "the provisioner" if found is None else f"{found.provisioner} (StorageClass {found.name})"

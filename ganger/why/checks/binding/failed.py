@@ -11,29 +11,38 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.reporters.binder import bind_failure
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.pod_faults import PodFault, advice, findings_for, unbound_pods
-from ganger.why.checks.common.program_logs import reading_program_log, scheduler_called, stalled_us
+from ganger.why.checks.common.pod_faults import (
+    PodFault,
+    findings_from_pod_faults,
+    unbound_pods,
+    untested_remedy,
+)
+from ganger.why.checks.common.program_logs import (
+    read_program_log_remedy,
+    scheduler_program,
+    time_without_progress_us,
+)
 
-_PLUGINS: Final = {
+_TEXTS_BY_PLUGIN: Final = {
     "VolumeBinding": ("its volumes did not become ready", "check the claims and their provisioner"),
     "DynamicResources": ("its devices did not become ready", "check the ResourceClaims and their driver"),
 }
-_AGAIN: Final = "wait for the next attempt; if it fails again, "
+_RETRY_PREFIX: Final = "wait for the next attempt; if it fails again, "
 
 
 class FailedBinding(Check):
     codes = ("binding.failed",)
 
     def run(self, case: Case) -> Iterable[Finding]:
-        faults = ((pod, self._fault(case, pod)) for pod in unbound_pods(case) if pod.node is None)
-        return findings_for(case, ((pod, fault) for pod, fault in faults if fault is not None))
+        faults = ((pod, self._binding_fault(case, pod)) for pod in unbound_pods(case) if pod.node is None)
+        return findings_from_pod_faults(case, ((pod, fault) for pod, fault in faults if fault is not None))
 
-    def _fault(self, case: Case, pod: Pod) -> PodFault | None:
-        """The condition is that of the last attempt, so a later refusal ends this fault."""
+    def _binding_fault(self, case: Case, pod: Pod) -> PodFault | None:
+        """Return the failure in the Pod's condition. That is of the last attempt, so a refusal ends it."""
         last = pod.condition
         if last is None or (failure := bind_failure(last.message, is_known=was_binding_refused(pod))) is None:
             return None
-        why, remedy = _PLUGINS.get(failure.plugin, ("the binding failed", ""))
+        why, remedy = _TEXTS_BY_PLUGIN.get(failure.plugin, ("the binding failed", ""))
         if failure.webhook:
             why, remedy = (
                 f"webhook {failure.webhook} did not allow the binding",
@@ -53,12 +62,12 @@ class FailedBinding(Check):
             self.codes[0],
             "could not be bound",
             ((f"a node was chosen, but {why}",),),
-            advice("fixBinding", remedy) if remedy else (_reading_log(case, said),),
+            untested_remedy("fixBinding", remedy) if remedy else (_read_scheduler_log_remedy(case, said),),
             said,
             Effect.BLOCKS if failure.is_denied else Effect.WAITS,
         )
 
 
-def _reading_log(case: Case, said: Quoted) -> Remedy:
-    when = "" if case.once(stalled_us) else _AGAIN
-    return replace(reading_program_log(case, scheduler_called(said.by), when), kind="fixBinding")
+def _read_scheduler_log_remedy(case: Case, said: Quoted) -> Remedy:
+    when = "" if case.cached(time_without_progress_us) else _RETRY_PREFIX
+    return replace(read_program_log_remedy(case, scheduler_program(said.by), when), kind="fixBinding")

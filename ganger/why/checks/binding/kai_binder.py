@@ -1,8 +1,8 @@
 """KAI's scheduler has chosen a node for a Pod, and KAI's binder has not bound the Pod.
 
-The scheduler writes a BindRequest, and says nothing in the Pod. The binder writes the phase of the request,
-and the Event BindingError if it fails. The scheduler then replaces the request, so a request without a phase
-can follow a failure. Source: KAI 0.17.0, pkg/binder/controllers/bindrequest_controller.go.
+The scheduler writes a BindRequest, and reports nothing in the Pod. The binder writes the phase of the
+request, and the Event BindingError if it fails. The scheduler then replaces the request, so a request without
+a phase can follow a failure. Source: KAI 0.17.0, pkg/binder/controllers/bindrequest_controller.go.
 """
 
 import re
@@ -24,12 +24,17 @@ from ganger.domain.workloads.reporters.binder import bind_failure
 from ganger.domain.workloads.reporters.kubelet import containers_in
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.pod_faults import PodFault, advice, findings_for, unbound_pods
-from ganger.why.checks.common.program_logs import Program, checking_program
+from ganger.why.checks.common.pod_faults import (
+    PodFault,
+    findings_from_pod_faults,
+    unbound_pods,
+    untested_remedy,
+)
+from ganger.why.checks.common.program_logs import Program, check_program_runs_remedy
 
-_PATIENCE_US: Final = 60 * SECOND
+_BINDER_TIMEOUT_US: Final = 60 * SECOND
 """A binder that works has an answer by then: it waits 40 seconds for a reservation Pod."""
-_RESERVATION: Final = re.compile(r"reservation pod to allocate: ([\w.-]+/[\w.-]+)")
+_RESERVATION_POD_PATTERN: Final = re.compile(r"reservation pod to allocate: ([\w.-]+/[\w.-]+)")
 _FIND_BINDER: Final = kubectl("get", "pods", "-A", "-l", "app=binder")
 
 
@@ -37,60 +42,66 @@ class KaiBinder(Check):
     codes = ("binding.binderFailed", Code.BINDING_WAITS_FOR_BINDER)
 
     def run(self, case: Case) -> list[Finding]:
-        return case.once(_findings)
+        return case.cached(_binder_findings)
 
 
-def is_with_binder(case: Case) -> bool:
+def waits_for_kai_binder(case: Case) -> bool:
     """Whether KAI's scheduler has done its part for some Pods, so that guesses at it are left out."""
-    return bool(case.once(_findings))
+    return bool(case.cached(_binder_findings))
 
 
-def _findings(case: Case) -> list[Finding]:
-    if not (gangs := kai_gangs(case)):
+def _binder_findings(case: Case) -> list[Finding]:
+    if not (gangs := kai_pod_groups(case)):
         return []
-    # Without BindRequests, only the time in the PodGroup tells. It is about the gang's first Pods.
-    is_told = not case.has_read(BIND_REQUEST) and not case.job.bound
-    started = min(map(last_start, gangs)) if is_told else 0
-    faults = ((pod, _fault(case, pod, started)) for pod in unbound_pods(case))
-    return list(findings_for(case, ((pod, fault) for pod, fault in faults if fault is not None)))
+    # Without BindRequests, only the time in the PodGroup shows it. It is about the gang's first Pods.
+    uses_start_time = not case.has_read_kind(BIND_REQUEST) and not case.job.bound
+    started = min(map(kai_last_start_time, gangs)) if uses_start_time else 0
+    faults = ((pod, _binder_fault_of_pod(case, pod, started)) for pod in unbound_pods(case))
+    return list(findings_from_pod_faults(case, ((pod, fault) for pod, fault in faults if fault is not None)))
 
 
-def _fault(case: Case, pod: Pod, started: int) -> PodFault | None:
-    request, events = case.get(BIND_REQUEST, pod.name), case.said(pod.uid)
+def _binder_fault_of_pod(case: Case, pod: Pod, started: int) -> PodFault | None:
+    request, events = case.get(BIND_REQUEST, pod.name), case.kube_events_about(pod.uid)
     if request and any(each["uid"] != pod.uid for each in request["metadata"].get("ownerReferences", ())):
         request = None  # it is left over from an earlier Pod of this name
-    asked = _created(request) if request else 0
+    requested_at = _creation_time(request) if request else 0
     status = request.get("status", {}) if request else {}
     error = next((each for each in events if each.reason == "BindingError"), None)
     if error is None and status.get("phase") == "Failed":
         message = status.get("reason", "")
-        error = Quoted(by="binder", reason="BindingError", message=message, since=asked, last=asked)
+        error = Quoted(
+            by="binder", reason="BindingError", message=message, since=requested_at, last=requested_at
+        )
     refused = max((each.last for each in events if each.reason == "Unschedulable"), default=0)
     refused = max(refused, pod.condition.since if pod.condition else 0)
     if error is not None and (status.get("phase") == "Failed" or error.last >= refused):
-        is_over = request and not status.get("phase") and case.now - max(error.last, asked) > 2 * _PATIENCE_US
+        is_over = (
+            request
+            and not status.get("phase")
+            and case.now - max(error.last, requested_at) > 2 * _BINDER_TIMEOUT_US
+        )
         if not is_over:
-            return _failed(case, error)
+            return _binder_failed_fault(case, error)
     if request is not None:
         return (
             None
             if status.get("phase") == "Succeeded"
-            else _waits(case, asked, "the BindRequests have no status")
+            else _waiting_for_binder_fault(case, requested_at, "the BindRequests have no status")
         )
-    # A refusal that repeats keeps its first time, so only a Pod that was never refused is certain.
+    # A refusal that repeats retains its first time, so only a Pod that was never refused is certain.
     if started >= pod.created_us and not refused:
-        return _waits(case, started, "KAI wrote a start time into its PodGroup")
+        return _waiting_for_binder_fault(case, started, "KAI wrote a start time into its PodGroup")
     return None
 
 
-def _created(request: Mapping[str, Any]) -> int:
+def _creation_time(request: Mapping[str, Any]) -> int:
     written = request["metadata"].get("creationTimestamp")
     return parse_rfc3339(written) if written else 0
 
 
-def _waits(case: Case, since: int, evidence: str) -> PodFault:
-    is_late = bool(since) and case.now - since > _PATIENCE_US
-    check = checking_program(case, Program("KAI's binder", Operator("binder")))
+def _waiting_for_binder_fault(case: Case, since: int, evidence: str) -> PodFault:
+    is_late = bool(since) and case.now - since > _BINDER_TIMEOUT_US
+    check = check_program_runs_remedy(case, Program("KAI's binder", Operator("binder")))
     check = replace(check, kind="startBinder", commands=check.commands if check.subjects else (_FIND_BINDER,))
     return PodFault(
         KaiBinder.codes[1],
@@ -102,35 +113,37 @@ def _waits(case: Case, since: int, evidence: str) -> PodFault:
     )
 
 
-def _failed(case: Case, error: Quoted) -> PodFault:
+def _binder_failed_fault(case: Case, error: Quoted) -> PodFault:
     failure = bind_failure(error.message, is_known=True)
-    is_lasting = error.last - error.since > _PATIENCE_US or (failure is not None and failure.is_denied)
+    is_lasting = error.last - error.since > _BINDER_TIMEOUT_US or (failure is not None and failure.is_denied)
     why: Phrase = ("KAI chose a node, but its binder failed, and tries again",)
-    remedies = advice("fixBinding", "fix what the binder reports; its log has more details", _FIND_BINDER)
-    if found := _RESERVATION.search(error.message):
-        holder, is_lasting = Ref.of(f"Pod/{found[1]}"), True
-        state = Private(holder, _waiting_reason(case, holder), "")
-        why = ("KAI's binder reserves a shared GPU with ", holder, ", which did not start", state)
-        remedy = ("make KAI's reservation Pods start: see the Events of ", holder)
-        remedies = (Remedy(kind="fixBinding", phrase=remedy, commands=(kubectl_on("describe", holder),)),)
+    remedies = untested_remedy(
+        "fixBinding", "fix what the binder reports; its log has more details", _FIND_BINDER
+    )
+    if found := _RESERVATION_POD_PATTERN.search(error.message):
+        reserver, is_lasting = Ref.of(f"Pod/{found[1]}"), True
+        state = Private(reserver, _container_waiting_suffix(case, reserver), "")
+        why = ("KAI's binder reserves a shared GPU with ", reserver, ", which did not start", state)
+        remedy = ("make KAI's reservation Pods start: see the Events of ", reserver)
+        remedies = (Remedy(kind="fixBinding", phrase=remedy, commands=(kubectl_on("describe", reserver),)),)
     status = Effect.BLOCKS if is_lasting else Effect.WAITS
     return PodFault(KaiBinder.codes[0], "could not be bound", (why,), remedies, error, status)
 
 
-def _waiting_reason(case: Case, holder: Ref) -> str:
-    pod = case.state.pods.get(holder.key)
+def _container_waiting_suffix(case: Case, ref: Ref) -> str:
+    pod = case.state.pods.get(ref.key)
     status = trouble_of(case.state, pod) if pod else None
     waiting = (each for each in containers_in(status or {}) if each.waits)
     return next((f" ({each.waits}, image {each.image})" for each in waiting), "")
 
 
-def kai_gangs(case: Case) -> list[dict[str, Any]]:
-    """Their kept fields."""
+def kai_pod_groups(case: Case) -> list[dict[str, Any]]:
+    """Return the trimmed manifests of the job's KAI PodGroups."""
     found = ((group, case.get(KAI_POD_GROUP, group.name)) for group in case.job.groups if group.foreign)
     return [gang for group, gang in found if gang is not None and gang["metadata"]["uid"] == group.uid]
 
 
-def last_start(gang: Mapping[str, Any]) -> int:
+def kai_last_start_time(gang: Mapping[str, Any]) -> int:
     """When KAI last chose nodes for a gang that had none, in microseconds; 0 if that is not known."""
     try:
         return parse_rfc3339(gang["metadata"]["annotations"][KAI_LAST_START])

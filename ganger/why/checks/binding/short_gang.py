@@ -7,11 +7,11 @@ from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.workloads.jobs.owners import owner_of
-from ganger.why.case.absent_members import Shortfall, shortfall_of
+from ganger.why.case.absent_members import Shortfall, gang_shortfall
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.pod_faults import advice
-from ganger.why.checks.common.program_logs import unless_settled
+from ganger.why.checks.common.pod_faults import untested_remedy
+from ganger.why.checks.common.program_logs import if_it_lasts_prefix
 
 _SUMMARY: Final = ("its gang is below its minimum",)
 
@@ -21,8 +21,9 @@ class ShortGang(Check):
     tells_equal_jobs_apart = True
 
     def run(self, case: Case) -> Iterator[Finding]:
-        if not case.job.parts and (short := case.once(shortfall_of)) is not None:
-            yield _lacks_members(case, short)  # of a single job, the checks of its controller tell
+        if not case.job.parts and (short := case.cached(gang_shortfall)) is not None:
+            # Of a single job, the checks of its controller report that.
+            yield _missing_members_finding(case, short)
         entity = None if case.unit is None else case.unit.entity
         root = case.state.group_of(entity.name) if entity is not None and entity.is_short else None
         if root is None:
@@ -37,13 +38,15 @@ class ShortGang(Check):
                 (f"it has {bound} on nodes, and needs {needs}",),
                 ("it is retried before other gangs of its priority",),
             ),
-            remedies=advice("deleteMembers", "to free the nodes meanwhile, suspend or delete the job"),
+            remedies=untested_remedy(
+                "deleteMembers", "to free the nodes meanwhile, suspend or delete the job"
+            ),
             results_from=("binding.failed",),
         )
 
 
-def _lacks_members(case: Case, short: Shortfall) -> Finding:
-    """No member waits for a node, so the gang needs new Pods."""
+def _missing_members_finding(case: Case, short: Shortfall) -> Finding:
+    """Return the finding for a gang that needs new Pods, since no member waits for a node."""
     needs, noun = short.group.min_count, "Pod" if short.group.kind == POD_GROUP else "group"
     lacking = needs - short.counted
     stands = "are bound or have succeeded" if short.has_succeeded else "are bound"
@@ -54,7 +57,7 @@ def _lacks_members(case: Case, short: Shortfall) -> Finding:
     manifests = case.manifests_at([pod.manifest for pod in case.job.pods]).values()
     if any(owner_of(each["metadata"]) for each in manifests):
         status, why = Effect.WAITS, "no Pod of the gang is pending"
-        step = f"{unless_settled(case)}find out why its controllers do not create {missing}"
+        step = f"{if_it_lasts_prefix(case)}find out why its controllers do not create {missing}"
     else:
         status, why = Effect.BLOCKS, "its Pods have no controller that would replace a lost Pod"
         step = f"create {missing}"
@@ -63,6 +66,6 @@ def _lacks_members(case: Case, short: Shortfall) -> Finding:
         status=status,
         summary=_SUMMARY,
         clauses=((has,), (why,)),
-        remedies=advice("nextStep", step),
+        remedies=untested_remedy("nextStep", step),
         results_from=(Stage.STARTUP,),
     )

@@ -1,1 +1,1 @@
-"""What the checks of several stages share. Nothing here imports a stage. Start with `pod_faults.py`."""
+"""Code that the checks of several stages share. It imports no stage. Start with `pod_faults.py`."""

@@ -1,4 +1,4 @@
-"""What a deadlock over nodes and a deadlock over a ResourceQuota share: their jobs, and their finding."""
+"""The jobs and the finding of a deadlock, over nodes or over a ResourceQuota."""
 
 from collections.abc import Sequence
 from typing import Final
@@ -12,8 +12,8 @@ from ganger.domain.kube.wording import number_of
 from ganger.domain.workloads.jobs.reader import Progress
 from ganger.domain.workloads.jobs.registry import READERS, kind_names
 from ganger.domain.workloads.jobs.viewing import JobView
-from ganger.why.case.job_edits import deleting
-from ganger.why.checks.common.pod_faults import advice
+from ganger.why.case.job_edits import delete_jobs_remedy
+from ganger.why.checks.common.pod_faults import untested_remedy
 
 SERVICE_KINDS: Final = {
     "DaemonSet",
@@ -43,13 +43,13 @@ def deadlock_finding(
             ("no job can end if its Pods wait for each other",),
         ),
         remedies=(
-            _deletion(victims),
-            *advice("useGangs", "schedule these jobs as gangs, so that none starts in part"),
+            _delete_victims_remedy(victims),
+            *untested_remedy("useGangs", "schedule these jobs as gangs, so that none starts in part"),
         ),
     )
 
 
-def _may_work(job: JobView) -> bool:
+def _may_work_with_partial_pods(job: JobView) -> bool:
     """Return True if the running Pods may do work without the others."""
     if (facts := job.parts[0].facts if job.parts else None) is None:
         return job.ref.kind == "StatefulSet"
@@ -57,9 +57,9 @@ def _may_work(job: JobView) -> bool:
     return facts.says(Progress.RUNS) or 0 < (facts.enough_to_work or 0) <= running
 
 
-def waits_for_its_pods(job: JobView) -> bool:
+def waits_for_remaining_pods(job: JobView) -> bool:
     """Return True if `job` has Pods on nodes, and nothing shows that these work or end without the others."""
-    if job.ref.kind in SERVICE_KINDS or not job.bound or _may_work(job):
+    if job.ref.kind in SERVICE_KINDS or not job.bound or _may_work_with_partial_pods(job):
         return False
     return not any(
         pod.phase == "Succeeded" or pod.deletion or pod.spec.gates or (pod.nominated and not pod.node)
@@ -67,9 +67,9 @@ def waits_for_its_pods(job: JobView) -> bool:
     )
 
 
-def _deletion(victims: Sequence[JobView]) -> Remedy:
+def _delete_victims_remedy(victims: Sequence[JobView]) -> Remedy:
     unread = (job for job in victims if not job.parts or job.parts[0].manifest is None)
-    remedy = deleting(victims, (DeleteObject("Pod", pod.key) for job in unread for pod in job.pods))
+    remedy = delete_jobs_remedy(victims, (DeleteObject("Pod", pod.key) for job in unread for pod in job.pods))
     then = ", and submit again when this job has ended"
     if any(job.ref.kind == "StatefulSet" for job in victims):  # it may also be a service with lone replicas
         then = ", if its Pods do no work without the missing ones"

@@ -25,12 +25,13 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.reader import JobPart
 from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.why.case.case import Case
-from ganger.why.checks.common.pod_faults import pods_needed
+from ganger.why.checks.common.pod_faults import needed_pod_count
 from ganger.why.explaining.topology_domains import kind_of_domain
 
 
 class FreeRoom:
-    """What is free on each node. `give` and `take` change it, and leave the State as it is.
+    """The free capacity of each node. `add_free_amount` and `subtract_pods` change it, and leave the State as
+    it is.
 
     With `on_all_nodes`, no taint or selector counts.
     """
@@ -43,46 +44,45 @@ class FreeRoom:
         self._free: dict[str, Whole] = {}
         self._rows = {name: row for row, name in enumerate(self._usage.names)}
 
-    def nodes_for(self, pod: Pod) -> list[str]:
+    def eligible_nodes(self, pod: Pod) -> list[str]:
         """The nodes that the taints and selectors allow."""
         names = self._usage.names
         return [names[row] for row in np.flatnonzero(eligibility(self._usage, pod.spec.shape).allowed)]
 
-    def give(self, node: str, resource: str, amount: int) -> None:
+    def add_free_amount(self, node: str, resource: str, amount: int) -> None:
         if node in self._rows:
-            self._of(resource)[self._rows[node]] += amount
+            self._free_per_node(resource)[self._rows[node]] += amount
 
-    def take(self, pods: Iterable[Pod], times: int = 1) -> None:
-        """Count bound `pods` on their nodes; with -1, no longer."""
+    def subtract_pods(self, pods: Iterable[Pod], times: int = 1) -> None:
+        """Subtract the requests of bound `pods` from their nodes; with `times=-1`, add them back."""
         for pod in pods:
             for resource, amount in ((PODS, 1), *pod.spec.shape.requests):
-                self.give(str(pod.node), resource, -times * int(amount))
+                self.add_free_amount(str(pod.node), resource, -times * int(amount))
 
-    def leave_out(self, nodes: Iterable[str]) -> None:
-        """Let no Pod fit on `nodes`."""
-        self._of(PODS)[[self._rows[node] for node in nodes]] = 0
+    def exclude_nodes(self, nodes: Iterable[str]) -> None:
+        self._free_per_node(PODS)[[self._rows[node] for node in nodes]] = 0
 
-    def places(self, pods: Iterable[Pod], only: str | None = None) -> int:
+    def count_fitting_pods(self, pods: Iterable[Pod], only: str | None = None) -> int:
         """At most how many of `pods` fit, by all resources or by `only` one. Each shape is counted alone."""
-        return self.places_for(_by_shape(pods), only)
+        return self.count_fitting_shapes(_count_by_shape(pods), only)
 
-    def places_for(self, counts: Mapping[PodShape, int], only: str | None = None) -> int:
-        return sum(min(int(fits.sum()), count) for fits, count in self._fits(counts, only))
+    def count_fitting_shapes(self, counts: Mapping[PodShape, int], only: str | None = None) -> int:
+        return sum(min(int(fits.sum()), count) for fits, count in self._fit_counts_per_node(counts, only))
 
-    def places_in_one_domain(self, pods: Iterable[Pod], label: str) -> int:
-        """As `places`, on the nodes with the best value of `label`."""
-        return self._places_in_one_domain(_by_shape(pods), label)
+    def count_in_best_domain(self, pods: Iterable[Pod], label: str) -> int:
+        """Return at most how many of `pods` fit on the nodes with the best value of `label`."""
+        return self._count_shapes_in_best_domain(_count_by_shape(pods), label)
 
-    def may_hold(self, demand: Demand) -> bool:
+    def may_fit_demand(self, demand: Demand) -> bool:
         """Return False if there are too few places for `demand`."""
         counts = dict(demand.counts)
         if demand.topology_key is not None:
-            return self._places_in_one_domain(counts, demand.topology_key) >= demand.needed
-        return self.places_for(counts) >= demand.needed
+            return self._count_shapes_in_best_domain(counts, demand.topology_key) >= demand.needed
+        return self.count_fitting_shapes(counts) >= demand.needed
 
-    def _places_in_one_domain(self, counts: Mapping[PodShape, int], label: str) -> int:
+    def _count_shapes_in_best_domain(self, counts: Mapping[PodShape, int], label: str) -> int:
         total: Counter[str] = Counter()
-        for fits, count in self._fits(counts, None):
+        for fits, count in self._fit_counts_per_node(counts, None):
             of_shape: Counter[str] = Counter()
             for row in np.flatnonzero(fits):
                 if (domain := self._nodes.facts(self._usage.names[row]).labels.get(label)) is not None:
@@ -90,16 +90,20 @@ class FreeRoom:
             total += of_shape
         return max(total.values(), default=0)
 
-    def _fits(self, counts: Mapping[PodShape, int], only: str | None) -> Iterator[tuple[Whole, int]]:
+    def _fit_counts_per_node(
+        self, counts: Mapping[PodShape, int], only: str | None
+    ) -> Iterator[tuple[Whole, int]]:
         """For each shape: how many of its Pods fit on each node, and how many there are."""
         for shape, count in counts.items():
             asked = ((PODS, 1), *shape.requests)
-            resources = ((self._of(name), int(amount)) for name, amount in asked if only in (None, name))
+            resources = (
+                (self._free_per_node(name), int(amount)) for name, amount in asked if only in (None, name)
+            )
             allowed = eligibility(self._usage, shape).allowed | self._on_all_nodes
             yield pods_that_fit_each(resources, np.where(allowed, count, 0)), count
 
-    def _of(self, resource: str) -> Whole:
-        """As Python's numbers, since a request can exceed 64 bits."""
+    def _free_per_node(self, resource: str) -> Whole:
+        """Return the free `resource` of each node as Python ints, since a request can exceed 64 bits."""
         if resource not in self._free:
             usage, column = self._usage, self._usage.columns.column.get(resource)
             if column is None:
@@ -111,7 +115,7 @@ class FreeRoom:
         return self._free[resource]
 
 
-def _by_shape(pods: Iterable[Pod]) -> Counter[PodShape]:
+def _count_by_shape(pods: Iterable[Pod]) -> Counter[PodShape]:
     return Counter(pod.spec.shape for pod in pods)
 
 
@@ -123,45 +127,47 @@ def _by_shape(pods: Iterable[Pod]) -> Counter[PodShape]:
 
 
 def never_fits(state: State, pods: Sequence[Pod], group: Group | None) -> bool:
-    """Whether too few of `pods` have a place for the minimum of their `group`; without one, for any Pod."""
+    """Return True if even empty nodes fit too few of `pods` for `group`'s minimum; without a group, none."""
     if group is None or group.kind != POD_GROUP or group.parent is not None:
-        return _lacks_places(state, pods, 1, ()) or bool(too_large_for_domains(state, pods, group))
+        return _too_few_fit_on_empty_nodes(state, pods, 1, ()) or bool(
+            describe_oversized_group(state, pods, group)
+        )
     bound = [state.pods[key] for key in state.members_of(group.key).bound]
     key = group.topology_key
     if state.policy is not None:
         key = key or affinity_topology_key(state, group)
         needed = irreplaceable_members(state, group)
         own = [pod for pod in pods if pod.key in needed]
-        if _lacks_places(state, own, len(own), bound):
+        if _too_few_fit_on_empty_nodes(state, own, len(own), bound):
             return True
-    return _lacks_places(state, pods, max(group.min_count - len(bound), 1), bound, key)
+    return _too_few_fit_on_empty_nodes(state, pods, max(group.min_count - len(bound), 1), bound, key)
 
 
-def too_large_for_domains(state: State, pods: Sequence[Pod], group: Group | None) -> Phrase:
+def describe_oversized_group(state: State, pods: Sequence[Pod], group: Group | None) -> Phrase:
     """Return why the tree of `group` never fits: a part of it exceeds each topology domain. Else nothing."""
     root = None if group is None else state.forest.ancestor_chain(group.kind, group.key).root
     if root is None or state.has_claims(pods):
         return ()
     room = FreeRoom(state, is_empty=True)
 
-    def obstacle(tree: Tree) -> Phrase:
+    def describe_obstacle(tree: Tree) -> Phrase:
         part, needed = tree.group, count_missing_pods(state, tree)
-        obstacles = list(filter(None, map(obstacle, tree.children)))
+        obstacles = list(filter(None, map(describe_obstacle, tree.children)))
         if len(tree.children) - len(obstacles) < part.min_count and obstacles:
             return obstacles[0]
         if part.topology_key is None or state.has_bound_pods(part):
             return ()
         leaves = set(state.leaves_of(part.kind, part.key))
         own = [pod for pod in pods if pod.group in leaves]
-        if not 0 < (most := room.places_in_one_domain(own, part.topology_key)) < min(needed, len(own)):
+        if not 0 < (most := room.count_in_best_domain(own, part.topology_key)) < min(needed, len(own)):
             return ()
         who, domain = "it" if part is root else f"{part.kind} {part.name}", kind_of_domain(part.topology_key)
         return (f"{who} needs room for {needed} Pods in one {domain}; the largest {domain} holds {most}",)
 
-    return obstacle(state.forest.tree(root))
+    return describe_obstacle(state.forest.tree(root))
 
 
-def to_fit_nodes(state: State, pods: Sequence[Pod], job: JobView) -> frozenset[str]:
+def shrinking_remedy_kinds(state: State, pods: Sequence[Pod], job: JobView) -> frozenset[str]:
     """Return the kinds of remedy for `job`, if a waiting Pod exceeds the largest node, or the job all nodes.
 
     Selectors, taints and topology do not count: they are other faults. Nor does a resource that no node has.
@@ -179,17 +185,19 @@ def to_fit_nodes(state: State, pods: Sequence[Pod], job: JobView) -> frozenset[s
     shapes = {pod.spec.shape: pod for pod in pods}
     if not pods or not all(totals.get(name) for shape in shapes for name, amount in shape.requests if amount):
         return frozenset()
-    if not all(room.places([pod]) for pod in shapes.values()):
+    if not all(room.count_fitting_pods([pod]) for pod in shapes.values()):
         return SMALLER
     entity = state.entity_of(pods[0])
     demand = None if entity is None else demand_of(state, entity)
-    if room.places([*job.bound, *pods]) >= len(job.bound) + (len(pods) if demand is None else demand.needed):
+    if room.count_fitting_pods([*job.bound, *pods]) >= len(job.bound) + (
+        len(pods) if demand is None else demand.needed
+    ):
         return frozenset()
-    return SMALLER - {"lowerRequest"} if job.bound else SMALLER  # the Pods that run keep their requests
+    return SMALLER - {"lowerRequest"} if job.bound else SMALLER  # running Pods retain their requests
 
 
-def ends_one_by_one(case: Case) -> bool:
-    """Whether its own Pods make room for the next, as those of a batch Job or of a rollout do."""
+def pods_end_one_by_one(case: Case) -> bool:
+    """Return True if the job's Pods make room for its next ones, as in a batch Job or a rollout."""
     job = case.job
     return bool(job.parts) and (_is_batch_job(job.parts[0]) or job.replicas != job.wanted)
 
@@ -201,39 +209,39 @@ def _is_batch_job(part: JobPart) -> bool:
     )
 
 
-def has_lone_pods(part: JobPart) -> bool:
+def is_non_indexed_batch_job(part: JobPart) -> bool:
     """Return True for a batch Job without indexes: its Pods cannot address each other."""
     return _is_batch_job(part) and (part.manifest or {}).get("spec", {}).get("completionMode") != "Indexed"
 
 
-def never_fits_whole(case: Case) -> bool:
+def non_gang_job_never_fits(case: Case) -> bool:
     """Whether a job that is no gang, but needs its Pods at once, lacks places beside those that it has."""
     job = case.job
-    if not job.parts or job.groups or job.missing or job.needed is None or ends_one_by_one(case):
+    if not job.parts or job.groups or job.missing or job.needed is None or pods_end_one_by_one(case):
         return False
     bound = [pod for pod in job.bound if pod.deletion is None]
-    return _lacks_places(case.state, job.pending, job.needed - len(bound), bound)
+    return _too_few_fit_on_empty_nodes(case.state, job.pending, job.needed - len(bound), bound)
 
 
-def fits_alone(case: Case, without: Iterable[str] = ()) -> bool:
+def fits_without_other_jobs(case: Case, without: Iterable[str] = ()) -> bool:
     """Whether the nodes other than `without` have enough places if only stuck Pods of other jobs stay."""
     state, job, room = case.state, case.job, FreeRoom(case.state, is_empty=True)
     stuck = state.gpu.setbacks.stuck
     working = [pod for pod in job.bound if pod.key not in stuck]
-    room.take([*working, *map(state.pods.__getitem__, stuck)])
-    room.leave_out(without)
-    lacking = (pods_needed(job) or 0) - len(working)
-    return room.places(job.pending) >= min(max(lacking, 1), len(job.pending))
+    room.subtract_pods([*working, *map(state.pods.__getitem__, stuck)])
+    room.exclude_nodes(without)
+    lacking = (needed_pod_count(job) or 0) - len(working)
+    return room.count_fitting_pods(job.pending) >= min(max(lacking, 1), len(job.pending))
 
 
-def _lacks_places(
+def _too_few_fit_on_empty_nodes(
     state: State, pods: Sequence[Pod], needed: int, own: Sequence[Pod], topology_key: str | None = None
 ) -> bool:
     if not pods or state.has_claims(pods):  # devices are not among the resources of a node
         return False
     room = FreeRoom(state, is_empty=True)
-    room.take(own)
+    room.subtract_pods(own)
     needed = min(needed, len(pods))
-    if room.places(pods) < needed:
+    if room.count_fitting_pods(pods) < needed:
         return True
-    return topology_key is not None and room.places_in_one_domain(pods, topology_key) < needed
+    return topology_key is not None and room.count_in_best_domain(pods, topology_key) < needed

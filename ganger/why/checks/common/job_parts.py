@@ -17,47 +17,47 @@ from ganger.why.case.case import Case
 _QUEUE_NAME: Final = "kueue.x-k8s.io/queue-name"
 
 
-def top_facts(case: Case) -> JobFacts | None:
-    """What the object that the user edits says; None if that is not known."""
+def top_level_facts(case: Case) -> JobFacts | None:
+    """Return the facts of the object that the user edits; None if they are not known."""
     return case.job.parts[0].facts if case.job.parts else None
 
 
-def going_parts(case: Case) -> Iterator[tuple[JobPart, JobFacts]]:
+def unfinished_parts(case: Case) -> Iterator[tuple[JobPart, JobFacts]]:
     """The parts that were understood and have not ended; none if the job has ended."""
-    top = top_facts(case)
+    top = top_level_facts(case)
     for part in () if top is not None and top.has_ended else case.job.parts:
         if part.facts is not None and not part.facts.has_ended:
             yield part, part.facts
 
 
-def warnings_of(case: Case, part: JobPart) -> Iterator[Quoted]:
-    """The Events about `part` that say something of their own, the newest first."""
+def non_routine_events(case: Case, part: JobPart) -> Iterator[Quoted]:
+    """Return the Events about `part` that are not routine for its kind, the newest first."""
     routine = part.reader and part.reader.routine_warning
     return (
         said
-        for said in case.said(part.uid)
+        for said in case.kube_events_about(part.uid)
         if not (routine and routine.match(f"{said.reason} {said.message}"))
     )
 
 
 def current_warning(case: Case, parts: Iterable[JobPart]) -> tuple[Quoted, JobPart] | None:
     """The newest Event about `parts` since the last Pod was made. A refused Pod has its own stage."""
-    made = max((pod.created_us for pod in case.job.pods), default=0)
+    last_created = max((pod.created_us for pod in case.job.pods), default=0)
     warnings = (
         (said, part)
         for part in parts
-        for said in warnings_of(case, part)
-        if said.last >= made and creation_refusal(said) is None
+        for said in non_routine_events(case, part)
+        if said.last >= last_created and creation_refusal(said) is None
     )
     return max(warnings, key=lambda each: each[0].last, default=None)
 
 
-def failed_probe(case: Case) -> tuple[Phrase, Quoted] | None:
+def last_readiness_failure(case: Case) -> tuple[Phrase, Quoted] | None:
     """The newest failure of a readiness probe in a Pod that runs. It may be over: a log has no readiness."""
     failures = [
         (said, pod)
         for pod in case.job.bound
-        for said in case.said(pod.uid)
+        for said in case.kube_events_about(pod.uid)
         if said.reason == "Unhealthy" and said.message.startswith("Readiness probe")
     ]
     if not failures:
@@ -76,7 +76,7 @@ def metadata_of(part: JobPart) -> dict[str, Any]:
     return dict((part.manifest or {}).get("metadata") or {})
 
 
-def queue_named(*parts: JobPart) -> str:
+def local_queue_name(*parts: JobPart) -> str:
     """The LocalQueue of Kueue that the first of `parts` with such a label names; empty if none does."""
     names = ((metadata_of(part).get("labels") or {}).get(_QUEUE_NAME) for part in parts)
     return next(filter(None, names), "")
@@ -86,13 +86,15 @@ def is_suspended_by_queue(case: Case, part: JobPart) -> bool:
     """Whether the suspension of `part` is Kueue's, which ends it when it admits the job."""
     if part.reader is None or not part.reader.can_be_queued:
         return False
-    if queue_named(part, case.job.parts[0]):
+    if local_queue_name(part, case.job.parts[0]):
         return True
     manifests = case.manifests_at([group.manifest for group in case.job.groups if group.foreign]).values()
     return any(each["metadata"]["annotations"][SYSTEM_ANNOTATION] == "Kueue" for each in manifests)
 
 
-def setting(kind: str, phrase: Phrase, part: JobPart, path: FieldPath, *, old: object, new: object) -> Remedy:
+def set_field_remedy(
+    kind: str, phrase: Phrase, part: JobPart, path: FieldPath, *, old: object, new: object
+) -> Remedy:
     """The remedy which sets the field at `path` of a part that was read."""
     assert part.declared is not None
 
@@ -112,12 +114,12 @@ def setting(kind: str, phrase: Phrase, part: JobPart, path: FieldPath, *, old: o
     )
 
 
-def is_general(part: JobPart) -> bool:
+def has_generic_status(part: JobPart) -> bool:
     """Whether the kind of `part` has no reader that knows its status."""
     return part.reader is None or part.reader.has_general_status
 
 
-def look_at(part: JobPart, *phrase: str) -> Remedy:
+def kubectl_describe_remedy(part: JobPart, *phrase: str) -> Remedy:
     group = "" if part.declared is None else part.declared.kind.group
     return Remedy(
         kind="checkController", phrase=phrase, commands=(kubectl_on("describe", part.ref, group=group),)

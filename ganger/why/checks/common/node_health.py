@@ -1,4 +1,4 @@
-"""What is wrong with a node: its conditions, its device plugins, and Pods that do not stop on it."""
+"""The faults of a node: its conditions, its device plugins, and Pods that do not stop on it."""
 
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -17,19 +17,19 @@ from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.pod_status import trouble_of
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
-from ganger.why.checks.common.pod_faults import advice
+from ganger.why.checks.common.pod_faults import untested_remedy
 from ganger.worker.cluster import Cluster
 
-_PROVIDES: Final = re.compile(r"driver|plugin|toolkit")
+_PROVIDER_NAME: Final = re.compile(r"driver|plugin|toolkit")
 
 
-def is_ready(case: Case, node: str) -> bool:
+def is_node_ready(case: Case, node: str) -> bool:
     if case.state.observed is None:
         return True  # the simulated kubelet starts Pods on every node
-    return node_facts.is_ready(_conditions(case, node), case.state.nodes.facts(node).taints)
+    return node_facts.is_ready(_node_conditions(case, node), case.state.nodes.facts(node).taints)
 
 
-def is_lost(case: Case, node: str) -> bool:
+def is_node_lost(case: Case, node: str) -> bool:
     """Whether `node` is unreachable or deleted. No kubelet then corrects the status of its Pods."""
     state = case.state
     if state.observed is None:
@@ -44,33 +44,38 @@ def _gone_nodes(state: State, cluster: Cluster) -> set[str]:
     return gone_nodes(cluster, state)
 
 
-def fault_of(case: Case, node: str) -> tuple[str, Quoted] | None:
-    """What the kubelet of `node` says is wrong with it."""
-    return kubelet.node_fault(_conditions(case, node))
+def kubelet_reported_fault(case: Case, node: str) -> tuple[str, Quoted] | None:
+    return kubelet.node_fault(_node_conditions(case, node))
 
 
-def failing_provider(case: Case, resource: str, nodes: Collection[str]) -> Pod | None:
+def failing_driver_pod(case: Case, resource: str, nodes: Collection[str]) -> Pod | None:
     """A Pod of a DaemonSet on `nodes` that fails, and is named as a driver or plugin of the vendor.
 
     Those that only wait are left out: the plugin waits in an init container for the driver.
     """
     return next(
-        (pod for pod in _providers(case, resource, nodes) if _fails(case, pod) and _is_daemon(case, pod)),
+        (
+            pod
+            for pod in _vendor_driver_pods(case, resource, nodes)
+            if _has_failing_container(case, pod) and _is_daemon_set_pod(case, pod)
+        ),
         None,
     )
 
 
-def running_plugin(case: Case, resource: str, nodes: Collection[str]) -> Pod | None:
+def running_device_plugin_pod(case: Case, resource: str, nodes: Collection[str]) -> Pod | None:
     """A Pod of a DaemonSet on `nodes` that runs, and is named as a device plugin of the vendor."""
-    plugins = (pod for pod in _providers(case, resource, nodes) if "plugin" in pod.name)
-    return next((pod for pod in plugins if is_running(case, pod) and _is_daemon(case, pod)), None)
+    plugins = (pod for pod in _vendor_driver_pods(case, resource, nodes) if "plugin" in pod.name)
+    return next(
+        (pod for pod in plugins if is_pod_running_well(case, pod) and _is_daemon_set_pod(case, pod)), None
+    )
 
 
-def is_running(case: Case, pod: Pod) -> bool:
-    return pod.phase == "Running" and not _fails(case, pod)
+def is_pod_running_well(case: Case, pod: Pod) -> bool:
+    return pod.phase == "Running" and not _has_failing_container(case, pod)
 
 
-def reading_log(pod: Pod) -> Remedy:
+def read_pod_log_remedy(pod: Pod) -> Remedy:
     return Remedy(
         kind="readLogs",
         phrase=("read the log of ", Ref.of(pod.subject)),
@@ -79,32 +84,32 @@ def reading_log(pod: Pod) -> Remedy:
     )
 
 
-def _fails(case: Case, pod: Pod) -> bool:
+def _has_failing_container(case: Case, pod: Pod) -> bool:
     return any(
         each.waits or each.failure for each in kubelet.containers_in(trouble_of(case.state, pod) or {})
     )
 
 
-def _providers(case: Case, resource: str, nodes: Collection[str]) -> Iterator[Pod]:
+def _vendor_driver_pods(case: Case, resource: str, nodes: Collection[str]) -> Iterator[Pod]:
     vendor = resource.partition("/")[0].split(".")[-2:][0]
-    for pod in _named_as_providers(case.state):
+    for pod in _pods_named_like_drivers(case.state):
         is_vendors = not {vendor, f"{vendor}gpu"}.isdisjoint(pod.name.split("-"))
         if pod.node in nodes and is_vendors:
             yield pod
 
 
 @once_per_state
-def _named_as_providers(state: State) -> list[Pod]:
-    named = (pod for pod in state.pods.values() if _PROVIDES.search(pod.name) and not pod.terminal)
+def _pods_named_like_drivers(state: State) -> list[Pod]:
+    named = (pod for pod in state.pods.values() if _PROVIDER_NAME.search(pod.name) and not pod.terminal)
     return sorted(named, key=lambda pod: pod.key)
 
 
-def _is_daemon(case: Case, pod: Pod) -> bool:
+def _is_daemon_set_pod(case: Case, pod: Pod) -> bool:
     owners = case.manifests_at([pod.manifest])[pod.manifest]["metadata"].get("ownerReferences") or ()
     return any(each.get("kind") == "DaemonSet" for each in owners)
 
 
-def _conditions(case: Case, node: str) -> Sequence[Mapping[str, Any]]:
+def _node_conditions(case: Case, node: str) -> Sequence[Mapping[str, Any]]:
     position = case.state.node_records[node].manifest
     return (case.manifests_at([position])[position].get("status") or {}).get("conditions") or ()
 
@@ -112,8 +117,8 @@ def _conditions(case: Case, node: str) -> Sequence[Mapping[str, Any]]:
 _IF_SHUT_DOWN: Final = "delete a Node or taint it out-of-service only once its machine is certainly shut down"
 
 
-def why_stuck(state: State, pods: Sequence[Pod]) -> Phrase:
-    """Which Pods have not ended, and where."""
+def describe_stuck_pods(state: State, pods: Sequence[Pod]) -> Phrase:
+    """Describe which terminating Pods have not ended, and on which nodes."""
     nodes, count = sorted({str(pod.node) for pod in pods}), len(pods)
     which = Listed.of(*(pod.subject for pod in pods))
     what = f" on {named(nodes)} {number_of(count, 'has', 'have')} not ended"
@@ -122,8 +127,8 @@ def why_stuck(state: State, pods: Sequence[Pod]) -> Phrase:
     return which, f"{what} within the grace period"
 
 
-def steps_for_stuck(state: State, pods: Sequence[Pod]) -> tuple[Remedy, ...]:
-    """None is a forced deletion: the containers may still run, and use the devices."""
+def stuck_pod_remedies(state: State, pods: Sequence[Pod]) -> tuple[Remedy, ...]:
+    """Return the remedies, never a forced deletion: the containers may still run, and use the devices."""
     nodes = sorted({str(pod.node) for pod in pods})
     # A simulated kubelet stops every Pod.
     if state.observed is None and all(pod.has_finalizers for pod in pods):
@@ -133,4 +138,4 @@ def steps_for_stuck(state: State, pods: Sequence[Pod]) -> tuple[Remedy, ...]:
     if all(is_node_unreachable(state, node) for node in nodes):
         look = f"bring {named(nodes)} back; {_IF_SHUT_DOWN}"
     commands = () if state.observed is None else (kubectl("describe", "node", nodes[0]),)
-    return advice("repairNode", look, *commands)
+    return untested_remedy("repairNode", look, *commands)

@@ -1,4 +1,4 @@
-"""What became of the operator of a job that gets no Pods: it is absent, down, or watches other namespaces."""
+"""Diagnoses the operator of a job that gets no Pods: it is absent, down, or watches other namespaces."""
 
 import re
 from collections.abc import Iterable, Mapping, Sequence
@@ -21,11 +21,11 @@ from ganger.domain.workloads.jobs.readers.apps import DeploymentReader
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
-from ganger.why.checks.started import failing_containers, runs
+from ganger.why.checks.started import failing_containers, is_pod_running
 
-OF_KUBERNETES: Final = Operator("kube-controller-manager")
+KUBE_CONTROLLER_MANAGER: Final = Operator("kube-controller-manager")
 _WORD: Final = re.compile(r"[A-Z]+(?![a-z])|[A-Z][a-z]*")
-_IN_MANY_KINDS: Final = frozenset("app application cluster deployment job run service set".split())
+_GENERIC_KIND_WORDS: Final = frozenset("app application cluster deployment job run service set".split())
 _BY_NAME: Final = ", which by its name is the operator of this kind, "
 
 
@@ -37,7 +37,7 @@ class _Installation(NamedTuple):
     watched: Sequence[str] | None = None
     is_scaled_to_zero: bool = False
 
-    def ignores(self, namespace: str) -> bool:
+    def ignores_namespace(self, namespace: str) -> bool:
         return bool(self.watched and namespace not in self.watched)
 
 
@@ -46,11 +46,15 @@ class _Diagnosis(NamedTuple):
     remedies: Sequence[Remedy] = ()
 
 
-def with_operator(case: Case, finding: Finding) -> Finding:
-    """`finding`, and what is known of the operator. That replaces the general advice to check it."""
+def with_operator_diagnosis(case: Case, finding: Finding) -> Finding:
+    """Return `finding` with what is known of the operator, in place of the general advice to check it."""
     operator = operator_of(case.job.parts[0])
     found = _best_installation(case, operator)
-    clauses, remedies = _absent(case, operator) if found is None else _present(case, operator, found)
+    clauses, remedies = (
+        _diagnose_absent_operator(case, operator)
+        if found is None
+        else _diagnose_installed_operator(case, operator, found)
+    )
     kept = (each for each in finding.remedies if not (remedies and each.kind == "checkController"))
     return replace(finding, clauses=(*finding.clauses, *clauses), remedies=(*kept, *remedies))
 
@@ -58,36 +62,40 @@ def with_operator(case: Case, finding: Finding) -> Finding:
 def is_operator_down(case: Case) -> bool:
     """Whether the job's operator is installed, and none of its Pods is seen to run."""
     found = _best_installation(case, operator_of(case.job.parts[0]))
-    return found is not None and not any(runs(case, pod) for pod in found.pods)
+    return found is not None and not any(is_pod_running(case, pod) for pod in found.pods)
 
 
 def lacks_operator(case: Case) -> bool:
     """Whether the operator of a custom kind seems to be absent, is down, or watches other namespaces."""
     operator = operator_of(case.job.parts[0])
-    if operator is OF_KUBERNETES or is_like_pseudonym(case.ref.name) or not _knows_all_pods(case):
+    if (
+        operator is KUBE_CONTROLLER_MANAGER
+        or is_like_pseudonym(case.ref.name)
+        or not _were_all_pods_read(case)
+    ):
         return False
     found = _best_installation(case, operator)
-    return found is None or found.ignores(case.ref.namespace) or is_operator_down(case)
+    return found is None or found.ignores_namespace(case.ref.namespace) or is_operator_down(case)
 
 
 def operator_pod(case: Case, operator: Operator) -> Ref | None:
-    """The Pod whose log tells most about the job; None if no Pod was found."""
+    """Return the operator's Pod whose log is most useful for the job; None if no Pod was found."""
     found = _best_installation(case, operator)
-    return Ref.of(_best_pod(case, found).subject) if found and found.pods else None
+    return Ref.of(_preferred_operator_pod(case, found).subject) if found and found.pods else None
 
 
-def logs_of(pod: Ref) -> str:
+def kubectl_logs_command(pod: Ref) -> str:
     return kubectl("logs", pod.name, "--all-containers", namespace=pod.namespace)
 
 
-def is_unhandled(case: Case) -> bool:
+def is_untouched_by_controller(case: Case) -> bool:
     """Whether the job has no status, and nothing was created for it."""
     job = case.job
     return has_no_status(job.parts[0]) and not (job.pods or job.groups or job.parts[1:])
 
 
 def has_no_status(part: JobPart) -> bool:
-    """Whether that is certain. The status of a custom kind is also empty if no field of it is kept."""
+    """Return True if `part` certainly has no status. Trimming can also leave a custom kind's empty."""
     if part.declared is None or part.manifest is None or "status" not in part.declared.kept:
         return False
     return "status" not in part.manifest or (
@@ -96,23 +104,23 @@ def has_no_status(part: JobPart) -> bool:
 
 
 def operator_of(part: JobPart) -> Operator:
-    """The operator of an unknown kind is expected to have a word of that kind in its name."""
+    """Return the operator of `part`. That of an unknown kind should have a word of the kind in its name."""
     if part.declared is not None and "." not in part.declared.kind.group:
-        return OF_KUBERNETES
+        return KUBE_CONTROLLER_MANAGER
     if part.reader is not None and (known := part.reader.operator(part.manifest)):
         return known
     words = (each.lower() for each in (part.ref.kind, *_WORD.findall(part.ref.kind)) if len(each) > 2)
-    return Operator("|".join(re.escape(each) for each in words if each not in _IN_MANY_KINDS) or "(?!)")
+    return Operator("|".join(re.escape(each) for each in words if each not in _GENERIC_KIND_WORDS) or "(?!)")
 
 
 def _best_installation(case: Case, operator: Operator) -> _Installation | None:
-    """Of several, the one that is meant for the job's namespace, and then one that runs."""
+    """Return the installation of `operator`, preferring one for the job's namespace, then a running one."""
     place = case.ref.namespace
     return min(
-        (each for each in _installations(case.state) if operator.has_name(each.ref.name)),
+        (each for each in _operator_installations(case.state) if operator.has_name(each.ref.name)),
         key=lambda each: (
-            each.ignores(place),
-            not any(runs(case, pod) for pod in each.pods),
+            each.ignores_namespace(place),
+            not any(is_pod_running(case, pod) for pod in each.pods),
             each.ref.namespace != place,
             not each.pods,
         ),
@@ -120,17 +128,17 @@ def _best_installation(case: Case, operator: Operator) -> _Installation | None:
     )
 
 
-def _best_pod(case: Case, found: _Installation) -> Pod:
-    return next((pod for pod in found.pods if runs(case, pod)), found.pods[0])
+def _preferred_operator_pod(case: Case, installation: _Installation) -> Pod:
+    return next((pod for pod in installation.pods if is_pod_running(case, pod)), installation.pods[0])
 
 
-def _absent(case: Case, operator: Operator) -> _Diagnosis:
+def _diagnose_absent_operator(case: Case, operator: Operator) -> _Diagnosis:
     top = case.job.parts[0]
-    if operator is OF_KUBERNETES or top.reader is None:
+    if operator is KUBE_CONTROLLER_MANAGER or top.reader is None:
         return _Diagnosis()  # a managed cluster does not show its control plane
     if is_like_pseudonym(case.ref.name):
         return _Diagnosis([("ganger cannot tell whether its operator runs: the names seem to be redacted",)])
-    if not _knows_all_pods(case):
+    if not _were_all_pods_read(case):
         return _Diagnosis([("ganger cannot tell whether its operator runs: not all Pods were read",)])
     name = top.reader.controller
     if top.reader.operator(top.manifest) is None:
@@ -145,13 +153,19 @@ def _absent(case: Case, operator: Operator) -> _Diagnosis:
     return _Diagnosis([(clause,)], [Remedy(kind="checkController", phrase=(step,), commands=(look,))])
 
 
-def _present(case: Case, operator: Operator, found: _Installation) -> _Diagnosis:
-    clauses, remedies = _health(case, _best_pod(case, found)) if found.pods else _without_pods(case, found)
-    place, ref = case.ref.namespace, found.ref
-    if operator is OF_KUBERNETES:
+def _diagnose_installed_operator(case: Case, operator: Operator, installation: _Installation) -> _Diagnosis:
+    clauses, remedies = (
+        _diagnose_operator_pod(case, _preferred_operator_pod(case, installation))
+        if installation.pods
+        else _diagnose_podless_operator(case, installation)
+    )
+    place, ref = case.ref.namespace, installation.ref
+    if operator is KUBE_CONTROLLER_MANAGER:
         return _Diagnosis(clauses, remedies)
-    if found.watched and found.ignores(place):
-        names = f"{number_of(len(found.watched), 'namespace', 'namespaces')} {named(found.watched)}"
+    if installation.watched and installation.ignores_namespace(place):
+        names = (
+            f"{number_of(len(installation.watched), 'namespace', 'namespaces')} {named(installation.watched)}"
+        )
         watched = Private(ref, names, "other namespaces")
         widen = Remedy(
             kind="watchNamespace",
@@ -159,71 +173,75 @@ def _present(case: Case, operator: Operator, found: _Installation) -> _Diagnosis
         )
         return _Diagnosis([*clauses, ("that operator watches only ", watched)], [widen, *remedies])
     was_seen = bool(case.job.pods) or "status" in (case.job.parts[0].manifest or {})
-    if was_seen or not any(runs(case, pod) for pod in found.pods):
+    if was_seen or not any(is_pod_running(case, pod) for pod in installation.pods):
         return _Diagnosis(clauses, remedies)
-    if found.watched is None:
+    if installation.watched is None:
         scope = f"ganger cannot tell whether that operator watches namespace {place}"
     else:
-        which = f"namespace {place}" if found.watched else "all namespaces"
+        which = f"namespace {place}" if installation.watched else "all namespaces"
         scope = f"by its Deployment, that operator watches {which}"
     return _Diagnosis([*clauses, (scope,)], remedies)
 
 
-def _health(case: Case, pod: Pod) -> _Diagnosis:
+def _diagnose_operator_pod(case: Case, pod: Pod) -> _Diagnosis:
     ref = Ref.of(pod.subject)
     ends = [end for each in failing_containers(case, pod) if (end := each.failure or each.before)]
-    if runs(case, pod):
-        return _about(ref, "runs", "read the log of ", logs_of(ref))
+    if is_pod_running(case, pod):
+        return _build_diagnosis(ref, "runs", "read the log of ", kubectl_logs_command(ref))
     if any(end.reason == kubelet.OOM_KILLED for end in ends):
-        return _about(ref, "runs out of memory (OOMKilled)", "raise the memory limit of ", logs_of(ref))
+        return _build_diagnosis(
+            ref, "runs out of memory (OOMKilled)", "raise the memory limit of ", kubectl_logs_command(ref)
+        )
     if ends:
-        return _about(ref, "crashes", "read the log of ", logs_of(ref))
-    return _about(ref, "does not run", "find out what stops ", kubectl_on("describe", ref))
+        return _build_diagnosis(ref, "crashes", "read the log of ", kubectl_logs_command(ref))
+    return _build_diagnosis(ref, "does not run", "find out what stops ", kubectl_on("describe", ref))
 
 
-def _without_pods(case: Case, found: _Installation) -> _Diagnosis:
-    ref = found.ref
-    if found.is_scaled_to_zero:
-        return _about(ref, "is scaled to zero", "scale up ", kubectl_on("scale", ref, "--replicas=1"))
-    if _knows_all_pods(case):
-        return _about(ref, "has no Pod", "find out what stops ", kubectl_on("describe", ref))
+def _diagnose_podless_operator(case: Case, installation: _Installation) -> _Diagnosis:
+    ref = installation.ref
+    if installation.is_scaled_to_zero:
+        return _build_diagnosis(
+            ref, "is scaled to zero", "scale up ", kubectl_on("scale", ref, "--replicas=1")
+        )
+    if _were_all_pods_read(case):
+        return _build_diagnosis(ref, "has no Pod", "find out what stops ", kubectl_on("describe", ref))
     logs = kubectl("logs", f"deployment/{ref.name}", "--all-containers", namespace=ref.namespace)
-    return _about(ref, "exists, but its Pods were not read", "read the log of ", logs)
+    return _build_diagnosis(ref, "exists, but its Pods were not read", "read the log of ", logs)
 
 
-def _about(ref: Ref, state: str, step: str, command: str) -> _Diagnosis:
+def _build_diagnosis(ref: Ref, state: str, step: str, command: str) -> _Diagnosis:
     remedy = Remedy(kind="checkController", phrase=(step, ref), commands=(command,))
     return _Diagnosis([(ref, _BY_NAME, state)], [remedy])
 
 
-def _knows_all_pods(case: Case) -> bool:
+def _were_all_pods_read(case: Case) -> bool:
     return _has_all_namespaces(case.state) and has_read_pods(case.cluster, case.state)
 
 
 @once_per_state
 def _has_all_namespaces(state: State) -> bool:
-    """An audit log has only the Pods that were changed in its time."""
+    """Return True if the Pods of all namespaces were read. An audit log has only those that changed."""
     is_audited = state.observed is None or "audit" in state.observed.source.split()
     return not (is_audited or lacks_other_namespaces(state))
 
 
 @once_per_state
-def _installations(state: State) -> list[_Installation]:
+def _operator_installations(state: State) -> list[_Installation]:
     pods = {key: pod for key, pod in state.pods.items() if is_like_operator(pod.name) and not pod.terminal}
     deployments = state.read_objects.get(DeploymentReader.declared.name, {})
     found = []
     for key in sorted(deployments, reverse=True):  # `a-b` takes its Pods before `a` can
         if is_like_operator((ref := Ref.of(f"Deployment/{key}")).name):
-            start = f"{ref.namespace}/{f'{ref.name}-'[:58]}"  # a generated name keeps 58 characters
+            start = f"{ref.namespace}/{f'{ref.name}-'[:58]}"  # a generated name retains 58 characters
             own = (pods.pop(each) for each in sorted(pods) if each.startswith(start))
-            found.append(_deployed(ref, deployments[key].manifest, own))
+            found.append(_deployment_installation(ref, deployments[key].manifest, own))
     return [
         *reversed(found),
         *(_Installation(Ref.of(pods[key].subject), [pods[key]]) for key in sorted(pods)),
     ]
 
 
-def _deployed(ref: Ref, manifest: Mapping[str, Any], pods: Iterable[Pod]) -> _Installation:
+def _deployment_installation(ref: Ref, manifest: Mapping[str, Any], pods: Iterable[Pod]) -> _Installation:
     watched, spec = manifest.get(WATCHED), manifest.get("spec")
     names = list(map(str, watched)) if isinstance(watched, list) else None
     return _Installation(ref, list(pods), names, isinstance(spec, dict) and spec.get("replicas") == 0)

@@ -13,11 +13,11 @@ from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.why.case.case import Case
 
 LONGEST_REPLACEMENT_US: Final = 600 * SECOND
-"""How long a controller that is well may back off before it replaces a Pod."""
+"""The longest backoff of a healthy controller before it replaces a Pod."""
 
 
 class PodFault(NamedTuple):
-    """What is wrong with one Pod. Faults with the same `code` and `clauses` are equal.
+    """A fault of one Pod. Faults with the same `code` and `clauses` are equal.
 
     `happens` follows "2 of its Pods", and is the same for one Pod. `names_nodes` adds their nodes,
     and `names_pods` their own names.
@@ -35,7 +35,7 @@ class PodFault(NamedTuple):
     names_pods: bool = False
 
 
-def findings_for(case: Case, faults: Iterable[tuple[Pod, PodFault]]) -> Iterator[Finding]:
+def findings_from_pod_faults(case: Case, faults: Iterable[tuple[Pod, PodFault]]) -> Iterator[Finding]:
     """One finding for each fault, the most frequent first. Its first Pod gives quote and remedies."""
     equal: dict[object, tuple[PodFault, list[Pod]]] = {}
     times: dict[object, list[int]] = {}
@@ -54,7 +54,7 @@ def findings_for(case: Case, faults: Iterable[tuple[Pod, PodFault]]) -> Iterator
         yield Finding(
             code=fault.code,
             status=fault.status,
-            summary=(f"{of_its_pods(case, len(pods))} {fault.happens}",),
+            summary=(f"{describe_pod_count(case, len(pods))} {fault.happens}",),
             clauses=(*fault.clauses, *where),
             objects=tuple(Ref.of(pod.subject) for pod in pods[:3]),
             said=fault.said,
@@ -62,19 +62,19 @@ def findings_for(case: Case, faults: Iterable[tuple[Pod, PodFault]]) -> Iterator
         )
 
 
-def of_its_pods(case: Case, count: int) -> str:
-    """`2 of its 4 Pods`, `its 4 Pods`, `its Pod`."""
+def describe_pod_count(case: Case, count: int) -> str:
+    """Return a subject such as `2 of its 4 Pods`, `its 4 Pods` or `its Pod`."""
     total = case.job.wanted or len(case.job.pods)
     return "it" if case.ref.kind == "Pod" and count >= total else of_its(count, total)
 
 
-def advice(kind: str, text: str, *commands: str) -> tuple[Remedy, ...]:
-    """A remedy that cannot be tested on a copy of the cluster."""
+def untested_remedy(kind: str, text: str, *commands: str) -> tuple[Remedy, ...]:
+    """Return a tuple with one remedy that cannot be tested on a copy of the cluster."""
     return (Remedy(kind=kind, phrase=(text,), commands=commands),)
 
 
-def pods_needed(job: JobView) -> int | None:
-    """How many Pods are enough. Where the object of the job does not tell, its only gang does."""
+def needed_pod_count(job: JobView) -> int | None:
+    """Return how many Pods the job needs: from its object, or else the minimum of its only gang."""
     if job.needed is None and len(job.groups) == 1:
         gang = job.groups[0]
         if gang.kind == POD_GROUP and gang.min_count > 1 and all(pod.group for pod in job.pods):

@@ -18,12 +18,17 @@ from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import condition_of, stored_workload
 from ganger.why.checks.common.job_parts import metadata_of
-from ganger.why.checks.common.node_health import is_running
-from ganger.why.checks.common.operators import OF_KUBERNETES, logs_of, operator_of, operator_pod
+from ganger.why.checks.common.node_health import is_pod_running_well
+from ganger.why.checks.common.operators import (
+    KUBE_CONTROLLER_MANAGER,
+    kubectl_logs_command,
+    operator_of,
+    operator_pod,
+)
 
 _OTHER_PROGRAMS: Final = re.compile(r"scheduler|autoscaler|karpenter|binder")
-_PATIENCE_US: Final = 300 * SECOND
-"""A program that is well needs seconds."""
+_STALL_THRESHOLD_US: Final = 300 * SECOND
+"""The time without progress after which a job is stalled. A healthy program needs seconds."""
 
 
 class Program(NamedTuple):
@@ -34,7 +39,7 @@ class Program(NamedTuple):
     usual_logs: str = ""
 
 
-def _of_control_plane(name: str) -> Program:
+def _control_plane_program(name: str) -> Program:
     logs = kubectl("logs", "-l", f"component={name}", "--tail=100", namespace="kube-system")
     return Program(name, Operator(name), logs)
 
@@ -46,55 +51,57 @@ KUEUE: Final = Program(
 )
 
 
-def program_of(case: Case, stage: Stage) -> Program:
+def program_for_stage(case: Case, stage: Stage) -> Program:
     """Return the program that moves the job through `stage`. Only Kueue is a queue of its own."""
     if stage in (Stage.CONTROLLER, Stage.CREATION):
         top = case.job.parts[0] if case.job.parts else None
         if top is None:
             return Program("its controller")
-        if (operator := operator_of(top)) is OF_KUBERNETES:
-            return _of_control_plane(operator.named)
+        if (operator := operator_of(top)) is KUBE_CONTROLLER_MANAGER:
+            return _control_plane_program(operator.named)
         return Program(top.reader.controller if top.reader else "its controller", operator)
     system = case.unit.reported.system if case.unit else None
     if stage is Stage.QUEUE and not (system and system.schedules):
         return KUEUE
     names = (pod.spec.scheduler for pod in (*case.job.pending, *case.job.pods))
-    return scheduler_called(
+    return scheduler_program(
         next(names, min(system.schedulers) if system and system.schedules else DEFAULT_SCHEDULER)
     )
 
 
-def scheduler_called(name: str) -> Program:
+def scheduler_program(name: str) -> Program:
     if name == DEFAULT_SCHEDULER:
-        return _of_control_plane("kube-scheduler")
+        return _control_plane_program("kube-scheduler")
     return Program(
         f"the scheduler {name}", Operator(re.escape(f"{name.removesuffix('-scheduler')}-scheduler"))
     )
 
 
-def log_step(case: Case, finding: Finding, before: str = "", after: str = "") -> Remedy:
+def stage_log_remedy(case: Case, finding: Finding, before: str = "", after: str = "") -> Remedy:
     """Return the step to the log of the program at the stage of `finding`. One that has answered runs."""
-    program = program_of(case, finding.stage)
-    pod = _pod_of(case, program)
-    runs = (finding.said and finding.said.message) or (pod and is_running(case, case.state.pods[pod.key]))
-    return (reading_program_log if runs else checking_program)(case, program, before, after)
+    program = program_for_stage(case, finding.stage)
+    pod = _find_program_pod(case, program)
+    runs = (finding.said and finding.said.message) or (
+        pod and is_pod_running_well(case, case.state.pods[pod.key])
+    )
+    return (read_program_log_remedy if runs else check_program_runs_remedy)(case, program, before, after)
 
 
-def checking_program(case: Case, program: Program, before: str = "", after: str = "") -> Remedy:
+def check_program_runs_remedy(case: Case, program: Program, before: str = "", after: str = "") -> Remedy:
     """Return the step for a program that gives no answer. `before` and `after` are added to its words."""
     check = f"{before}check that {program.name} runs"
-    return _step(case, program, f"{check}, and read its log{after}", f"{check}{after}")
+    return _program_log_remedy(case, program, f"{check}, and read its log{after}", f"{check}{after}")
 
 
-def reading_program_log(case: Case, program: Program, before: str = "", after: str = "") -> Remedy:
+def read_program_log_remedy(case: Case, program: Program, before: str = "", after: str = "") -> Remedy:
     """Return the step for a program that is known to run. `before` and `after` are added to its words."""
     find = f"{before}find the Pod of {program.name}, whose log may tell more{after}"
-    return _step(case, program, f"{before}read the log of {program.name}{after}", find)
+    return _program_log_remedy(case, program, f"{before}read the log of {program.name}{after}", find)
 
 
-def _step(case: Case, program: Program, with_log: str, without_log: str) -> Remedy:
-    pod = _pod_of(case, program)
-    logs = logs_of(pod) if pod else program.usual_logs
+def _program_log_remedy(case: Case, program: Program, with_log: str, without_log: str) -> Remedy:
+    pod = _find_program_pod(case, program)
+    logs = kubectl_logs_command(pod) if pod else program.usual_logs
     return Remedy(
         kind="checkController",
         phrase=(with_log if logs else without_log,),
@@ -103,7 +110,7 @@ def _step(case: Case, program: Program, with_log: str, without_log: str) -> Reme
     )
 
 
-def _pod_of(case: Case, program: Program) -> Ref | None:
+def _find_program_pod(case: Case, program: Program) -> Ref | None:
     if operator := operator_pod(case, program.pods):
         return operator
     pods = (pod for pod in _pods_of_other_programs(case.state) if program.pods.has_name(pod.name))
@@ -116,7 +123,7 @@ def _pods_of_other_programs(state: State) -> list[Pod]:
     return [pod for pod in state.pods.values() if _OTHER_PROGRAMS.search(pod.name) and not pod.terminal]
 
 
-def stalled_us(case: Case, said: Quoted | None = None) -> int:
+def time_without_progress_us(case: Case, said: Quoted | None = None) -> int:
     """Return for how long the job has made no progress; 0 if that is a short time, or is not known.
 
     Progress is that the job was created, admitted or given a Pod, or first got the message `said`.
@@ -130,9 +137,9 @@ def stalled_us(case: Case, said: Quoted | None = None) -> int:
     times += (max(pod.created_us, pod.started_us or 0) for pod in case.job.pods)
     times += (pod.deletion.at for pod in case.job.pods if pod.deletion)
     since = max([*times, said.since if said else 0])
-    return case.now - since if since and case.now - since > _PATIENCE_US else 0
+    return case.now - since if since and case.now - since > _STALL_THRESHOLD_US else 0
 
 
-def unless_settled(case: Case, said: Quoted | None = None, condition: str = "if that lasts, ") -> str:
+def if_it_lasts_prefix(case: Case, said: Quoted | None = None, condition: str = "if that lasts, ") -> str:
     """Return `condition`, with which a remedy begins; nothing if the wait has lasted already."""
-    return "" if stalled_us(case, said) else condition
+    return "" if time_without_progress_us(case, said) else condition

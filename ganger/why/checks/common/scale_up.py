@@ -10,7 +10,7 @@ from ganger.domain.workloads.read_kinds.events import events_about
 from ganger.domain.workloads.reporters import cluster_autoscaler, karpenter
 from ganger.domain.workloads.reporters.cluster_autoscaler import ScaleUpAnswer, ScaleUpObstacle
 from ganger.why.case.case import Case
-from ganger.why.checks.common.node_health import is_ready
+from ganger.why.checks.common.node_health import is_node_ready
 from ganger.why.checks.common.pod_faults import unbound_pods
 
 SCALE_UP_TIMEOUT_US: Final = 900 * SECOND
@@ -18,29 +18,30 @@ SCALE_UP_TIMEOUT_US: Final = 900 * SECOND
 
 
 def scale_up_answers(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
-    """The last answer to each Pod without a node. On a changed copy of the cluster, none holds any more."""
+    """Return the autoscaler's last answer to each Pod without a node; none on a changed copy."""
     if case.forked_at is not None or case.state.observed is None:
         return []
     found = []
     for pod in unbound_pods(case):
         answers = (
-            cluster_autoscaler.answer_in(said) or karpenter.answer_in(said) for said in case.said(pod.uid)
+            cluster_autoscaler.answer_in(said) or karpenter.answer_in(said)
+            for said in case.kube_events_about(pod.uid)
         )
-        if (answer := next(filter(None, answers), None)) and not _has_come(case, answer.node):
+        if (answer := next(filter(None, answers), None)) and not _is_node_initialized(case, answer.node):
             failures = events_about(case.state, karpenter.CLAIM_EVENTS, answer.claim) if answer.claim else []
-            answer = _if_stalled(case, pod, answer)
+            answer = _with_stalled_node_obstacle(case, pod, answer)
             found.append((pod, karpenter.after_failed_launch(answer, failures[0]) if failures else answer))
     return found
 
 
-def _if_stalled(case: Case, pod: Pod, answer: ScaleUpAnswer) -> ScaleUpAnswer:
-    """Karpenter keeps naming a node that has come long ago, and never got its devices or lost its taints."""
+def _with_stalled_node_obstacle(case: Case, pod: Pod, answer: ScaleUpAnswer) -> ScaleUpAnswer:
+    """Add an obstacle if Karpenter still names an old node that never got its devices or lost its taints."""
     node, record = answer.node, case.state.node_records.get(answer.node)
     if record is None or (age := case.now - record.created_us) <= SCALE_UP_TIMEOUT_US:
         return answer
     has = case.state.nodes.facts(node).allocatable
     lacks = named([name for name, _ in pod.spec.shape.requests if "/" in name and not int(has.get(name, 0))])
-    if not is_ready(case, node):
+    if not is_node_ready(case, node):
         why, remedy = "is not ready", f"check the kubelet and the network plugin of {node}"
     elif lacks:
         why, remedy = (
@@ -53,8 +54,8 @@ def _if_stalled(case: Case, pod: Pod, answer: ScaleUpAnswer) -> ScaleUpAnswer:
     return answer._replace(coming="", obstacles=(obstacle,))
 
 
-def _has_come(case: Case, node: str) -> bool:
-    """Karpenter also names old nodes, since it judges each Pod of a gang alone."""
+def _is_node_initialized(case: Case, node: str) -> bool:
+    """Return True if `node` is ready and initialized. Karpenter, judging Pods alone, also names old nodes."""
     if node not in case.state.node_records:
         return False
-    return is_ready(case, node) and not karpenter.is_initializing(case.state.nodes.facts(node).labels)
+    return is_node_ready(case, node) and not karpenter.is_initializing(case.state.nodes.facts(node).labels)

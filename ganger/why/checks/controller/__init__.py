@@ -1,4 +1,4 @@
-"""What the controller of a job does with it.
+"""The checks of what a job's controller does with it.
 
 `checks/registry.py` lists the checks of this stage in their order.
 """

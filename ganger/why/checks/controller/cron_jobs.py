@@ -15,16 +15,22 @@ from ganger.domain.workloads.jobs.readers.batch import BatchJobReader, CronJobRe
 from ganger.why.case.case import Case
 from ganger.why.case.cron_runs import cron_runs, is_cron_job
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.job_parts import going_parts, look_at, metadata_of, setting, top_facts
-from ganger.why.checks.common.operators import with_operator
-from ganger.why.checks.common.program_logs import checking_program, program_of
+from ganger.why.checks.common.job_parts import (
+    kubectl_describe_remedy,
+    metadata_of,
+    set_field_remedy,
+    top_level_facts,
+    unfinished_parts,
+)
+from ganger.why.checks.common.operators import with_operator_diagnosis
+from ganger.why.checks.common.program_logs import check_program_runs_remedy, program_for_stage
 
 if TYPE_CHECKING:
     from ganger.why.case.cron_schedules import CronRuns
 
 _DEADLINE: Final = "startingDeadlineSeconds"
-_OF_A_RUN: Final = ("FailedCreate", "FailedDelete", "FailedGet")
-_OF_THE_SPEC: Final = ("UnknownTimeZone", "UnparseableSchedule")
+_RUN_FAILURE_REASONS: Final = ("FailedCreate", "FailedDelete", "FailedGet")
+_INVALID_SPEC_REASONS: Final = ("UnknownTimeZone", "UnparseableSchedule")
 """After these warnings the controller does not try again, so they can be older than the missed run."""
 
 
@@ -46,44 +52,46 @@ class MissedRunsCheck(Check):
         return is_cron_job(case) and "deletionTimestamp" not in metadata_of(case.job.parts[0])
 
     def run(self, case: Case) -> Iterator[Finding]:
-        top, runs = case.job.parts[0], case.once(cron_runs)
+        top, runs = case.job.parts[0], case.cached(cron_runs)
         assert top.facts is not None
-        is_busy = bool(case.job.bound) or any(part is not top for part, _ in going_parts(case))
+        is_busy = bool(case.job.bound) or any(part is not top for part, _ in unfinished_parts(case))
         if top.facts.suspended and not is_busy:
-            return  # the check `suspended` says so
+            return  # the check `suspended` reports that
         if isinstance(runs, str):
             if not is_busy:
-                yield _unknown(case, top, runs)
+                yield _unknown_schedule_finding(case, top, runs)
         elif runs.coming is None:
             if not is_busy:
-                yield _never_due(top)
+                yield _never_due_finding(top)
         elif runs.missed is not None and case.forked_at is None:  # no controller runs on a copy
-            yield _missed(case, top, runs, runs.missed)
+            yield _explain_missed_run(case, top, runs, runs.missed)
         elif runs.deadline == 0 and not is_busy:
-            yield _always_late(top, "it will miss every run")
+            yield _zero_deadline_finding(top, "it will miss every run")
 
 
-def _missed(case: Case, top: JobPart, runs: "CronRuns", due: int) -> Finding:
+def _explain_missed_run(case: Case, top: JobPart, runs: "CronRuns", due: int) -> Finding:
     assert top.manifest is not None
     assert top.facts is not None
     summary = f"it has missed its {'runs since' if runs.misses_more else 'run of'} {rfc3339(due)}"
     if path := top.facts.suspended:
-        resume = setting("resume", ("resume ", top.ref), top, path, old=True, new=False)
-        found = _finding(summary, ("spec.suspend is true in ", top.ref), replace(resume, edits=()))
-        return replace(found, code=Code.CONTROLLER_SUSPENDED)
+        resume = set_field_remedy("resume", ("resume ", top.ref), top, path, old=True, new=False)
+        finding = _missed_runs_finding(
+            summary, ("spec.suspend is true in ", top.ref), replace(resume, edits=())
+        )
+        return replace(finding, code=Code.CONTROLLER_SUSPENDED)
     if runs.deadline == 0:
-        return _always_late(top, summary)
+        return _zero_deadline_finding(top, summary)
     if runs.active and top.manifest["spec"].get("concurrencyPolicy") == "Forbid":
-        found = _behind_job(top, summary, Ref("Job", top.ref.namespace, runs.active[0]))
-        # Later stages tell why its Pods wait, and the Pods of overlapping runs would wait, too.
-        return replace(found, remedies=()) if case.job.pending else found
-    for said in case.said(top.uid):
-        if said.reason in _OF_THE_SPEC or (said.reason in _OF_A_RUN and said.last >= due):
-            return _warned(top, summary, said)
-    return _unexplained(case, top, runs, summary)
+        finding = _forbid_concurrency_finding(top, summary, Ref("Job", top.ref.namespace, runs.active[0]))
+        # Later stages explain why its Pods wait, and the Pods of overlapping runs would wait, too.
+        return replace(finding, remedies=()) if case.job.pending else finding
+    for said in case.kube_events_about(top.uid):
+        if said.reason in _INVALID_SPEC_REASONS or (said.reason in _RUN_FAILURE_REASONS and said.last >= due):
+            return _controller_warning_finding(top, summary, said)
+    return _unexplained_miss_finding(case, top, runs, summary)
 
 
-def _finding(summary: str, clause: Phrase, *remedies: Remedy) -> Finding:
+def _missed_runs_finding(summary: str, clause: Phrase, *remedies: Remedy) -> Finding:
     return Finding(
         code="controller.missedRuns",
         status=Effect.BLOCKS,
@@ -93,11 +101,13 @@ def _finding(summary: str, clause: Phrase, *remedies: Remedy) -> Finding:
     )
 
 
-def _always_late(top: JobPart, summary: str) -> Finding:
-    return _finding(summary, (f"{_DEADLINE} is 0, so every run is too late to start",), _no_deadline(top))
+def _zero_deadline_finding(top: JobPart, summary: str) -> Finding:
+    return _missed_runs_finding(
+        summary, (f"{_DEADLINE} is 0, so every run is too late to start",), _remove_deadline_remedy(top)
+    )
 
 
-def _no_deadline(top: JobPart) -> Remedy:
+def _remove_deadline_remedy(top: JobPart) -> Remedy:
     return Remedy(
         kind="changeSchedule",
         phrase=(f"remove {_DEADLINE} from ", top.ref, "; a missed run then starts at once"),
@@ -106,8 +116,8 @@ def _no_deadline(top: JobPart) -> Remedy:
     )
 
 
-def _behind_job(top: JobPart, summary: str, job: Ref) -> Finding:
-    found = _finding(
+def _forbid_concurrency_finding(top: JobPart, summary: str, job: Ref) -> Finding:
+    finding = _missed_runs_finding(
         summary,
         ("its concurrencyPolicy is Forbid, and ", job, " has not ended"),
         Remedy(
@@ -120,16 +130,20 @@ def _behind_job(top: JobPart, summary: str, job: Ref) -> Finding:
         ),
     )
     later = tuple(stage for stage in Stage if stage is not Stage.CONTROLLER)
-    return replace(found, status=Effect.WAITS, results_from=later)
+    return replace(finding, status=Effect.WAITS, results_from=later)
 
 
-def _warned(top: JobPart, summary: str, said: Quoted) -> Finding:
-    heed = replace(look_at(top, "remove the cause that the warning names"), kind="readWarning")
-    found = _finding(summary, ("its controller cannot create a Job, and has warned of that",), heed)
+def _controller_warning_finding(top: JobPart, summary: str, said: Quoted) -> Finding:
+    heed = replace(
+        kubectl_describe_remedy(top, "remove the cause that the warning names"), kind="readWarning"
+    )
+    found = _missed_runs_finding(
+        summary, ("its controller cannot create a Job, and has warned of that",), heed
+    )
     return replace(found, said=said, results_from=(Stage.CREATION,))
 
 
-def _unexplained(case: Case, top: JobPart, runs: "CronRuns", summary: str) -> Finding:
+def _unexplained_miss_finding(case: Case, top: JobPart, runs: "CronRuns", summary: str) -> Finding:
     assert top.manifest is not None
     spec = top.manifest["spec"]
     zone = "" if "TZ=" in spec["schedule"] else f" in {spec.get('timeZone') or 'UTC'}"
@@ -138,30 +152,34 @@ def _unexplained(case: Case, top: JobPart, runs: "CronRuns", summary: str) -> Fi
     ]
     if zone and not spec.get("timeZone"):
         clauses.append(("it has no timeZone, so ganger assumes that kube-controller-manager uses UTC",))
-    found = _finding(summary, (), checking_program(case, program_of(case, Stage.CONTROLLER)))
+    finding = _missed_runs_finding(
+        summary, (), check_program_runs_remedy(case, program_for_stage(case, Stage.CONTROLLER))
+    )
     if runs.deadline is not None:
         clauses.insert(1, (f"{_DEADLINE} is {runs.deadline}, so a run that is later than that is skipped",))
         may_recover = not runs.misses_more or spec.get("concurrencyPolicy") == "Forbid"
         status = Effect.WAITS if may_recover else Effect.BLOCKS
-        found = replace(found, status=status, remedies=(*found.remedies, _no_deadline(top)))
-    elif "concurrencyPolicy" not in spec:  # an API server always sets it, but older records did not keep it
+        finding = replace(finding, status=status, remedies=(*finding.remedies, _remove_deadline_remedy(top)))
+    elif "concurrencyPolicy" not in spec:  # an API server always sets it, but older records dropped it
         clauses.append((f"its concurrencyPolicy and {_DEADLINE} were not read",))
-        found = replace(found, is_used_by_others=None)
-    return with_operator(case, replace(found, clauses=tuple(clauses)))
+        finding = replace(finding, is_used_by_others=None)
+    return with_operator_diagnosis(case, replace(finding, clauses=tuple(clauses)))
 
 
-def _never_due(top: JobPart) -> Finding:
+def _never_due_finding(top: JobPart) -> Finding:
     assert top.manifest is not None
     clause = (f"its schedule {top.manifest['spec']['schedule']!r} matches no date",)
     change = Remedy(kind="changeSchedule", phrase=("correct the schedule of ", top.ref))
-    return replace(_finding("no run is ever due", clause, change), code=Code.CONTROLLER_NEVER_DUE)
+    return replace(_missed_runs_finding("no run is ever due", clause, change), code=Code.CONTROLLER_NEVER_DUE)
 
 
-def _unknown(case: Case, top: JobPart, problem: str) -> Finding:
-    if said := next((each for each in case.said(top.uid) if each.reason in _OF_THE_SPEC), None):
-        return _warned(top, "it will miss every run", said)
-    look = look_at(top, "compare the time of its last run with its schedule")
-    found = _finding("ganger cannot tell whether it misses runs", (problem,), look)
+def _unknown_schedule_finding(case: Case, top: JobPart, problem: str) -> Finding:
+    if said := next(
+        (each for each in case.kube_events_about(top.uid) if each.reason in _INVALID_SPEC_REASONS), None
+    ):
+        return _controller_warning_finding(top, "it will miss every run", said)
+    look = kubectl_describe_remedy(top, "compare the time of its last run with its schedule")
+    found = _missed_runs_finding("ganger cannot tell whether it misses runs", (problem,), look)
     return replace(
         found, code=Code.CONTROLLER_SCHEDULE_UNKNOWN, status=Effect.UNKNOWN, not_judged=("schedule",)
     )
@@ -177,18 +195,18 @@ class NoJobYetCheck(Check):
         return len(parts) == 1 and parts[0].declared is CronJobReader.declared and case.forked_at is None
 
     def run(self, case: Case) -> Iterator[Finding]:
-        top, facts = case.job.parts[0], top_facts(case)
+        top, facts = case.job.parts[0], top_level_facts(case)
         if top.manifest is None or facts is None or facts.suspended or not case.job.missing:
             return
-        runs = case.once(cron_runs)
+        runs = case.cached(cron_runs)
         if not (isinstance(runs, str) or runs.are_on_time):
-            return  # MissedRunsCheck says why no Job comes
+            return  # MissedRunsCheck explains why no Job comes
         last = (top.manifest.get("status") or {}).get("lastScheduleTime")
         clauses: list[Phrase] = [
             (f"it creates one by the schedule {top.manifest['spec'].get('schedule', '')!r}",)
         ]
         if last is not None:
-            fate = "is gone" if case.has_read(BatchJobReader.declared) else "was not read"
+            fate = "is gone" if case.has_read_kind(BatchJobReader.declared) else "was not read"
             clauses.append((f"its Job of {last} {fate}, and has not succeeded",))
         name, namespace = top.ref.name, top.ref.namespace
         command = kubectl("create", "job", f"{name}-now", f"--from=cronjob/{name}", namespace=namespace)
@@ -197,7 +215,7 @@ class NoJobYetCheck(Check):
             status=Effect.WAITS,
             summary=("it has created no Job yet" if last is None else "it has no Job",),
             clauses=tuple(clauses),
-            said=next(iter(case.said(top.uid)), None),
+            said=next(iter(case.kube_events_about(top.uid)), None),
             remedies=(
                 Remedy(kind="runNow", phrase=("create a Job from ", top.ref, " now"), commands=(command,)),
             ),

@@ -16,9 +16,9 @@ from ganger.domain.workloads.reporters import kubelet
 from ganger.history.history import newest_of
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.job_parts import going_parts, metadata_of, top_facts
-from ganger.why.checks.common.node_health import steps_for_stuck
-from ganger.why.trial.setbacks import is_overdue
+from ganger.why.checks.common.job_parts import metadata_of, top_level_facts, unfinished_parts
+from ganger.why.checks.common.node_health import stuck_pod_remedies
+from ganger.why.trial.setbacks import is_termination_overdue
 
 
 class EndedCheck(Check):
@@ -33,7 +33,7 @@ class EndedCheck(Check):
     )
 
     def run(self, case: Case) -> Iterator[Finding]:
-        job, top = case.job, top_facts(case)
+        job, top = case.job, top_level_facts(case)
         if top is not None and top.succeeded is not None:
             yield Finding(
                 code="controller.finished",
@@ -41,40 +41,44 @@ class EndedCheck(Check):
                 topic=Topic.SUCCEEDED,
                 summary=("it has succeeded",),
                 clauses=(
-                    (job.parts[0].ref, f" has succeeded{_when(top.succeeded)}, and wants no more Pods"),
+                    (
+                        job.parts[0].ref,
+                        f" has succeeded{_at_time_suffix(top.succeeded)}, and wants no more Pods",
+                    ),
                 ),
             )
             return
         for part in job.parts:
             if part.facts is not None and (said := part.facts.failed) is not None:
                 if top is not None and top.restarts and not top.has_ended:
-                    yield _restarts(case, part)
+                    yield _restarting_finding(case, part)
                 elif part.facts.resume:
-                    yield _aborted(part, part.facts, said)
+                    yield _aborted_finding(part, part.facts, said)
                 elif said.reason == "DeadlineExceeded":
-                    yield _past_deadline(case, part, part.facts, said)
+                    yield _deadline_exceeded_finding(case, part, part.facts, said)
                 else:
-                    yield _failed(case, part, said)
+                    yield _failed_finding(case, part, said)
                 return
         if len(job.bound) < (job.needed or 0):
-            for part, facts in going_parts(case):
+            for part, facts in unfinished_parts(case):
                 if facts.deadline is not None and facts.deadline <= case.now:
-                    yield _past_deadline(case, part, facts, None)
+                    yield _deadline_exceeded_finding(case, part, facts, None)
                     return
 
 
-def _restarts(case: Case, part: JobPart) -> Finding:
+def _restarting_finding(case: Case, part: JobPart) -> Finding:
     leaving = [pod for pod in case.job.pods if pod.deletion is not None and not pod.terminal]
     clauses: list[Phrase] = [
         ("after the failure of ", part.ref, ", its Pods are created again when the old ones have ended")
     ]
     remedies: tuple[Remedy, ...] = ()
     refs = [Ref.of(pod.subject) for pod in leaving]
-    stuck = [pod for pod in leaving if is_overdue(case.state, pod, case.now)]
+    stuck = [pod for pod in leaving if is_termination_overdue(case.state, pod, case.now)]
     if leaving:
         clauses.append(("still terminating: ", *few_of((ref,) for ref in refs)))
     if stuck:
-        remedies = () if case.job.missing else steps_for_stuck(case.state, stuck)  # else that cause has them
+        # Else that cause has them.
+        remedies = () if case.job.missing else stuck_pod_remedies(case.state, stuck)
     elif leaving:
         phrase = ("if ", refs[0], " does not end, check its node and its finalizers")
         remedies = (Remedy(kind="checkPod", phrase=phrase, commands=(kubectl_on("describe", refs[0]),)),)
@@ -88,13 +92,16 @@ def _restarts(case: Case, part: JobPart) -> Finding:
     )
 
 
-def _aborted(part: JobPart, facts: JobFacts, said: Quoted) -> Finding:
+def _aborted_finding(part: JobPart, facts: JobFacts, said: Quoted) -> Finding:
     return Finding(
         code=Code.CONTROLLER_SUSPENDED,
         status=Effect.BLOCKS,
         summary=("it is aborted",),
         clauses=(
-            (part.ref, f" was suspended or aborted{_when(said)}, and creates no Pods until it is resumed"),
+            (
+                part.ref,
+                f" was suspended or aborted{_at_time_suffix(said)}, and creates no Pods until it is resumed",
+            ),
         ),
         said=said if said.message else None,
         remedies=(Remedy(kind="resume", phrase=("resume ", part.ref), commands=(facts.resume,)),),
@@ -102,23 +109,23 @@ def _aborted(part: JobPart, facts: JobFacts, said: Quoted) -> Finding:
     )
 
 
-def _failed(case: Case, part: JobPart, said: Quoted) -> Finding:
+def _failed_finding(case: Case, part: JobPart, quote: Quoted) -> Finding:
     is_top = part is case.job.parts[0]
     failed = [pod for pod in case.job.pods if pod.phase == "Failed"]
     last = max(failed, key=lambda pod: (pod.created_us, pod.key), default=None)
-    clauses: list[Phrase] = [(part.ref, f" has failed{_when(said)}, and creates no more Pods")]
-    if said.reason == "BackoffLimitExceeded":
+    clauses: list[Phrase] = [(part.ref, f" has failed{_at_time_suffix(quote)}, and creates no more Pods")]
+    if quote.reason == "BackoffLimitExceeded":
         clauses.append(("its Pods have failed more often than its backoffLimit allows",))
-    if said.reason == "ValidationFailed":
-        clauses.append((f"{said.by} refuses its spec as invalid",))
+    if quote.reason == "ValidationFailed":
+        clauses.append((f"{quote.by} refuses its spec as invalid",))
     if unplaced := [(Ref.of(pod.subject),) for pod in case.job.pending]:
         clauses.insert(0, (*few_of(unplaced), " never got a node"))
     if last is not None:
         clauses.append((f"{so_many(len(failed), 'Pod')} failed; the newest is {last.name}",))
     elif not unplaced and (gone := _last_warning_of_deleted_pod(case)):
         pod, warning = gone
-        is_told = said.reason == "BackoffLimitExceeded" or not said.message
-        said = warning if is_told else said
+        is_told = quote.reason == "BackoffLimitExceeded" or not quote.message
+        quote = warning if is_told else quote
         clauses.append((pod, f" is deleted, and its last warning was {warning.reason}"))
     logs = () if last is None else (kubectl("logs", last.name, "--all-containers", namespace=last.namespace),)
     first = "make room for all its Pods, and then" if unplaced else "remove the cause of the failure, and"
@@ -128,37 +135,37 @@ def _failed(case: Case, part: JobPart, said: Quoted) -> Finding:
         status=Effect.BLOCKS,
         summary=("it has failed",) if is_top else ("its ", part.ref, " has failed"),
         clauses=tuple(clauses),
-        said=said,
+        said=quote,
         remedies=(Remedy(kind="resubmit", phrase=phrase, commands=() if unplaced else logs),),
         results_from=(Stage.SCHEDULING, Stage.STARTUP),
     )
 
 
-def _past_deadline(case: Case, part: JobPart, facts: JobFacts, said: Quoted | None) -> Finding:
+def _deadline_exceeded_finding(case: Case, part: JobPart, facts: JobFacts, quote: Quoted | None) -> Finding:
     when = "" if facts.deadline is None else f" at {rfc3339(facts.deadline)}"
     detail: Phrase = ("the time for which its Pods wait counts, too",)
     remedy = "submit it again with a larger activeDeadlineSeconds"
-    if said and not case.job.pods and (gone := _last_warning_of_deleted_pod(case)):
-        pod, said = gone
+    if quote and not case.job.pods and (gone := _last_warning_of_deleted_pod(case)):
+        pod, quote = gone
         detail = (pod, " is deleted, and the last word about it was a warning")
         remedy = "remove the cause of that warning, and submit it again"
     return Finding(
         code=Code.CONTROLLER_DEADLINE_EXCEEDED,
         status=Effect.BLOCKS,
-        summary=("it has failed, since its deadline is over" if said else "its deadline is over",),
+        summary=("it has failed, since its deadline is over" if quote else "its deadline is over",),
         clauses=(
             ("activeDeadlineSeconds of ", part.ref, f" ran out{when}"),
             detail,
         ),
-        said=said,
+        said=quote,
         remedies=(Remedy(kind="resubmit", phrase=(remedy,)),),
-        results_from=(Stage.STARTUP,) if said else (),
+        results_from=(Stage.STARTUP,) if quote else (),
     )
 
 
 def _last_warning_of_deleted_pod(case: Case) -> tuple[Ref, Quoted] | None:
-    """The Job controller deletes the active Pods of a Job that fails. Only names tie their Events to it."""
-    names = [re.compile(_names_of_pods(part)) for part in case.job.parts if part.manifest]
+    """Find the warning by Pod name: the Job controller deletes the active Pods of a Job that fails."""
+    names = [re.compile(_pod_name_pattern(part)) for part in case.job.parts if part.manifest]
     created = metadata_of(case.job.parts[0]).get("creationTimestamp")
     found = []
     for uid, name in {
@@ -166,26 +173,26 @@ def _last_warning_of_deleted_pod(case: Case) -> tuple[Ref, Quoted] | None:
         for each in case.objects(KUBE_EVENT)
         if (about := each["about"])["kind"] == "Pod" and any(own.fullmatch(about["name"]) for own in names)
     }:
-        pod, events = Ref("Pod", case.ref.namespace, name), case.said(uid)
+        pod, events = Ref("Pod", case.ref.namespace, name), case.kube_events_about(uid)
         said = kubelet.open_warning(events) or kubelet.warning_after_start(events)
         if said and created and rfc3339(said.since) >= str(created) and pod.key not in case.state.pods:
             found.append((pod, said))
     return max(found, key=lambda each: each[1].last, default=None)
 
 
-def _names_of_pods(part: JobPart) -> str:
-    """A pattern. A generated name is a prefix of at most 58 characters, and five random ones."""
+def _pod_name_pattern(part: JobPart) -> str:
+    """Return a regex for the Pods' names: a prefix of at most 58 characters, and five random ones."""
     if (part.manifest or {}).get("spec", {}).get("completionMode") == "Indexed":
         return rf"{re.escape(part.ref.name)}-\d+-[a-z0-9]{{5}}"
     return re.escape(f"{part.ref.name}-"[:58]) + "[a-z0-9]{5}"
 
 
-def _when(said: Quoted) -> str:
+def _at_time_suffix(said: Quoted) -> str:
     return f" at {rfc3339(said.since)}" if said.since else ""
 
 
-def deletion_of(case: Case) -> str | None:
-    """When the job was deleted; None if it was not."""
+def job_deletion_time(case: Case) -> str | None:
+    """Return when the job was deleted, in RFC 3339; None if it was not."""
     top = case.job.parts[0]
     if top.manifest is not None:
         return metadata_of(top).get("deletionTimestamp")
@@ -203,7 +210,7 @@ class DeletedCheck(Check):
         return bool(case.job.parts) and case.job.parts[0].ref == case.ref
 
     def run(self, case: Case) -> Iterator[Finding]:
-        if (when := case.once(deletion_of)) is not None:
+        if (when := case.cached(job_deletion_time)) is not None:
             yield Finding(
                 code=Code.CONTROLLER_DELETED,
                 status=Effect.BLOCKS,

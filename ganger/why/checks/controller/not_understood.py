@@ -9,10 +9,10 @@ from ganger.domain.findings.finding import Effect, Finding, Remedy, Topic
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.workloads.jobs.owners import kind_word
 from ganger.why.case.case import Case
-from ganger.why.case.kueue.stored import needs_no_room
+from ganger.why.case.kueue.stored import is_finished_or_remote
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.job_parts import going_parts
-from ganger.why.checks.controller.ended import deletion_of
+from ganger.why.checks.common.job_parts import unfinished_parts
+from ganger.why.checks.controller.ended import job_deletion_time
 from ganger.why.checks.started import runs_elsewhere
 
 _MULTI_KUEUE: Final = "kueue.x-k8s.io/multikueue"
@@ -40,9 +40,14 @@ class NotUnderstoodCheck(Check):
                 remedies=(_CORRECT_KIND,) * doubted.misses_declaration,
             )
         is_asked = top.ref == case.ref and case.state.observed is not None
-        if is_asked and top.manifest is None and case.once(deletion_of) is None and not needs_no_room(case):
+        if (
+            is_asked
+            and top.manifest is None
+            and case.cached(job_deletion_time) is None
+            and not is_finished_or_remote(case)
+        ):
             clauses: list[Phrase] = [(top.ref, f": {top.problem}")]
-            if top.declared is not None and not case.has_read(top.declared):
+            if top.declared is not None and not case.has_read_kind(top.declared):
                 clauses.append((how_to_get(case.state, [top.declared.kind]),))
             elif (refused := refused_kind(case.state, kind_word(top.ref.kind))) is not None:
                 clauses.append((how_to_get(case.state, [refused]),))
@@ -52,7 +57,7 @@ class NotUnderstoodCheck(Check):
                 topic=Topic.NOTE,
                 summary=("it is not known how many Pods it wants",),
                 clauses=tuple(clauses),
-                said=None if case.job.pods else next(iter(case.said(top.uid)), None),
+                said=None if case.job.pods else next(iter(case.kube_events_about(top.uid)), None),
                 not_judged=() if case.job.pods else (top.ref.kind,),
             )
 
@@ -63,8 +68,10 @@ class ManagedElsewhereCheck(Check):
     codes = (Code.CONTROLLER_MANAGED_ELSEWHERE,)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        managed = next(((part, facts.manager) for part, facts in going_parts(case) if facts.manager), None)
-        if managed is None or case.job.pods or needs_no_room(case):
+        managed = next(
+            ((part, facts.manager) for part, facts in unfinished_parts(case) if facts.manager), None
+        )
+        if managed is None or case.job.pods or is_finished_or_remote(case):
             return
         part, manager = managed
         if runs_elsewhere(case):
@@ -96,11 +103,12 @@ class ObjectMissingCheck(Check):
     codes = ("controller.objectMissing",)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        for part, facts in going_parts(case):
+        for part, facts in unfinished_parts(case):
             if (ref := facts.absent) is None or part.reader is None:
                 continue
             kind = next(each for each in part.reader.named_kinds if each.kind.name == ref.kind)
-            is_known = (case.original or case).has_read(kind)  # a change that adds one does not list them
+            # A change that adds one does not list them.
+            is_known = (case.original or case).has_read_kind(kind)
             advice = ("create ", ref, ", or submit ", part.ref, " with the kind and name of one that exists")
             yield Finding(
                 code=self.codes[0],

@@ -1,4 +1,4 @@
-"""What the controller of a job reports in its status, its conditions and its Warning Events."""
+"""Checks of what a job's controller reports in its status, its conditions and its Warning Events."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -15,97 +15,99 @@ from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.job_parts import (
     current_warning,
-    failed_probe,
-    going_parts,
-    is_general,
-    look_at,
-    top_facts,
+    has_generic_status,
+    kubectl_describe_remedy,
+    last_readiness_failure,
+    top_level_facts,
+    unfinished_parts,
 )
-from ganger.why.checks.common.program_logs import unless_settled
-from ganger.why.checks.started import enough_run, runs
+from ganger.why.checks.common.program_logs import if_it_lasts_prefix
+from ganger.why.checks.started import enough_pods_run, is_pod_running
 
 _NOT_FOUND: Final = ("SchedulingDependencyNotFound", "WorkloadNotFound", "PodGroupTemplateNotFound")
 
 
 class OperatorStatusCheck(Check):
-    """What the status of a job says, where its Pods suggest something else."""
+    """The status of a job reports something other than its Pods suggest."""
 
     codes = (Code.CONTROLLER_WAITS, Code.CONTROLLER_NOT_READY, "controller.note")
 
     def applies(self, case: Case) -> bool:
-        """No controller writes a status on a copy of the cluster."""
+        """Return False on a copy of the cluster, where no controller writes a status."""
         return case.forked_at is None
 
     def run(self, case: Case) -> Iterator[Finding]:
-        facts = top_facts(case)
+        facts = top_level_facts(case)
         if facts is None or facts.operator_status is None or facts.has_ended or facts.suspended:
             return
-        word = facts.operator_status
-        if word.progress is Progress.WAITS:
-            yield _waits(case, word)
-        elif word.progress is Progress.WAITS_FOR_READY:
-            if case.once(enough_run) or _first_ones_run(case, facts.order):
-                yield _not_ready(case, word)
-        elif not case.once(enough_run):
+        status = facts.operator_status
+        if status.progress is Progress.WAITS:
+            yield _controller_waits_finding(case, status)
+        elif status.progress is Progress.WAITS_FOR_READY:
+            if case.cached(enough_pods_run) or _are_first_pods_running(case, facts.order):
+                yield _not_ready_finding(case, status)
+        elif not case.cached(enough_pods_run):
             return
-        elif word.progress is Progress.UNREADY:
-            probe = failed_probe(case)
-            yield _note((word.meaning,), *(probe[:1] if probe else ()))
+        elif status.progress is Progress.UNREADY:
+            probe = last_readiness_failure(case)
+            yield _note_finding((status.meaning,), *(probe[:1] if probe else ()))
         elif waiting := [(Ref.of(pod.subject),) for pod in case.job.pending]:
-            yield _note((word.meaning,), ("it runs, although there is no node for ", *few_of(waiting)))
+            yield _note_finding(
+                (status.meaning,), ("it runs, although there is no node for ", *few_of(waiting))
+            )
 
 
-def _first_ones_run(case: Case, order: Order | None) -> bool:
+def _are_first_pods_running(case: Case, order: Order | None) -> bool:
     """Whether all Pods run, but for those that are made when these are ready."""
     pods = list(filter(is_active, case.job.pods))
     if order is None or not pods or any(role.name not in order.later for role in case.job.missing):
         return False
-    return all(runs(case, pod) for pod in pods)
+    return all(is_pod_running(case, pod) for pod in pods)
 
 
-def _waits(case: Case, word: OperatorStatus) -> Finding:
-    clauses: list[Phrase] = [(word.meaning,)]
+def _controller_waits_finding(case: Case, status: OperatorStatus) -> Finding:
+    clauses: list[Phrase] = [(status.meaning,)]
     remedies: tuple[Remedy, ...] = ()
-    if (other := word.awaited) is not None:
+    if (other := status.awaited) is not None:
         pending = view_of(case.state, case.manifests_at, other).pending
         if pending:
             clauses.append((other, " lacks a node for ", *few_of((Ref.of(pod.subject),) for pod in pending)))
         remedies = (Remedy(kind="askAbout", phrase=("ask why ", other, " has not started")),)
     summary: Phrase = ("its controller waits",) if other is None else ("it waits for ", other)
-    refusal = word.said and creation_refusal(word.said)
-    if word.is_fault:
+    refusal = status.said and creation_refusal(status.said)
+    if status.is_fault:
         summary = ("its controller reports a fault",)
-        remedies = (look_at(case.job.parts[0], "remove the cause that the message names"),)
+        remedies = (kubectl_describe_remedy(case.job.parts[0], "remove the cause that the message names"),)
     return Finding(
-        code="controller.reportsFault" if word.is_fault else Code.CONTROLLER_WAITS,
-        status=Effect.BLOCKS if word.is_fault else Effect.WAITS,
+        code="controller.reportsFault" if status.is_fault else Code.CONTROLLER_WAITS,
+        status=Effect.BLOCKS if status.is_fault else Effect.WAITS,
         summary=summary,
         results_from=(Stage.CREATION,),
         repeats=(refusal.code,) if refusal else (),
         clauses=tuple(clauses),
-        said=word.said,
+        said=status.said,
         remedies=remedies,
     )
 
 
-def _not_ready(case: Case, word: OperatorStatus) -> Finding:
-    probe = failed_probe(case)
+def _not_ready_finding(case: Case, status: OperatorStatus) -> Finding:
+    probe = last_readiness_failure(case)
     commands = (
         tuple(kubectl_on("describe", each) for each in probe[0] if isinstance(each, Ref)) if probe else ()
     )
-    when = unless_settled(case, probe and probe[1], "if the probe goes on failing, ")
+    when = if_it_lasts_prefix(case, probe and probe[1], "if the probe goes on failing, ")
     remedy = Remedy(kind="fixProbe", phrase=(f"{when}correct the probe or the image",), commands=commands)
     return Finding(
         code=Code.CONTROLLER_NOT_READY,
         status=Effect.WAITS,
         summary=("its Pods run, but it is not ready",),
-        clauses=((word.meaning,), *(probe[:1] if probe else ())),
-        said=probe[1] if probe else word.said,
+        clauses=((status.meaning,), *(probe[:1] if probe else ())),
+        said=probe[1] if probe else status.said,
         remedies=(remedy,) if probe else (),
     )
 
 
-def _note(summary: Phrase, *clauses: Phrase) -> Finding:
+def _note_finding(summary: Phrase, *clauses: Phrase) -> Finding:
     return Finding(
         code="controller.note", status=Effect.CLEARED, topic=Topic.NOTE, summary=summary, clauses=clauses
     )
@@ -120,12 +122,12 @@ class SchedulingBlockedCheck(Check):
     codes = ("controller.schedulingBlocked",)
 
     def applies(self, case: Case) -> bool:
-        """No controller writes a status on a copy of the cluster."""
+        """Return True if Pods are missing, except on a copy, where no controller writes a status."""
         return case.forked_at is None and bool(case.job.missing)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        for part, facts in going_parts(case):
-            if facts.blocked is None or case.once(enough_run):
+        for part, facts in unfinished_parts(case):
+            if facts.blocked is None or case.cached(enough_pods_run):
                 continue
             if facts.blocked.reason in _NOT_FOUND:
                 fault = "its Workload, or the template in it, is missing"
@@ -139,47 +141,47 @@ class SchedulingBlockedCheck(Check):
                 summary=(fault,),
                 clauses=((part.ref, " has the condition SchedulingBlocked, so it gets no new Pod"),),
                 said=facts.blocked,
-                remedies=(look_at(part, helps),),
+                remedies=(kubectl_describe_remedy(part, helps),),
             )
             return
 
 
 class ReportsFaultCheck(Check):
-    """A part of a job, of a kind without its own reader, tells of a fault in its status or an Event."""
+    """A part of a job, of a kind without its own reader, reports a fault in its status or an Event."""
 
     codes = ("controller.reportsFault",)
 
     def applies(self, case: Case) -> bool:
-        """No controller runs on a copy of the cluster."""
-        top = top_facts(case)
+        """Return True for an active job with a generic part, except on a copy, where no controller runs."""
+        top = top_level_facts(case)
         is_going = top is None or not (top.has_ended or top.suspended)
-        return case.forked_at is None and is_going and any(map(is_general, case.job.parts))
+        return case.forked_at is None and is_going and any(map(has_generic_status, case.job.parts))
 
     def run(self, case: Case) -> Iterator[Finding]:
-        """The status of the first part has its own check, and so has a Pod that was refused."""
-        parts = [part for part in case.job.parts if is_general(part)]
+        """Yield the first reported fault. The top part's status and refused Pods have their own checks."""
+        parts = [part for part in case.job.parts if has_generic_status(part)]
         for part in parts:
             facts = None if part is case.job.parts[0] else part.facts
             if facts is not None and facts.operator_status is not None and facts.says(Progress.WAITS):
-                yield _fault(
+                yield _reported_fault_finding(
                     part, (part.ref, f": {facts.operator_status.meaning}"), facts.operator_status.said
                 )
                 return
-        if (warning := current_warning(case, parts)) is not None and not case.once(enough_run):
+        if (warning := current_warning(case, parts)) is not None and not case.cached(enough_pods_run):
             said, part = warning
-            yield _fault(
+            yield _reported_fault_finding(
                 part, (part.ref, f" has the warning {said.reason}, and no Pod was created since"), said
             )
 
 
-def _fault(part: JobPart, clause: Phrase, said: Quoted | None) -> Finding:
+def _reported_fault_finding(part: JobPart, clause: Phrase, said: Quoted | None) -> Finding:
     return Finding(
         code="controller.reportsFault",
         status=Effect.BLOCKS,
         summary=("the controller of ", part.ref, " reports a fault"),
         clauses=(clause,),
         said=said,
-        remedies=(look_at(part, "remove the cause that the message names"),),
+        remedies=(kubectl_describe_remedy(part, "remove the cause that the message names"),),
     )
 
 
@@ -192,18 +194,22 @@ class WarnsCheck(Check):
     codes = (Code.CONTROLLER_WARNS, "controller.note")
 
     def applies(self, case: Case) -> bool:
-        """No controller runs on a copy of the cluster."""
+        """Return True if all Pods exist, except on a copy, where no controller runs."""
         job = case.job
         return case.forked_at is None and not job.missing and bool(job.pending or job.bound)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        parts = [part for part, _ in going_parts(case) if not is_general(part) and case.said(part.uid)]
+        parts = [
+            part
+            for part, _ in unfinished_parts(case)
+            if not has_generic_status(part) and case.kube_events_about(part.uid)
+        ]
         if not parts:
             return
-        refused = _refused_later(case, parts)
-        if not case.once(enough_run):
+        refused = _refusal_after_last_pod(case, parts)
+        if not case.cached(enough_pods_run):
             if (warning := refused or current_warning(case, parts)) is not None:
-                yield _warns(*warning)
+                yield _controller_warning_finding(*warning)
         elif refused is not None:
             said, part = refused
             yield Finding(
@@ -216,14 +222,16 @@ class WarnsCheck(Check):
             )
 
 
-def _refused_later(case: Case, parts: list[JobPart]) -> tuple[Quoted, JobPart] | None:
-    """What was refused after the last Pod, such as a Service by which the Pods find each other."""
+def _refusal_after_last_pod(case: Case, parts: list[JobPart]) -> tuple[Quoted, JobPart] | None:
+    """Return a creation that was refused after the last Pod's, such as of the Pods' Service."""
     made = max(pod.created_us for pod in case.job.pods)
-    warnings = ((said, part) for part in parts for said in case.said(part.uid) if said.last > made)
+    warnings = (
+        (said, part) for part in parts for said in case.kube_events_about(part.uid) if said.last > made
+    )
     return next((each for each in warnings if creation_refusal(each[0])), None)
 
 
-def _warns(said: Quoted, part: JobPart) -> Finding:
+def _controller_warning_finding(said: Quoted, part: JobPart) -> Finding:
     return Finding(
         code=Code.CONTROLLER_WARNS,
         status=Effect.WAITS,

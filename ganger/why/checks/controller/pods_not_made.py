@@ -12,31 +12,31 @@ from ganger.domain.workloads.jobs.reader import JobPart, is_active
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.read_scope import forbidden_resources
 from ganger.why.case.case import Case
-from ganger.why.case.kueue.stored import is_admitted
+from ganger.why.case.kueue.stored import is_workload_admitted
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.job_parts import (
-    failed_probe,
-    going_parts,
-    is_general,
+    has_generic_status,
     is_suspended_by_queue,
-    look_at,
-    queue_named,
-    top_facts,
-    warnings_of,
+    kubectl_describe_remedy,
+    last_readiness_failure,
+    local_queue_name,
+    non_routine_events,
+    top_level_facts,
+    unfinished_parts,
 )
 from ganger.why.checks.common.operators import (
     has_no_status,
     is_operator_down,
-    is_unhandled,
+    is_untouched_by_controller,
     lacks_operator,
-    with_operator,
+    with_operator_diagnosis,
 )
 from ganger.why.checks.common.program_logs import (
     KUEUE,
-    checking_program,
-    program_of,
-    reading_program_log,
-    unless_settled,
+    check_program_runs_remedy,
+    if_it_lasts_prefix,
+    program_for_stage,
+    read_program_log_remedy,
 )
 
 
@@ -47,7 +47,7 @@ class PodsNotMadeCheck(Check):
     is_last_resort = True
 
     def applies(self, case: Case) -> bool:
-        """No controller runs on a copy of the cluster."""
+        """Return True if the job lacks needed Pods, except on a copy, where no controller runs."""
         job = case.job
         return (
             case.forked_at is None and bool(job.missing) and sum(map(is_active, job.pods)) < (job.needed or 0)
@@ -55,28 +55,30 @@ class PodsNotMadeCheck(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         job, top = case.job, case.job.parts[0]
-        for part, facts in going_parts(case):
+        for part, facts in unfinished_parts(case):
             if facts.suspended and is_suspended_by_queue(case, part):
-                yield _not_resumed(case, part)
+                yield _not_resumed_finding(case, part)
                 return
         assert top.reader is not None
         missing, controller = (
             sum(role.number for role in job.missing),
             top.reader.controller,
         )
-        delay = next(_delays(case), None)
-        warnings = [(each, part.ref) for part in job.parts for each in warnings_of(case, part)]
-        said, warned = max(warnings, key=lambda each: each[0].last) if warnings else (None, None)
+        delay = next(_normal_delay_reasons(case), None)
+        warnings = [(each, part.ref) for part in job.parts for each in non_routine_events(case, part)]
+        warning, warned = max(warnings, key=lambda each: each[0].last) if warnings else (None, None)
         roles = ", ".join(so_many(role.number, f"{role.name} Pod") for role in job.missing)
         lacks = roles if top.facts is not None and len(top.facts.roles) > 1 else so_many(missing, "Pod")
         summary = (f"{of_its(missing, job.wanted or 0)} {number_of(missing, 'does', 'do')} not exist",)
         not_made = (f"{controller} has not created {lacks}",)
         if (
-            said is not None
+            warning is not None
             and warned is not None
-            and said.last >= max((pod.created_us for pod in job.pods), default=0)
+            and warning.last >= max((pod.created_us for pod in job.pods), default=0)
         ):
-            heed = replace(look_at(top, "remove the cause that the warning names"), kind="readWarning")
+            heed = replace(
+                kubectl_describe_remedy(top, "remove the cause that the warning names"), kind="readWarning"
+            )
             yield Finding(
                 code=Code.CONTROLLER_WARNS,
                 status=Effect.BLOCKS,
@@ -85,78 +87,84 @@ class PodsNotMadeCheck(Check):
                     not_made,
                     (
                         warned,
-                        f" has the warning {said.reason}, which is newer than all its Pods"
+                        f" has the warning {warning.reason}, which is newer than all its Pods"
                         if job.pods
-                        else f" has the warning {said.reason}",
+                        else f" has the warning {warning.reason}",
                     ),
                 ),
-                said=said,
+                said=warning,
                 remedies=(heed,),
             )
             return
-        if _terminating(case) >= missing:
+        if _terminating_pod_count(case) >= missing:
             summary = (f"{of_its(missing, job.wanted or 0)} {number_of(missing, 'is', 'are')} terminating",)
-        why: list[Phrase] = [(delay,)] if delay else _signs(case, top.reader.makes_first)
-        if delay is not None and (probe := failed_probe(case)):
+        why: list[Phrase] = (
+            [(delay,)] if delay else _controller_progress_clauses(case, top.reader.makes_first)
+        )
+        if delay is not None and (probe := last_readiness_failure(case)):
             why.append(probe[0])
-            said = probe[1]
-        found = Finding(
+            warning = probe[1]
+        finding = Finding(
             code=Code.CONTROLLER_PODS_NOT_MADE,
             status=Effect.BLOCKS if delay is None else Effect.WAITS,
             summary=summary,
             clauses=(not_made, *why),
-            said=said,
-            remedies=(checking_program(case, program_of(case, Stage.CONTROLLER)),) if delay is None else (),
+            said=warning,
+            remedies=(check_program_runs_remedy(case, program_for_stage(case, Stage.CONTROLLER)),)
+            if delay is None
+            else (),
         )
         if delay is None:
-            found = with_operator(case, found)
-        if len(found.clauses) == 1:
-            found = replace(found, clauses=(*found.clauses, ("ganger finds no cause in what it has read",)))
-        yield found
+            finding = with_operator_diagnosis(case, finding)
+        if len(finding.clauses) == 1:
+            finding = replace(
+                finding, clauses=(*finding.clauses, ("ganger finds no cause in what it has read",))
+            )
+        yield finding
 
 
-def _signs(case: Case, group: str) -> list[Phrase]:
-    """What shows how far the controller has come. It creates a `group` before the Pods."""
+def _controller_progress_clauses(case: Case, group: str) -> list[Phrase]:
+    """Return clauses on how far the controller has come. It creates a `group` before the Pods."""
     top = case.job.parts[0]
-    if is_unhandled(case):
+    if is_untouched_by_controller(case):
         return [(top.ref, " has no status, so no controller seems to have handled it")]
     if group and not case.job.groups and not case.job.pods:
         return [(f"it creates Pods only for a {group}, and the job has none, or that was not read",)]
     return []
 
 
-def _terminating(case: Case) -> int:
+def _terminating_pod_count(case: Case) -> int:
     return sum(pod.deletion is not None and not pod.terminal for pod in case.job.pods)
 
 
-def _delays(case: Case) -> Iterator[str]:
-    """The reasons for which a controller that is well waits."""
+def _normal_delay_reasons(case: Case) -> Iterator[str]:
+    """Yield the reasons for which a healthy controller delays the creation of Pods."""
     job = case.job
-    if leaving := _terminating(case):
+    if leaving := _terminating_pod_count(case):
         yield f"it may wait for the end of {so_many(leaving, 'terminating Pod')}"
-    for _, facts in going_parts(case):
+    for _, facts in unfinished_parts(case):
         if facts.order and (job.pending or (job.bound and not facts.order.needs_only_node)):
             yield facts.order.rule
     if failed := sum(pod.phase == "Failed" for pod in job.pods):
         yield f"{so_many(failed, 'Pod')} failed; a controller waits before it tries again or gives up"
 
 
-def _not_resumed(case: Case, part: JobPart) -> Finding:
-    queue = queue_named(part, case.job.parts[0])
+def _not_resumed_finding(case: Case, part: JobPart) -> Finding:
+    queue = local_queue_name(part, case.job.parts[0])
     waits: Phrase = ("it is suspended until Kueue admits it", f" through LocalQueue {queue}" if queue else "")
     remedies: tuple[Remedy, ...] = ()
-    if is_admitted(case):
+    if is_workload_admitted(case):
         which = "it" if part is case.job.parts[0] else part.ref
         clauses: list[Phrase] = [("Kueue has admitted it, but has not resumed ", which)]
         refusal = ": a webhook may refuse its update of the job"
-        remedies = (reading_program_log(case, KUEUE, unless_settled(case), refusal),)
+        remedies = (read_program_log_remedy(case, KUEUE, if_it_lasts_prefix(case), refusal),)
     elif case.job.groups:
         clauses = [waits, ("Kueue has not resumed it yet",)]
     elif KUEUE_WORKLOAD.kind.resource in forbidden_resources(case.state):
         clauses = [waits, ("Kueue gives its reason in a Workload, and none was read for this job",)]
-    elif case.has_read(KUEUE_WORKLOAD):
+    elif case.has_read_kind(KUEUE_WORKLOAD):
         clauses = [waits, ("Kueue has created no Workload for it",)]
-        remedies = (checking_program(case, KUEUE, unless_settled(case)),)
+        remedies = (check_program_runs_remedy(case, KUEUE, if_it_lasts_prefix(case)),)
     else:
         save = "kubectl get workloads.kueue.x-k8s.io -A -o yaml"
         clauses = [
@@ -179,13 +187,17 @@ class NoOperatorCheck(PodsNotMadeCheck):
     is_last_resort = False
 
     def applies(self, case: Case) -> bool:
-        facts = top_facts(case)
-        if facts is None or facts.suspended or not (super().applies(case) and is_unhandled(case)):
+        facts = top_level_facts(case)
+        if (
+            facts is None
+            or facts.suspended
+            or not (super().applies(case) and is_untouched_by_controller(case))
+        ):
             return False
-        return not case.said(case.job.parts[0].uid) and lacks_operator(case)
+        return not case.kube_events_about(case.job.parts[0].uid) and lacks_operator(case)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        """The operator is only known by its name, so a cause that is certain comes first."""
+        """Yield the findings, ranked after certain causes: the operator is only known by its name."""
         return (replace(each, results_from=(Stage.QUEUE, Stage.CREATION)) for each in super().run(case))
 
 
@@ -196,12 +208,12 @@ class NoPodsCheck(Check):
     is_last_resort = True
 
     def applies(self, case: Case) -> bool:
-        """No controller runs on a copy of the cluster."""
+        """Return True for a generic job without live Pods, except on a copy, where no controller runs."""
         job = case.job
         is_empty = (
             bool(job.parts) and job.wanted is None and all(pod.phase == "Succeeded" for pod in job.pods)
         )
-        return case.forked_at is None and is_empty and is_general(job.parts[0])
+        return case.forked_at is None and is_empty and has_generic_status(job.parts[0])
 
     def run(self, case: Case) -> Iterator[Finding]:
         top = case.job.parts[0]
@@ -210,16 +222,20 @@ class NoPodsCheck(Check):
         has_made = bool(case.job.pods) or len(case.job.parts) > 1
         if has_no_status(top) and not has_made and not top.facts.suspended:
             controller, place = top.reader.controller, top.ref.namespace
-            found = Finding(
+            finding = Finding(
                 code="controller.noStatus",
                 status=Effect.BLOCKS,
                 summary=("no controller has handled it",),
                 clauses=((top.ref, " has no status and no Pod"),),
-                remedies=(look_at(top, f"check that {controller} runs, and watches namespace {place}"),),
+                remedies=(
+                    kubectl_describe_remedy(
+                        top, f"check that {controller} runs, and watches namespace {place}"
+                    ),
+                ),
             )
-            yield with_operator(case, found)
+            yield with_operator_diagnosis(case, finding)
             return
-        found = Finding(
+        finding = Finding(
             code=Code.CONTROLLER_NO_PODS,
             status=Effect.UNKNOWN,
             summary=("all its Pods have ended" if case.job.pods else "it has no Pod",),
@@ -230,6 +246,6 @@ class NoPodsCheck(Check):
             ),
             said=None if top.facts.operator_status is None else top.facts.operator_status.said,
             not_judged=(top.ref.kind,),
-            remedies=(look_at(top, "read its status"),),
+            remedies=(kubectl_describe_remedy(top, "read its status"),),
         )
-        yield with_operator(case, found) if is_operator_down(case) else found
+        yield with_operator_diagnosis(case, finding) if is_operator_down(case) else finding

@@ -11,16 +11,16 @@ from ganger.domain.kube.wording import number_of
 from ganger.domain.workloads.jobs.manifests import dotted
 from ganger.domain.workloads.jobs.reader import FieldPath, JobPart
 from ganger.why.case.case import Case
-from ganger.why.case.kueue.stored import is_admitted
+from ganger.why.case.kueue.stored import is_workload_admitted
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.job_parts import (
-    going_parts,
-    is_general,
+    has_generic_status,
     is_suspended_by_queue,
-    setting,
-    top_facts,
+    set_field_remedy,
+    top_level_facts,
+    unfinished_parts,
 )
-from ganger.why.checks.common.program_logs import stalled_us
+from ganger.why.checks.common.program_logs import time_without_progress_us
 
 
 class SuspendedCheck(Check):
@@ -29,7 +29,7 @@ class SuspendedCheck(Check):
     codes = (Code.CONTROLLER_SUSPENDED, "controller.childSuspended")
 
     def run(self, case: Case) -> Iterator[Finding]:
-        going = list(going_parts(case))
+        going = list(unfinished_parts(case))
         suspended = [(part, facts.suspended) for part, facts in going if facts.suspended]
         others: list[tuple[JobPart, FieldPath]] = []
         if suspended and (top := suspended[0][0]) is case.job.parts[0]:
@@ -46,12 +46,12 @@ class SuspendedCheck(Check):
             return
         is_top = part is case.job.parts[0]
         names: Phrase = few_of((each.ref,) for each, _ in suspended)
-        resumes = [setting("resume", (), each, at, old=True, new=False) for each, at in suspended]
-        follow = [setting("resume", (), each, at, old=True, new=False) for each, at in others]
-        remedy = setting("resume", ("resume ", *names), part, path, old=True, new=False)
+        resumes = [set_field_remedy("resume", (), each, at, old=True, new=False) for each, at in suspended]
+        follow = [set_field_remedy("resume", (), each, at, old=True, new=False) for each, at in others]
+        remedy = set_field_remedy("resume", ("resume ", *names), part, path, old=True, new=False)
         assert part.reader is not None
         can_be_queued = part.reader.can_be_queued
-        can_test = case.job.wanted is not None or not is_general(part)  # else its Pods are not known
+        can_test = case.job.wanted is not None or not has_generic_status(part)  # else its Pods are not known
         no_queue: list[Phrase] = [("no queue is known that would resume it",)] if can_be_queued else []
         if is_queued:
             no_queue = [("Kueue has admitted ", case.job.parts[0].ref, ", and resumes only that object")]
@@ -76,7 +76,7 @@ def _is_left_suspended(case: Case, part: JobPart) -> bool:
     """Return True if Kueue resumed the whole job long ago, and `part` has no Workload of its own."""
     top = case.job.parts[0]
     is_whole = part is not top and len(case.job.groups) == 1 and is_suspended_by_queue(case, top)
-    return is_whole and is_admitted(case) and bool(stalled_us(case))
+    return is_whole and is_workload_admitted(case) and bool(time_without_progress_us(case))
 
 
 class ScaledToZeroCheck(Check):
@@ -88,7 +88,7 @@ class ScaledToZeroCheck(Check):
     codes = (Code.CONTROLLER_SCALED_TO_ZERO,)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        facts = top_facts(case)
+        facts = top_level_facts(case)
         if facts is None or not facts.zero or facts.has_ended or case.job.wanted:
             return
         top, field = case.job.parts[0], dotted(facts.zero)
@@ -99,6 +99,8 @@ class ScaledToZeroCheck(Check):
             summary=("it is scaled to zero",),
             clauses=((f"{field} of ", top.ref, " is 0, so it wants no Pod"),),
             remedies=(
-                setting("scale", (f"set {field} of ", top.ref, " to 1"), top, facts.zero, old=0, new=1),
+                set_field_remedy(
+                    "scale", (f"set {field} of ", top.ref, " to 1"), top, facts.zero, old=0, new=1
+                ),
             ),
         )

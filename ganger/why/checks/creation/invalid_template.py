@@ -23,16 +23,16 @@ from ganger.why.case.case import Case
 from ganger.why.checks.creation.template_check import (
     Objection,
     TemplateCheck,
-    deletion,
-    knows_templates,
-    resubmit,
-    to_create,
+    are_templates_readable,
+    delete_policy_remedy,
+    pods_to_create,
+    resubmit_remedy,
 )
 
-_JUDGED: Final = re.compile(
+_VALIDATED_FIELDS: Final = re.compile(
     r"spec\.(nodeSelector|affinity|tolerations|topologySpread|(\w+\[\d+\]\.)?resources(?!\.claims))"
 )
-"""The fields that a log keeps whole, and that controllers do not fill in."""
+"""The fields that a log stores whole, and that controllers do not fill in."""
 
 
 class InvalidTemplate(TemplateCheck):
@@ -42,27 +42,35 @@ class InvalidTemplate(TemplateCheck):
     reads = (LIMIT_RANGE,)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
-        if not (faults := _faults(pods.spec)):
+        if not (faults := _pod_spec_errors(pods.spec)):
             return
-        if defaults := list(_defaults_below_requests(case, pods)):
+        if defaults := list(_low_default_limit_objections(case, pods)):
             yield from defaults
         else:
-            yield Objection(tuple((fault,) for fault in faults), (resubmit(case, "with a valid template"),))
+            yield Objection(
+                tuple((fault,) for fault in faults), (resubmit_remedy(case, "with a valid template"),)
+            )
 
-    def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
+    def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
         field = refusal.words["what"]
-        if _JUDGED.match(field) and knows_templates(case) and case.has_read(LIMIT_RANGE):
+        if (
+            _VALIDATED_FIELDS.match(field)
+            and are_templates_readable(case)
+            and case.has_read_kind(LIMIT_RANGE)
+        ):
             return None
-        return Objection(((f"{field} of a Pod is invalid",),), (resubmit(case, "with a valid template"),))
+        return Objection(
+            ((f"{field} of a Pod is invalid",),), (resubmit_remedy(case, "with a valid template"),)
+        )
 
 
-def _faults(spec: Json) -> list[str]:
+def _pod_spec_errors(spec: Json) -> list[str]:
     pod = as_pod(spec)
     set_defaults(pod)
-    return [str(fault) for fault in pod_faults(pod) if _JUDGED.match(fault.field)]
+    return [str(fault) for fault in pod_faults(pod) if _VALIDATED_FIELDS.match(fault.field)]
 
 
-def _defaults_below_requests(case: Case, pods: MissingPods) -> Iterator[Objection]:
+def _low_default_limit_objections(case: Case, pods: MissingPods) -> Iterator[Objection]:
     for container in containers_of(pods.asked):
         for resource, request in stated(container, "requests").items():
             givers = (each for each in case.objects(LIMIT_RANGE) if resource in defaults_of(each, "limits"))
@@ -74,10 +82,12 @@ def _defaults_below_requests(case: Case, pods: MissingPods) -> Iterator[Objectio
                     (f"container {container.get('name')} requests {request} {resource} and sets no limit",),
                     (ref, f" gives it the limit {limit}, which is below the request"),
                 )
-                yield Objection(clauses, (_limit_as_requested(case, resource), deletion(ref)))
+                yield Objection(
+                    clauses, (_limit_equals_request_remedy(case, resource), delete_policy_remedy(ref))
+                )
 
 
-def _limit_as_requested(case: Case, resource: str) -> Remedy:
+def _limit_equals_request_remedy(case: Case, resource: str) -> Remedy:
     def change(spec: dict[str, Any]) -> None:
         for each in containers_of(spec):
             if resource in stated(each, "requests"):
@@ -86,7 +96,7 @@ def _limit_as_requested(case: Case, resource: str) -> Remedy:
                     **stated(each, "limits"),
                 }
 
-    return resubmit(case, f"with limits.{resource} equal to the request", change)
+    return resubmit_remedy(case, f"with limits.{resource} equal to the request", change)
 
 
 class PriorityMismatch(TemplateCheck):
@@ -108,15 +118,17 @@ class PriorityMismatch(TemplateCheck):
                     (f"the template sets {field} {given}",),
                     (*giver, f" has {computed}; they must be equal"),
                 )
-                yield Objection(clauses, (_without(case, field),))
+                yield Objection(clauses, (_drop_field_remedy(case, field),))
 
-    def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
+    def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
         field = "priority" if refusal.words["what"] == "priority" else "preemptionPolicy"
-        is_set = any(field in pods.asked for pods in to_create(case).pods)
-        if knows_templates(case) and not (is_set and never_read_kinds(case.state, PRIORITY_CLASS)):
+        is_set = any(field in pods.asked for pods in pods_to_create(case).pods)
+        if are_templates_readable(case) and not (is_set and never_read_kinds(case.state, PRIORITY_CLASS)):
             return None
-        return Objection(((f"{field} of a Pod is not that of its PriorityClass",),), (_without(case, field),))
+        return Objection(
+            ((f"{field} of a Pod is not that of its PriorityClass",),), (_drop_field_remedy(case, field),)
+        )
 
 
-def _without(case: Case, field: str) -> Remedy:
-    return resubmit(case, f"without {field}", lambda spec: spec.pop(field, None))
+def _drop_field_remedy(case: Case, field: str) -> Remedy:
+    return resubmit_remedy(case, f"without {field}", lambda spec: spec.pop(field, None))

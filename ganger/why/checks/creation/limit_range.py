@@ -18,8 +18,8 @@ from ganger.why.case.case import Case
 from ganger.why.checks.creation.template_check import (
     Objection,
     TemplateCheck,
-    knows_templates,
-    resubmit,
+    are_templates_readable,
+    resubmit_remedy,
 )
 
 
@@ -32,19 +32,23 @@ class OutsideLimitRange(TemplateCheck):
             ref = Ref(LIMIT_RANGE.name, case.ref.namespace, limit_range["metadata"]["name"])
             for broken in broken_bounds(pods.spec, limit_range):
                 yield Objection(
-                    _clauses(ref, broken), (resubmit(case, "within these bounds"), moved_bound(ref, broken))
+                    _broken_bound_clauses(ref, broken),
+                    (resubmit_remedy(case, "within these bounds"), relax_bound_remedy(ref, broken)),
                 )
 
-    def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
-        if case.has_read(LIMIT_RANGE) and (knows_templates(case) or not any(case.objects(LIMIT_RANGE))):
+    def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
+        if case.has_read_kind(LIMIT_RANGE) and (
+            are_templates_readable(case) or not any(case.objects(LIMIT_RANGE))
+        ):
             return None
         what = refusal.words.get("what", "resources")
         return Objection(
-            ((f"a LimitRange does not allow the {what} of a Pod",),), (resubmit(case, "within its bounds"),)
+            ((f"a LimitRange does not allow the {what} of a Pod",),),
+            (resubmit_remedy(case, "within its bounds"),),
         )
 
 
-def _clauses(ref: Ref, broken: BrokenBound) -> tuple[Phrase, Phrase]:
+def _broken_bound_clauses(ref: Ref, broken: BrokenBound) -> tuple[Phrase, Phrase]:
     scope = "Pod" if broken.container is None else "container"
     who = "the Pod" if broken.container is None else f"container {broken.container}"
     rule = {
@@ -54,13 +58,13 @@ def _clauses(ref: Ref, broken: BrokenBound) -> tuple[Phrase, Phrase]:
     if broken.amount is None:
         has = f"no {broken.side}.{broken.resource}"
     elif broken.rule in ("min", "max"):
-        has = f"{broken.side}.{broken.resource} {_value(broken)}"
+        has = f"{broken.side}.{broken.resource} {_format_actual_value(broken)}"
     else:
-        has = f"a ratio of {_value(broken)}"
+        has = f"a ratio of {_format_actual_value(broken)}"
     return (ref, f" allows each {scope} {rule}"), (f"{who} has {has}",)
 
 
-def _value(broken: BrokenBound) -> str | None:
+def _format_actual_value(broken: BrokenBound) -> str | None:
     if broken.amount is None:
         return None
     if broken.rule in ("min", "max"):
@@ -68,9 +72,9 @@ def _value(broken: BrokenBound) -> str | None:
     return f"{broken.amount // 1000}.{broken.amount % 1000:03}".rstrip("0").rstrip(".")
 
 
-def moved_bound(ref: Ref, broken: BrokenBound) -> Remedy:
-    """Move the bound as far as needed. No value helps a Pod that states nothing."""
-    value = _value(broken)
+def relax_bound_remedy(ref: Ref, broken: BrokenBound) -> Remedy:
+    """Return a remedy that moves the bound as far as needed, or removes it if the Pod sets no value."""
+    value = _format_actual_value(broken)
 
     def rewrite(manifest: Manifest) -> None:
         bounds = manifest["spec"]["limits"][broken.item][broken.rule]

@@ -21,9 +21,9 @@ from ganger.why.case.case import Case
 from ganger.why.checks.creation.template_check import (
     Objection,
     TemplateCheck,
-    knows_templates,
-    resubmit,
-    to_create,
+    are_templates_readable,
+    pods_to_create,
+    resubmit_remedy,
 )
 
 
@@ -36,13 +36,17 @@ class ServiceAccountMissing(TemplateCheck):
         name = pods.spec.get("serviceAccountName") or pods.spec.get("serviceAccount")
         # Each namespace has the account `default`. Without it, those of this namespace were not read.
         if name and case.get(SERVICE_ACCOUNT, "default") and case.get(SERVICE_ACCOUNT, name) is None:
-            yield _no_account(case, name)
+            yield _missing_account_objection(case, name)
 
-    def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
-        return None if case.get(SERVICE_ACCOUNT, refusal.name) else _no_account(case, refusal.name)
+    def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
+        return (
+            None
+            if case.get(SERVICE_ACCOUNT, refusal.name)
+            else _missing_account_objection(case, refusal.name)
+        )
 
 
-def _no_account(case: Case, name: str) -> Objection:
+def _missing_account_objection(case: Case, name: str) -> Objection:
     ref = Ref(SERVICE_ACCOUNT.name, case.ref.namespace, name)
     manifest = {"apiVersion": "v1", "kind": ref.kind, "metadata": {"namespace": ref.namespace, "name": name}}
     remedy = Remedy(
@@ -56,7 +60,7 @@ def _no_account(case: Case, name: str) -> Objection:
 
 
 class NamespaceTerminating(TemplateCheck):
-    """The namespace of a job is being deleted. No Event says so: it cannot be created there either."""
+    """The namespace of a job is being deleted. No Event reports that: it cannot be created there either."""
 
     codes = ("creation.namespaceTerminating",)
 
@@ -67,7 +71,7 @@ class NamespaceTerminating(TemplateCheck):
         metadata = case.manifests_at([record.manifest])[record.manifest]["metadata"]
         if record.deletion is not None or metadata.get("deletionTimestamp"):
             clause = (Ref(NAMESPACE.name, "", record.key), " is being deleted, and takes no new objects")
-            yield Objection((clause,), (resubmit(case, "in another namespace"),))
+            yield Objection((clause,), (resubmit_remedy(case, "in another namespace"),))
 
 
 class PriorityClassMissing(TemplateCheck):
@@ -80,23 +84,29 @@ class PriorityClassMissing(TemplateCheck):
         is_read = has_listed_all(case.state, PRIORITY_CLASS) or not never_read_kinds(
             case.state, PRIORITY_CLASS
         )
-        if name and is_read and not _exists(case, name):
-            yield _no_priority_class(case, name)
+        if name and is_read and not _priority_class_exists(case, name):
+            yield _priority_class_objection(case, name)
 
-    def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
-        names = [pods.asked.get("priorityClassName") for pods in to_create(case).pods]
-        is_dropped = case.forked_at is not None and knows_templates(case) and not any(names)
-        return None if is_dropped or _exists(case, refusal.name) else _no_priority_class(case, refusal.name)
+    def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
+        names = [pods.asked.get("priorityClassName") for pods in pods_to_create(case).pods]
+        is_dropped = case.forked_at is not None and are_templates_readable(case) and not any(names)
+        return (
+            None
+            if is_dropped or _priority_class_exists(case, refusal.name)
+            else _priority_class_objection(case, refusal.name)
+        )
 
 
-def _exists(case: Case, name: str) -> bool:
+def _priority_class_exists(case: Case, name: str) -> bool:
     return name in case.state.priority_classes or name in SYSTEM_CLASSES
 
 
-def _no_priority_class(case: Case, name: str) -> Objection:
+def _priority_class_objection(case: Case, name: str) -> Objection:
     ref = Ref(PRIORITY_CLASS.name, "", name)
     create = Remedy(kind="createObject", phrase=("create ", ref), subjects=(ref.subject,))
-    drop = resubmit(case, "without priorityClassName", lambda spec: spec.pop("priorityClassName", None))
+    drop = resubmit_remedy(
+        case, "without priorityClassName", lambda spec: spec.pop("priorityClassName", None)
+    )
     return Objection(((ref, " does not exist"),), (create, drop), name)
 
 
@@ -107,21 +117,21 @@ class RuntimeClassMissing(TemplateCheck):
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
         name = pods.spec.get("runtimeClassName")
-        if name and case.has_read(RUNTIME_CLASS) and case.get(RUNTIME_CLASS, name) is None:
-            yield _no_runtime_class(case, name)
+        if name and case.has_read_kind(RUNTIME_CLASS) and case.get(RUNTIME_CLASS, name) is None:
+            yield _runtime_class_objection(case, name)
 
-    def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
-        names = [pods.spec.get("runtimeClassName") for pods in to_create(case).pods]
-        is_dropped = case.forked_at is not None and knows_templates(case) and not any(names)
+    def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
+        names = [pods.spec.get("runtimeClassName") for pods in pods_to_create(case).pods]
+        is_dropped = case.forked_at is not None and are_templates_readable(case) and not any(names)
         return (
             None
             if is_dropped or case.get(RUNTIME_CLASS, refusal.name)
-            else _no_runtime_class(case, refusal.name)
+            else _runtime_class_objection(case, refusal.name)
         )
 
 
-def _no_runtime_class(case: Case, name: str) -> Objection:
+def _runtime_class_objection(case: Case, name: str) -> Objection:
     ref = Ref(RUNTIME_CLASS.kind.name, "", name)
     create = Remedy(kind="createObject", phrase=("create ", ref), subjects=(ref.subject,))
-    drop = resubmit(case, "without runtimeClassName", lambda spec: spec.pop("runtimeClassName", None))
+    drop = resubmit_remedy(case, "without runtimeClassName", lambda spec: spec.pop("runtimeClassName", None))
     return Objection(((ref, " does not exist"),), (create, drop), name)

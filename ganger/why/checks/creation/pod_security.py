@@ -17,44 +17,46 @@ from ganger.why.case.case import Case
 from ganger.why.checks.creation.template_check import (
     Objection,
     TemplateCheck,
-    resubmit,
-    to_create,
+    pods_to_create,
+    resubmit_remedy,
 )
 from ganger.worker.object_views import record_of
 
-_SWITCHES: Final = ("hostNetwork", "hostPID", "hostIPC")
+_HOST_NAMESPACE_FIELDS: Final = ("hostNetwork", "hostPID", "hostIPC")
 
 
 class PodSecurity(TemplateCheck):
     codes = (Code.CREATION_POD_SECURITY,)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
-        refusal = self.refusal(case)
+        refusal = self.reported_refusal(case)
         # Without a label, the API server has a default level, which only its message shows.
-        level = _level(case) or (refusal.name if refusal else "privileged")
+        level = _enforced_level(case) or (refusal.name if refusal else "privileged")
         if found := violations(pods.spec, level):
 
             def change(spec: dict[str, Any]) -> None:
                 spec.update(dict.fromkeys(found, False))
 
-            remedy = resubmit(case, f"so that it meets the level {level}")
-            if set(found) <= set(_SWITCHES):
-                remedy = resubmit(case, f"without {named(found)}", change)
-            clauses = (_enforces(case, level), (f"it forbids {named(found)}",))
-            yield Objection(clauses, (remedy, _relabel(case, violations(pods.spec, "baseline"))), level)
+            remedy = resubmit_remedy(case, f"so that it meets the level {level}")
+            if set(found) <= set(_HOST_NAMESPACE_FIELDS):
+                remedy = resubmit_remedy(case, f"without {named(found)}", change)
+            clauses = (_enforced_level_clause(case, level), (f"it forbids {named(found)}",))
+            yield Objection(
+                clauses, (remedy, _lower_level_remedy(case, violations(pods.spec, "baseline"))), level
+            )
 
-    def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
-        if _level(case) not in (None, refusal.name):
+    def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
+        if _enforced_level(case) not in (None, refusal.name):
             return None
         if case.original is not None and any(
-            violations(pods.spec, refusal.name) for pods in to_create(case.original).pods
+            violations(pods.spec, refusal.name) for pods in pods_to_create(case.original).pods
         ):
             return None  # the template was the cause, and the copy has another one
-        remedy = resubmit(case, f"so that it meets the level {refusal.name}")
-        return Objection((_enforces(case, refusal.name), ("a Pod does not meet it",)), (remedy,))
+        remedy = resubmit_remedy(case, f"so that it meets the level {refusal.name}")
+        return Objection((_enforced_level_clause(case, refusal.name), ("a Pod does not meet it",)), (remedy,))
 
 
-def _level(case: Case) -> str | None:
+def _enforced_level(case: Case) -> str | None:
     if (record := record_of(case.state, NAMESPACE.name, case.ref.namespace)) is None:
         return None
     labels = case.manifests_at([record.manifest])[record.manifest]["metadata"].get("labels") or {}
@@ -62,11 +64,11 @@ def _level(case: Case) -> str | None:
     return level
 
 
-def _enforces(case: Case, level: str) -> Phrase:
+def _enforced_level_clause(case: Case, level: str) -> Phrase:
     return Ref(NAMESPACE.name, "", case.ref.namespace), f" enforces the Pod Security level {level}"
 
 
-def _relabel(case: Case, of_baseline: list[str]) -> Remedy:
+def _lower_level_remedy(case: Case, of_baseline: list[str]) -> Remedy:
     ref, level = Ref(NAMESPACE.name, "", case.ref.namespace), "privileged" if of_baseline else "baseline"
 
     def rewrite(manifest: Manifest) -> None:

@@ -21,14 +21,14 @@ from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
 from ganger.history.lookup.jobs import all_jobs
 from ganger.why.case.case import Case
-from ganger.why.checks.common.deadlocks import deadlock_finding, waits_for_its_pods
-from ganger.why.checks.common.free_room import has_lone_pods
-from ganger.why.checks.creation.quota_usage import demands_of, uses_of
+from ganger.why.checks.common.deadlocks import deadlock_finding, waits_for_remaining_pods
+from ganger.why.checks.common.free_room import is_non_indexed_batch_job
+from ganger.why.checks.creation.quota_usage import missing_pod_quota_demands, usage_by_quota
 from ganger.why.checks.creation.template_check import CreationCheck
 
 
-class _Share(NamedTuple):
-    """What a half-created `job` `uses` of a quota, and what its missing Pods `need`."""
+class _JobQuotaShare(NamedTuple):
+    """The amounts of a quota that a half-created `job` `uses`, and that its missing Pods `need`."""
 
     job: JobView
     uses: Counter[str]
@@ -43,10 +43,14 @@ class QuotaDeadlock(CreationCheck):
         if not _is_half_created(case.job):
             return
         quotas = [each for each in case.objects(RESOURCE_QUOTA) if not wrong_amount(RESOURCE_QUOTA, each)]
-        begun = case.once_for_all(_half_created, (_half_created, case.ref.namespace)) if quotas else ()
+        begun = (
+            case.cached_for_all_jobs(_half_created_cases, (_half_created_cases, case.ref.namespace))
+            if quotas
+            else ()
+        )
         own = {pod.key for pod in case.job.pods}
         if others := [each for each in begun if own.isdisjoint(pod.key for pod in each.job.pods)]:
-            found = (_deadlock_in(quota, case, others) for quota in quotas)
+            found = (_quota_deadlock_finding(quota, case, others) for quota in quotas)
             yield from list(filter(None, found))[:1]
 
 
@@ -54,34 +58,35 @@ def _is_half_created(job: JobView) -> bool:
     top = job.parts[0] if job.parts else None
     if top is None or top.manifest is None or not job.missing or job.pending or spare_of(job):
         return False
-    return not has_lone_pods(top) and waits_for_its_pods(job)
+    return not is_non_indexed_batch_job(top) and waits_for_remaining_pods(job)
 
 
-def _half_created(case: Case) -> list[Case]:
+def _half_created_cases(case: Case) -> list[Case]:
     refs = all_jobs(case.cluster, case.state, case.ref.namespace)
     return [each for ref in refs if _is_half_created((each := replace(case, ref=ref, level=0)).job)]
 
 
-def _deadlock_in(quota: Json, case: Case, others: Sequence[Case]) -> Finding | None:
+def _quota_deadlock_finding(quota: Json, case: Case, others: Sequence[Case]) -> Finding | None:
     name, hard = quota["metadata"]["name"], hard_of(quota)
-    usage = {pod.key: Counter(amounts) for pod, amounts in uses_of(case, [quota])[name].pods}
+    usage = {pod.key: Counter(amounts) for pod, amounts in usage_by_quota(case, [quota])[name].pods}
     own, *rivals = (
-        _Share(
+        _JobQuotaShare(
             each.job,
             sum((usage.get(pod.key, Counter()) for pod in each.job.bound), Counter()),
-            needed_of(demands_of(each, {name: quota}), name),
+            needed_of(missing_pod_quota_demands(each, {name: quota}), name),
         )
         for each in (case, *others)
     )
-    rivals = [each for each in rivals if not _short(hard, each, [])]  # else it is too large even alone
-    while done := [each for each in rivals if not _short(hard, each, [own, *rivals])]:
+    # Else it is too large even alone.
+    rivals = [each for each in rivals if not _lacking_resources(hard, each, [])]
+    while done := [each for each in rivals if not _lacking_resources(hard, each, [own, *rivals])]:
         rivals = [each for each in rivals if each not in done]
-    if _short(hard, own, []) or not (short := _short(hard, own, rivals)):
+    if _lacking_resources(hard, own, []) or not (short := _lacking_resources(hard, own, rivals)):
         return None
-    rivals = sorted((each for each in rivals if any(each.uses[one] for one in short)), key=_size)
-    staying: list[_Share] = []
+    rivals = sorted((each for each in rivals if any(each.uses[one] for one in short)), key=_job_size_sort_key)
+    staying: list[_JobQuotaShare] = []
     for each in reversed(rivals):
-        staying += [] if _short(hard, own, [*staying, each]) else [each]
+        staying += [] if _lacking_resources(hard, own, [*staying, each]) else [each]
     resource, ref = resource_of(short[0]), Ref(RESOURCE_QUOTA.name, case.ref.namespace, name)
     uses, need, theirs = (
         quantity_of(resource, each[short[0]])
@@ -98,12 +103,14 @@ def _deadlock_in(quota: Json, case: Case, others: Sequence[Case]) -> Finding | N
     )
 
 
-def _size(share: _Share) -> tuple[int, Ref]:
+def _job_size_sort_key(share: _JobQuotaShare) -> tuple[int, Ref]:
     return len(share.job.bound), share.job.ref
 
 
-def _short(hard: Mapping[str, int], share: _Share, holders: Sequence[_Share]) -> list[str]:
-    """Return what `share` lacks for all its Pods if only `holders` run besides, the scarcest first."""
-    total = sum((each.uses for each in holders if each is not share), share.uses + share.need)
+def _lacking_resources(
+    hard: Mapping[str, int], share: _JobQuotaShare, users: Sequence[_JobQuotaShare]
+) -> list[str]:
+    """Return what `share` lacks for all its Pods if only `users` run besides, the scarcest first."""
+    total = sum((each.uses for each in users if each is not share), share.uses + share.need)
     names = (name for name in hard if share.need[name] and total[name] > hard[name])
     return sorted(names, key=lambda name: scarce_first(resource_of(name)))

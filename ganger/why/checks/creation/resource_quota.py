@@ -1,4 +1,4 @@
-"""A ResourceQuota refuses the Pods: it has too little left, or they do not state what it limits."""
+"""A ResourceQuota refuses the Pods: it has too little left, or they do not set what it limits."""
 
 from collections import Counter
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -35,23 +35,23 @@ from ganger.domain.workloads.read_kinds.policies import (
     RESOURCE_QUOTA,
 )
 from ganger.why.case.case import Case
-from ganger.why.checks.awaited.examined import examined
-from ganger.why.checks.common.free_room import ends_one_by_one
-from ganger.why.checks.creation.quota_usage import QuotaUse, demands_of, uses_of
+from ganger.why.checks.awaited.blocking_jobs import with_quota_user_analysis
+from ganger.why.checks.common.free_room import pods_end_one_by_one
+from ganger.why.checks.creation.quota_usage import QuotaUse, missing_pod_quota_demands, usage_by_quota
 from ganger.why.checks.creation.template_check import (
     CreationCheck,
     Objection,
     TemplateCheck,
-    deletion,
-    knows_templates,
-    refused,
-    resubmit,
-    retried,
-    to_create,
+    are_templates_readable,
+    awaits_retry_findings,
+    creation_refused_finding,
+    delete_policy_remedy,
+    pods_to_create,
+    resubmit_remedy,
 )
-from ganger.why.counterfactuals.trials import fewest_enough
+from ganger.why.counterfactuals.trials import minimal_subset
 
-_OBJECTS: Final = ("count/", "services", "secrets", "configmaps")
+_OBJECT_COUNT_PREFIXES: Final = ("count/", "services", "secrets", "configmaps")
 
 
 class QuotaGap(NamedTuple):
@@ -63,29 +63,35 @@ class QuotaGap(NamedTuple):
     used: int
     needed: int
     refused: int = 0
-    """What earlier jobs of a change lack. They take a raise first."""
+    """The amount that earlier jobs of a change lack. They take a raise first."""
 
-    def text(self, amount: int) -> str:
+    def format_amount(self, amount: int) -> str:
         return quantity_of(resource_of(self.name), amount)
 
     @property
-    def enough(self) -> str:
-        return self.text(round_quota(resource_of(self.name), self.used + self.refused + self.needed))
+    def sufficient_limit(self) -> str:
+        return self.format_amount(round_quota(resource_of(self.name), self.used + self.refused + self.needed))
 
     @property
-    def clause(self) -> Phrase:
-        allows = f" allows {self.text(self.hard)} {self.name.removeprefix('requests.')}"
+    def shortage_clause(self) -> Phrase:
+        allows = f" allows {self.format_amount(self.hard)} {self.name.removeprefix('requests.')}"
         if not self.used:
-            who = "the job needs" if self.name.startswith(_OBJECTS) else "the Pods need"
-            return self.quota, f"{allows}, and {who} {self.text(self.needed)}"
+            who = "the job needs" if self.name.startswith(_OBJECT_COUNT_PREFIXES) else "the Pods need"
+            return self.quota, f"{allows}, and {who} {self.format_amount(self.needed)}"
         if self.used >= self.hard:
             return (
                 self.quota,
-                f"{allows}, and {'all' if self.used == self.hard else self.text(self.used)} are in use",
+                (
+                    f"{allows}, "
+                    f"and {'all' if self.used == self.hard else self.format_amount(self.used)} are in use"
+                ),
             )
         return (
             self.quota,
-            f"{allows}; {self.text(self.used)} are in use, {self.text(self.needed)} more needed",
+            (
+                f"{allows}; {self.format_amount(self.used)} are in use, "
+                f"{self.format_amount(self.needed)} more needed"
+            ),
         )
 
 
@@ -98,24 +104,26 @@ class QuotaExceeded(CreationCheck):
     def run(self, case: Case) -> Iterator[Finding]:
         readable = (each for each in case.objects(RESOURCE_QUOTA) if not wrong_amount(RESOURCE_QUOTA, each))
         quotas = {each["metadata"]["name"]: each for each in readable}
-        refusal = self.refusal(case)
-        demands = demands_of(case, quotas)
+        refusal = self.reported_refusal(case)
+        demands = missing_pod_quota_demands(case, quotas)
         excesses = count_excesses((case.original or case).state, case.state, case.job, quotas)
-        if of_parts := [QuotaGap(_ref(case, each.quota), *each[1:]) for each in excesses]:
-            yield _finding(
-                case, None, demands, quotas, uses_of(case, list(quotas.values())), refusal, of_parts
+        if of_parts := [QuotaGap(_quota_ref(case, each.quota), *each[1:]) for each in excesses]:
+            yield _quota_exceeded_finding(
+                case, None, demands, quotas, usage_by_quota(case, list(quotas.values())), refusal, of_parts
             )
             return
         # In a fork, the status of a quota lacks the Pods of the jobs that were submitted just before.
         is_fork = case.original is not None and case.made is None
-        has_room = all(_has_room(quota, needed_of(demands, name)) for name, quota in quotas.items())
+        has_room = all(
+            _quota_has_enough_left(quota, needed_of(demands, name)) for name, quota in quotas.items()
+        )
         if refusal is None and has_room and not is_fork:
             return  # without a look at the Pods of the namespace
-        uses = uses_of(case, list(quotas.values())) if quotas else {}
-        if (count := _refused(demands, quotas, uses)) > spare_of(case.job):
-            yield _finding(case, count, demands, quotas, uses, refusal)
+        uses = usage_by_quota(case, list(quotas.values())) if quotas else {}
+        if (count := _refused_pod_count(demands, quotas, uses)) > spare_of(case.job):
+            yield _quota_exceeded_finding(case, count, demands, quotas, uses, refusal)
         elif refusal is not None and refusal.name in quotas:
-            # The template is not known, or a webhook adds to it. The Event says what one Pod takes.
+            # The template is not known, or a webhook adds to it. The Event reports what one Pod takes.
             each = {refusal.name: quota_amounts(refusal.quantities("requested"))}
             is_larger = all(
                 any(
@@ -125,30 +133,31 @@ class QuotaExceeded(CreationCheck):
                 for demand in demands
             )
             is_of_pods = any(
-                name == POD_OBJECTS or not name.startswith(_OBJECTS) for name in each[refusal.name]
+                name == POD_OBJECTS or not name.startswith(_OBJECT_COUNT_PREFIXES)
+                for name in each[refusal.name]
             )
             demands = [Demand(max(sum(role.number for role in case.job.missing if is_of_pods), 1), each)]
-            if (is_larger or to_create(case).unreadable) and _refused(demands, quotas, uses):
-                yield _finding(case, None, demands, quotas, uses, refusal)
+            if (is_larger or pods_to_create(case).unreadable) and _refused_pod_count(demands, quotas, uses):
+                yield _quota_exceeded_finding(case, None, demands, quotas, uses, refusal)
             else:
-                yield from retried(case, refusal)
+                yield from awaits_retry_findings(case, refusal)
         elif (
             refusal is not None
-            and case.has_read(RESOURCE_QUOTA)
+            and case.has_read_kind(RESOURCE_QUOTA)
             and not case.get(RESOURCE_QUOTA, refusal.name)
         ):
-            yield from retried(case, refusal)
+            yield from awaits_retry_findings(case, refusal)
         elif refusal is not None:
-            yield _reported(case, refusal)
+            yield _finding_from_event(case, refusal)
 
 
-def _has_room(quota: Json, needed: Counter[str]) -> bool:
+def _quota_has_enough_left(quota: Json, needed: Counter[str]) -> bool:
     """Whether the status of `quota` shows that `needed` is left."""
     used = quota_amounts((quota.get("status") or {}).get("used"))
     return all(needed[name] <= max(hard - used.get(name, hard), 0) for name, hard in hard_of(quota).items())
 
 
-def _refused(
+def _refused_pod_count(
     demands: Sequence[Demand],
     quotas: Mapping[str, Json],
     uses: Mapping[str, QuotaUse],
@@ -160,7 +169,7 @@ def _refused(
     return sum(each.number for each in demands) - sum(passing(demands, free))
 
 
-def _finding(
+def _quota_exceeded_finding(
     case: Case,
     count: int | None,
     demands: Sequence[Demand],
@@ -169,63 +178,73 @@ def _finding(
     refusal: CreationRefusal | None,
     of_parts: Sequence[QuotaGap] = (),
 ) -> Finding:
-    gaps = _gaps(case, demands, quotas, uses, of_parts)
-    users = _users(case, uses)
+    gaps = _quota_gaps(case, demands, quotas, uses, of_parts)
+    users = _job_by_pod_key(case, uses)
     first, *others = gaps
-    clauses = [first.clause, *(gap.clause for gap in others)]
+    clauses = [first.shortage_clause, *(gap.shortage_clause for gap in others)]
     if first.used and first not in of_parts:
-        clauses[:1] = [(*first.clause, ":"), _used_by(case, first, uses[first.quota.name], users)]
+        clauses[:1] = [
+            (*first.shortage_clause, ":"),
+            _describe_quota_users(case, first, uses[first.quota.name], users),
+        ]
     agrees = None
     if refusal is not None and count is not None:
         agrees = any(
             gap.quota.name == refusal.name and gap.name in refusal.quantities("limited") for gap in gaps
         )
-    shares = {gap: _shares(gap, uses[gap.quota.name], users) for gap in gaps}
+    shares = {gap: _usage_by_job(gap, uses[gap.quota.name], users) for gap in gaps}
     jobs = [
         job
         for job in dict.fromkeys(job for each in shares.values() for job, _ in each.most_common())
         if job != case.ref
     ]
 
-    def is_enough(ended: Collection[Ref]) -> bool:
+    def frees_enough_quota(ended: Collection[Ref]) -> bool:
         return all(
             gap.used - sum(share[job] for job in ended) + gap.needed <= gap.hard
             for gap, share in shares.items()
         )
 
     counts_ended_pods = any(gap.name == POD_OBJECTS for gap in gaps)
-    finding = refused(
+    finding = creation_refused_finding(
         case,
         Code.CREATION_QUOTA_EXCEEDED,
         count,
-        [Objection(tuple(clauses), (raised_quotas(gaps),))],
+        [Objection(tuple(clauses), (raise_quotas_remedy(gaps),))],
         refusal,
         agrees=agrees,
     )
     finding = replace(
         finding,
-        is_used_by_others=not counts_ended_pods and is_enough(jobs),
-        never=not (case.job.bound or ends_one_by_one(case)) and any(gap.needed > gap.hard for gap in gaps),
+        is_used_by_others=not counts_ended_pods and frees_enough_quota(jobs),
+        never=not (case.job.bound or pods_end_one_by_one(case))
+        and any(gap.needed > gap.hard for gap in gaps),
     )
     if finding.never and case.level and not of_parts:
-        from ganger.why.case.job_edits import fewer_pods
+        from ganger.why.case.job_edits import fewer_pods_remedy
 
         whole = {name: hard_of(quota) for name, quota in quotas.items()}
         too_many = sum(each.number for each in demands) - sum(passing(demands, whole))
         finding = replace(
-            finding, remedies=(*finding.remedies, *filter(None, [fewer_pods(case, by=too_many)]))
+            finding, remedies=(*finding.remedies, *filter(None, [fewer_pods_remedy(case, by=too_many)]))
         )
-    if of_parts or _refused(demands, quotas, uses, staying=True) > spare_of(case.job):
-        finding = examined(case, finding, jobs, is_enough) if finding.is_used_by_others else finding
+    if of_parts or _refused_pod_count(demands, quotas, uses, staying=True) > spare_of(case.job):
+        finding = (
+            with_quota_user_analysis(case, finding, jobs, frees_enough_quota)
+            if finding.is_used_by_others
+            else finding
+        )
         in_the_way = (
-            () if finding.is_used_by_others is not False or not case.level else fewest_enough(jobs, is_enough)
+            ()
+            if finding.is_used_by_others is not False or not case.level
+            else minimal_subset(jobs, frees_enough_quota)
         )
-        return replace(finding, remedies=(*finding.remedies, *_removal(in_the_way, users)))
+        return replace(finding, remedies=(*finding.remedies, *_remove_pods_remedies(in_the_way, users)))
     leaving = ("Pods that are being deleted will free enough",)
     return replace(finding, status=Effect.WAITS, clauses=(*finding.clauses, leaving), remedies=())
 
 
-def _gaps(
+def _quota_gaps(
     case: Case,
     demands: Sequence[Demand],
     quotas: Mapping[str, Json],
@@ -237,31 +256,34 @@ def _gaps(
     for quota, manifest in quotas.items():
         used, needed = uses[quota].total(), needed_of(demands, quota)
         gaps += [
-            QuotaGap(_ref(case, quota), name, hard, used[name], needed[name])
+            QuotaGap(_quota_ref(case, quota), name, hard, used[name], needed[name])
             for name, hard in hard_of(manifest).items()
             if needed[name] and used[name] + needed[name] > hard
         ]
     return sorted(gaps, key=lambda gap: scarce_first(resource_of(gap.name)))
 
 
-def _reported(case: Case, refusal: CreationRefusal) -> Finding:
+def _finding_from_event(case: Case, refusal: CreationRefusal) -> Finding:
     hard, used, asked = (quota_amounts(refusal.quantities(word)) for word in ("limited", "used", "requested"))
-    quota = _ref(case, refusal.name)
+    quota = _quota_ref(case, refusal.name)
     clauses = tuple(
-        QuotaGap(quota, name, hard[name], used.get(name, 0), asked.get(name, 0)).clause for name in hard
+        QuotaGap(quota, name, hard[name], used.get(name, 0), asked.get(name, 0)).shortage_clause
+        for name in hard
     )
     remedy = Remedy(
         kind="raiseQuota", phrase=(f"raise {', '.join(hard)} of ", quota), subjects=(quota.subject,)
     )
-    finding = refused(case, Code.CREATION_QUOTA_EXCEEDED, None, [Objection(clauses, (remedy,))], refusal)
+    finding = creation_refused_finding(
+        case, Code.CREATION_QUOTA_EXCEEDED, None, [Objection(clauses, (remedy,))], refusal
+    )
     return replace(finding, is_used_by_others=all(asked.get(name, 0) <= hard[name] for name in hard))
 
 
-def _ref(case: Case, name: str) -> Ref:
+def _quota_ref(case: Case, name: str) -> Ref:
     return Ref(RESOURCE_QUOTA.name, case.ref.namespace, name)
 
 
-def _users(case: Case, uses: Mapping[str, QuotaUse]) -> dict[str, Ref]:
+def _job_by_pod_key(case: Case, uses: Mapping[str, QuotaUse]) -> dict[str, Ref]:
     """The job of each Pod that a quota counts, by key. A Pod without an owner stands for itself."""
     makers = case.makers
     node_of = ownership_in(case.state, makers, case.ref.namespace).node_of
@@ -273,31 +295,31 @@ def _users(case: Case, uses: Mapping[str, QuotaUse]) -> dict[str, Ref]:
     return users | {pod.key: case.ref for pod in case.job.pods}
 
 
-def _shares(gap: QuotaGap, use: QuotaUse, users: Mapping[str, Ref]) -> Counter[Ref]:
+def _usage_by_job(gap: QuotaGap, use: QuotaUse, users: Mapping[str, Ref]) -> Counter[Ref]:
     shares: Counter[Ref] = Counter()
     for pod, usage in use.pods:
         shares[users[pod.key]] += usage.get(gap.name, 0)
     return +shares
 
 
-def _used_by(case: Case, gap: QuotaGap, use: QuotaUse, users: Mapping[str, Ref]) -> Phrase:
-    shares = _shares(gap, use, users)
+def _describe_quota_users(case: Case, gap: QuotaGap, use: QuotaUse, users: Mapping[str, Ref]) -> Phrase:
+    shares = _usage_by_job(gap, use, users)
     order = sorted(shares, key=lambda job: (job != case.ref, -shares[job], job))
     parts: list[Phrase] = [
-        (f"{gap.text(shares[job])} by ", "this job" if job == case.ref else job) for job in order
+        (f"{gap.format_amount(shares[job])} by ", "this job" if job == case.ref else job) for job in order
     ]
     if unseen := use.unseen[gap.name]:
-        parts.append((f"{gap.text(unseen)} by Pods that were not read",))
+        parts.append((f"{gap.format_amount(unseen)} by Pods that were not read",))
     return few_of(parts)
 
 
-def raised_quotas(gaps: Sequence[QuotaGap]) -> Remedy:
-    """All quotas must let a Pod pass, so all are raised, each to the least round figure that is enough."""
+def raise_quotas_remedy(gaps: Sequence[QuotaGap]) -> Remedy:
+    """Return a remedy that raises every exceeded quota to the least round figure that is enough."""
     raised: dict[Ref, dict[str, str]] = {}
     for gap in gaps:
-        raised.setdefault(gap.quota, {})[gap.name] = gap.enough
+        raised.setdefault(gap.quota, {})[gap.name] = gap.sufficient_limit
 
-    def edit(quota: Ref) -> ChangeObject:
+    def edit_for_quota(quota: Ref) -> ChangeObject:
         return ChangeObject(
             quota.kind, quota.key, lambda manifest: manifest["spec"]["hard"].update(raised[quota])
         )
@@ -307,16 +329,16 @@ def raised_quotas(gaps: Sequence[QuotaGap]) -> Remedy:
     return Remedy(
         kind="raiseQuota",
         phrase=("raise ", *joined(steps, " and ")),
-        edits=tuple(map(edit, raised)),
+        edits=tuple(map(edit_for_quota, raised)),
         subjects=tuple(quota.subject for quota in raised),
-        before=only.text(only.hard) if only else None,
-        after=only.enough if only else None,
+        before=only.format_amount(only.hard) if only else None,
+        after=only.sufficient_limit if only else None,
         commands=tuple(kubectl_patch(quota, {"spec": {"hard": hard}}) for quota, hard in raised.items()),
     )
 
 
-def _removal(jobs: Sequence[Ref], users: Mapping[str, Ref]) -> Iterator[Remedy]:
-    """Yield the remedy to remove the Pods of `jobs`, which would keep their quota for ever."""
+def _remove_pods_remedies(jobs: Sequence[Ref], users: Mapping[str, Ref]) -> Iterator[Remedy]:
+    """Yield the remedy to remove the Pods of `jobs`, which would use their quota for ever."""
     if jobs:
         yield Remedy(
             kind="delete",
@@ -333,31 +355,31 @@ class QuotaNeedsResources(TemplateCheck):
     reads = (RESOURCE_QUOTA, LIMIT_RANGE)
 
     def objections(self, case: Case, pods: MissingPods) -> Iterator[Objection]:
-        if not case.has_read(LIMIT_RANGE) and case.job.pods and self.refusal(case) is None:
+        if not case.has_read_kind(LIMIT_RANGE) and case.job.pods and self.reported_refusal(case) is None:
             return  # other Pods passed, so a LimitRange that was not read may well set the values
         for quota in case.objects(RESOURCE_QUOTA):
             if lacking := unspecified(pods.spec, quota):
                 containers = named(dict.fromkeys(each for some in lacking.values() for each in some))
-                yield _objection(
+                yield _unset_resources_objection(
                     case, quota["metadata"]["name"], ", ".join(lacking), f"container {containers}"
                 )
 
-    def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
-        known = {each.get("name") for pods in to_create(case).pods for each in containers_of(pods.spec)}
+    def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
+        known = {each.get("name") for pods in pods_to_create(case).pods for each in containers_of(pods.spec)}
         added = [
             name for name in refusal.words.get("containers", "").split(",") if name and name not in known
         ]
-        is_judged = knows_templates(case) and not added
-        if case.has_read(RESOURCE_QUOTA) and (is_judged or not case.get(RESOURCE_QUOTA, refusal.name)):
+        is_judged = are_templates_readable(case) and not added
+        if case.has_read_kind(RESOURCE_QUOTA) and (is_judged or not case.get(RESOURCE_QUOTA, refusal.name)):
             return None
         who = f"container {named(added)}, which is added to the Pod," if added and known else "a container"
-        return _objection(case, refusal.name, refusal.words["what"], who)
+        return _unset_resources_objection(case, refusal.name, refusal.words["what"], who)
 
 
-def _objection(case: Case, name: str, what: str, who: str) -> Objection:
+def _unset_resources_objection(case: Case, name: str, what: str, who: str) -> Objection:
     quota = Ref(RESOURCE_QUOTA.name, case.ref.namespace, name)
     clauses = ((quota, f" counts {what}, so each container must set it"), (f"{who} does not",))
-    remedies = [resubmit(case, f"with {what} in each container")]
+    remedies = [resubmit_remedy(case, f"with {what} in each container")]
     if case.get(RESOURCE_QUOTA, name) is not None:
-        remedies.append(deletion(quota))
+        remedies.append(delete_policy_remedy(quota))
     return Objection(clauses, tuple(remedies), name)

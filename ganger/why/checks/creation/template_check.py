@@ -1,4 +1,4 @@
-"""What the checks of this stage share: from the faults of templates, and from Events, to one finding."""
+"""The base of this stage's checks: it makes one finding of the faults of templates, and of Events."""
 
 from abc import abstractmethod
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -15,14 +15,14 @@ from ganger.domain.kube.wording import of_its
 from ganger.domain.workloads.creation.missing_pods import Creation, MissingPods, creation_of, spare_of
 from ganger.domain.workloads.creation.refusals import CreationRefusal
 from ganger.why.case.case import Case
-from ganger.why.case.job_edits import in_templates
+from ganger.why.case.job_edits import template_edits
 from ganger.why.checks.check import Check
 
 _MOST_CLAUSES: Final = 4
 
 
 class Objection(NamedTuple):
-    """Why Pods of a template are refused. `name` is what the API server would name in its message."""
+    """A reason why Pods of a template are refused. `name` is what the API server's message would name."""
 
     clauses: tuple[Phrase, ...]
     remedies: tuple[Remedy, ...] = ()
@@ -33,11 +33,11 @@ class CreationCheck(Check):
     """A check for jobs that lack Pods."""
 
     def applies(self, case: Case) -> bool:
-        return any(to_create(case))
+        return any(pods_to_create(case))
 
-    def refusal(self, case: Case) -> CreationRefusal | None:
-        """What a controller of the job was told about this cause."""
-        return next((each for each in to_create(case).refusals if each.code in self.codes), None)
+    def reported_refusal(self, case: Case) -> CreationRefusal | None:
+        """Return the API server's refusal for this cause, as a controller of the job reported it."""
+        return next((each for each in pods_to_create(case).refusals if each.code in self.codes), None)
 
 
 class TemplateCheck(CreationCheck):
@@ -45,36 +45,36 @@ class TemplateCheck(CreationCheck):
 
     @abstractmethod
     def objections(self, case: Case, pods: MissingPods) -> Iterable[Objection]:
-        """What the objects that were read say against `pods`."""
+        """Yield the reasons for which the objects that were read refuse `pods`."""
 
-    def reported(self, case: Case, refusal: CreationRefusal) -> Objection | None:
+    def objection_from_event(self, case: Case, refusal: CreationRefusal) -> Objection | None:
         """The cause by the Event, where no template shows it. None if the objects show that it is over."""
         return None
 
     def run(self, case: Case) -> Iterator[Finding]:
-        refusal, code = self.refusal(case), self.codes[0]
-        found = [(pods, list(self.objections(case, pods))) for pods in to_create(case).pods]
+        refusal, code = self.reported_refusal(case), self.codes[0]
+        found = [(pods, list(self.objections(case, pods))) for pods in pods_to_create(case).pods]
         count = sum(pods.role.number for pods, objections in found if objections)
         if count > spare_of(case.job):
             every = [each for _, objections in found for each in objections]
             agrees = refusal and refusal.name in ("", *(each.name for each in every))
-            yield refused(case, code, count, every, refusal, agrees=agrees)
+            yield creation_refused_finding(case, code, count, every, refusal, agrees=agrees)
         elif refusal is not None and not count:
-            if reported := self.reported(case, refusal):
-                yield refused(case, code, None, [reported], refusal)
+            if reported := self.objection_from_event(case, refusal):
+                yield creation_refused_finding(case, code, None, [reported], refusal)
             else:
-                yield from retried(case, refusal)
+                yield from awaits_retry_findings(case, refusal)
 
 
-def to_create(case: Case) -> Creation:
-    return case.once(_creation)
+def pods_to_create(case: Case) -> Creation:
+    return case.cached(_compute_pods_to_create)
 
 
-def _creation(case: Case) -> Creation:
+def _compute_pods_to_create(case: Case) -> Creation:
     return creation_of(case.state, case.job)
 
 
-def refused(
+def creation_refused_finding(
     case: Case,
     code: str,
     count: int | None,
@@ -83,16 +83,16 @@ def refused(
     *,
     agrees: bool | None = None,
 ) -> Finding:
-    """The finding that `count` Pods cannot be created; None if only an Event says so."""
+    """Return the finding that `count` Pods cannot be created. `count` is None if only an Event shows it."""
     clauses = list(dict.fromkeys(clause for each in objections for clause in each.clauses))
     if len(clauses) > _MOST_CLAUSES:
         clauses[_MOST_CLAUSES - 1 :] = [(f"and {len(clauses) - _MOST_CLAUSES + 1} more reasons",)]
     remedies = {remedy.phrase: remedy for each in objections for remedy in each.remedies}
-    wake = _waking(case) if refusal else ()
+    wake = _end_backoff_commands(case) if refusal else ()
     return Finding(
         code=code,
-        status=Effect.WOULD_BLOCK if is_held_before(case, refusal) else Effect.BLOCKS,
-        summary=(f"{_its_pods(case, count)} cannot be created",),
+        status=Effect.WOULD_BLOCK if is_creation_deferred(case, refusal) else Effect.BLOCKS,
+        summary=(f"{_describe_refused_pods(case, count)} cannot be created",),
         clauses=tuple(clauses),
         said=None if refusal is None else refusal.said,
         agrees=agrees,
@@ -103,10 +103,12 @@ def refused(
     )
 
 
-def retried(case: Case, refusal: CreationRefusal) -> Iterator[Finding]:
+def awaits_retry_findings(case: Case, refusal: CreationRefusal) -> Iterator[Finding]:
     """The finding that the cause of `refusal` is gone, while the Pods are still missing."""
-    if case.forked_at is None and case.job.missing and not is_held_before(case, refusal):
-        wake = Remedy(kind="retry", phrase=("make its controller try at once",), commands=_waking(case))
+    if case.forked_at is None and case.job.missing and not is_creation_deferred(case, refusal):
+        wake = Remedy(
+            kind="retry", phrase=("make its controller try at once",), commands=_end_backoff_commands(case)
+        )
         yield Finding(
             code=refusal.code,
             status=Effect.WAITS,
@@ -120,7 +122,7 @@ def retried(case: Case, refusal: CreationRefusal) -> Iterator[Finding]:
         )
 
 
-def _waking(case: Case) -> tuple[str, ...]:
+def _end_backoff_commands(case: Case) -> tuple[str, ...]:
     """The command that ends the backoff of its controller, if there is one."""
     top = case.job.parts[0]
     if top.reader is None or not top.reader.retries_on_change:
@@ -129,20 +131,20 @@ def _waking(case: Case) -> tuple[str, ...]:
     return (kubectl_on("annotate", top.ref, note, "--overwrite", group=top.reader.declared.kind.group),)
 
 
-def knows_templates(case: Case) -> bool:
-    return bool(to_create(case).pods) and not to_create(case).unreadable
+def are_templates_readable(case: Case) -> bool:
+    return bool(pods_to_create(case).pods) and not pods_to_create(case).unreadable
 
 
-def resubmit(case: Case, how: str, change: Callable[[dict[str, Any]], object] | None = None) -> Remedy:
+def resubmit_remedy(case: Case, how: str, change: Callable[[dict[str, Any]], object] | None = None) -> Remedy:
     """Submit the job again, since few kinds let a template be changed. `change` edits each spec in place."""
-    part, paths = case.job.parts[0], [pods.role.path for pods in to_create(case).pods]
-    edits = () if change is None else in_templates(part, paths, lambda template: change(template["spec"]))
+    part, paths = case.job.parts[0], [pods.role.path for pods in pods_to_create(case).pods]
+    edits = () if change is None else template_edits(part, paths, lambda template: change(template["spec"]))
     phrase = ("submit ", part.ref, f" {how}")
     return Remedy(kind="changeTemplate", phrase=phrase, edits=edits, subjects=(part.ref.subject,))
 
 
-def deletion(ref: Ref) -> Remedy:
-    """Delete a policy of the namespace. It has no command: nothing would bring the policy back."""
+def delete_policy_remedy(ref: Ref) -> Remedy:
+    """Return a remedy that deletes a policy of the namespace, without a command: nothing restores it."""
     return Remedy(
         kind="deletePolicy",
         phrase=("delete ", ref),
@@ -151,7 +153,7 @@ def deletion(ref: Ref) -> Remedy:
     )
 
 
-def is_held_before(case: Case, refusal: CreationRefusal | None) -> bool:
+def is_creation_deferred(case: Case, refusal: CreationRefusal | None) -> bool:
     """Whether no controller tries now: the job is suspended, queued, or exists only on a copy."""
     facts = [part.facts for part in case.job.parts if part.facts is not None]
     if case.forked_at is not None or (facts and facts[0].suspended):
@@ -161,7 +163,7 @@ def is_held_before(case: Case, refusal: CreationRefusal | None) -> bool:
     return any(each.suspended for each in facts) or case.refusal is not None
 
 
-def _its_pods(case: Case, count: int | None) -> str:
+def _describe_refused_pods(case: Case, count: int | None) -> str:
     wanted = case.job.wanted
     if count is None or wanted is None:
         return "some of its Pods" if case.job.pods else "its Pods"

@@ -21,29 +21,34 @@ from ganger.domain.workloads.creation.claim_limits import (
 from ganger.domain.workloads.creation.missing_pods import spare_of
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 from ganger.why.case.case import Case
-from ganger.why.checks.creation.limit_range import moved_bound
-from ganger.why.checks.creation.resource_quota import QuotaGap, raised_quotas
-from ganger.why.checks.creation.template_check import CreationCheck, Objection, refused, to_create
+from ganger.why.checks.creation.limit_range import relax_bound_remedy
+from ganger.why.checks.creation.resource_quota import QuotaGap, raise_quotas_remedy
+from ganger.why.checks.creation.template_check import (
+    CreationCheck,
+    Objection,
+    creation_refused_finding,
+    pods_to_create,
+)
 
 
-class ClaimsRefused(CreationCheck):
+class VolumeClaimsRefused(CreationCheck):
     codes = (Code.CREATION_QUOTA_EXCEEDED, Code.CREATION_LIMIT_RANGE)
 
     def run(self, case: Case) -> Iterator[Finding]:
         roles = [
             pods
-            for pods in to_create(case).pods
+            for pods in pods_to_create(case).pods
             if any("ephemeral" in one for one in pods.spec.get("volumes") or ())
         ]
         default = (default_class(case.trial().new_batch()) or "") if roles else ""
         claims = [each for pods in roles for each in claims_for(case.state, case.job, pods, default)]
-        for code, objections in zip(self.codes, (_of_quotas, _of_limit_ranges), strict=True):
+        for code, objections in zip(self.codes, (_quota_objections, _limit_range_objections), strict=True):
             if claims and (found := list(objections(case, claims))):
                 summary = ("the PersistentVolumeClaims of its Pods cannot be created",)
-                yield replace(refused(case, code, None, found, None), summary=summary)
+                yield replace(creation_refused_finding(case, code, None, found, None), summary=summary)
 
 
-def _of_quotas(case: Case, claims: Sequence[NewClaims]) -> Iterator[Objection]:
+def _quota_objections(case: Case, claims: Sequence[NewClaims]) -> Iterator[Objection]:
     needed, gaps = needed_by(claims, spare_of(case.job)), list[QuotaGap]()
     for quota in filter(counts_claims, case.objects(RESOURCE_QUOTA)):
         used = used_by_claims((case.original or case).state, case.state, quota)
@@ -51,14 +56,14 @@ def _of_quotas(case: Case, claims: Sequence[NewClaims]) -> Iterator[Objection]:
         every = (QuotaGap(ref, name, hard, used[name], needed[name]) for name, hard in hard_of(quota).items())
         gaps += (gap for gap in every if gap.needed and gap.used + gap.needed > gap.hard)
     if gaps:
-        yield Objection(tuple(gap.clause for gap in gaps), (raised_quotas(gaps),))
+        yield Objection(tuple(gap.shortage_clause for gap in gaps), (raise_quotas_remedy(gaps),))
 
 
-def _of_limit_ranges(case: Case, claims: Sequence[NewClaims]) -> Iterator[Objection]:
+def _limit_range_objections(case: Case, claims: Sequence[NewClaims]) -> Iterator[Objection]:
     for limit_range in case.objects(LIMIT_RANGE):
         ref = Ref(LIMIT_RANGE.name, case.ref.namespace, limit_range["metadata"]["name"])
         for volume, _, request in (each for each in claims if each.number > spare_of(case.job)):
             for broken in broken_claim_bounds(request.size, limit_range):
                 allows = f" allows each claim at {'least' if broken.rule == 'min' else 'most'} {broken.bound}"
                 asks = f"volume {volume} requests {quantity_of(broken.resource, request.size)}"
-                yield Objection(((ref, allows), (asks,)), (moved_bound(ref, broken),))
+                yield Objection(((ref, allows), (asks,)), (relax_bound_remedy(ref, broken),))

@@ -15,10 +15,10 @@ from ganger.why.case.case import Case
 from ganger.why.checks.creation.template_check import (
     CreationCheck,
     Objection,
-    refused,
-    resubmit,
-    retried,
-    to_create,
+    awaits_retry_findings,
+    creation_refused_finding,
+    pods_to_create,
+    resubmit_remedy,
 )
 
 
@@ -28,12 +28,14 @@ class RefusedByWebhook(CreationCheck):
     codes = (Code.CREATION_WEBHOOK_FAILED, Code.CREATION_WEBHOOK_DENIED, Code.CREATION_POLICY_DENIED)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        if (refusal := self.refusal(case)) is None:
+        if (refusal := self.reported_refusal(case)) is None:
             return
         if refusal.code == Code.CREATION_POLICY_DENIED:
             policy = Ref("ValidatingAdmissionPolicy", "", refusal.name)
-            objection = Objection(((policy, " denies them"),), (resubmit(case, "as the policy demands"),))
-            yield refused(case, refusal.code, None, [objection], refusal)
+            objection = Objection(
+                ((policy, " denies them"),), (resubmit_remedy(case, "as the policy demands"),)
+            )
+            yield creation_refused_finding(case, refusal.code, None, [objection], refusal)
             return
         if is_refusal_of_follower(refusal.said.message):
             if case.forked_at is None:
@@ -45,16 +47,16 @@ class RefusedByWebhook(CreationCheck):
                     results_from=(Stage.SCHEDULING,),
                 )
             return
-        found = next(_configurations(case, refusal.name), None)
-        if found is None and all(map(case.has_read, WEBHOOK_CONFIGURATIONS)):
-            yield from retried(case, refusal)
+        found = next(_webhooks_with_name(case, refusal.name), None)
+        if found is None and all(map(case.has_read_kind, WEBHOOK_CONFIGURATIONS)):
+            yield from awaits_retry_findings(case, refusal)
         else:
-            yield refused(
-                case, refusal.code, None, [_objection(case, refusal, *found or (None, {}))], refusal
+            yield creation_refused_finding(
+                case, refusal.code, None, [_webhook_objection(case, refusal, *found or (None, {}))], refusal
             )
 
 
-def _configurations(case: Case, name: str) -> Iterator[tuple[Ref, dict[str, Any]]]:
+def _webhooks_with_name(case: Case, name: str) -> Iterator[tuple[Ref, dict[str, Any]]]:
     for kind in WEBHOOK_CONFIGURATIONS:
         for each in case.objects(kind):
             ref = Ref(kind.kind.name, "", each["metadata"]["name"])
@@ -63,13 +65,13 @@ def _configurations(case: Case, name: str) -> Iterator[tuple[Ref, dict[str, Any]
             )
 
 
-def _objection(
+def _webhook_objection(
     case: Case, refusal: CreationRefusal, configuration: Ref | None, webhook: dict[str, Any]
 ) -> Objection:
     where: tuple[Phrase, ...] = (("it belongs to ", configuration),) if configuration else ()
     if refusal.code == Code.CREATION_WEBHOOK_DENIED:
         clause = (f"the webhook {refusal.name} denies them",)
-        return Objection((clause, *where), (resubmit(case, "as the webhook demands"),))
+        return Objection((clause, *where), (resubmit_remedy(case, "as the webhook demands"),))
     repair: Phrase = (f"repair the server of the webhook {refusal.name}",)
     if service := (webhook.get("clientConfig") or {}).get("service"):
         repair = (
@@ -86,19 +88,21 @@ def _objection(
 
 
 class UnknownRefusal(CreationCheck):
-    """What ganger cannot judge: an Event in unknown words, or a template that it does not know."""
+    """A refusal that ganger cannot judge: an Event in unknown words, or an unreadable template."""
 
     codes = (Code.CREATION_REFUSED, "creation.notJudged")
 
     def run(self, case: Case) -> Iterator[Finding]:
-        if refusal := self.refusal(case):
+        if refusal := self.reported_refusal(case):
             clause = ("its controller reports a failure that ganger does not recognize",)
             heed = Remedy(kind="readWarning", phrase=("remove the cause that the message names",))
-            yield refused(case, refusal.code, None, [Objection((clause,), (heed,))], refusal)
-        if to_create(case).unreadable:
+            yield creation_refused_finding(case, refusal.code, None, [Objection((clause,), (heed,))], refusal)
+        if pods_to_create(case).unreadable:
             yield Finding(
                 code="creation.notJudged",
                 status=Effect.UNKNOWN,
                 summary=("ganger cannot tell whether its Pods may be created",),
-                clauses=tuple((f"Pods of {role.name}: {why}",) for role, why in to_create(case).unreadable),
+                clauses=tuple(
+                    (f"Pods of {role.name}: {why}",) for role, why in pods_to_create(case).unreadable
+                ),
             )

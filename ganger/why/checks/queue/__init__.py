@@ -1,4 +1,4 @@
-"""Whether a queue of Kueue, Volcano or KAI lets a job go on.
+"""The checks of whether a queue of Kueue, Volcano or KAI admits a job.
 
 `checks/registry.py` lists the checks of this stage in their order.
 """

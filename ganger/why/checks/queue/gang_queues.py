@@ -1,6 +1,6 @@
-"""A gang that a Queue of Volcano or KAI keeps waiting, as the objects show.
+"""A gang that a Queue of Volcano or KAI gates, as the objects show.
 
-The configuration of their schedulers is not in the objects. So a finding says what it assumes.
+The configuration of their schedulers is not in the objects. So a finding states what it assumes.
 """
 
 from abc import abstractmethod
@@ -25,16 +25,16 @@ from ganger.domain.quota.volcano import OVERCOMMIT, SHARE
 from ganger.domain.workloads.kept.declaration import ReadKind
 from ganger.domain.workloads.queues.gang_queues import GangQueueReader
 from ganger.why.case.case import Case
-from ganger.why.case.same_cause import causes_in
-from ganger.why.checks.awaited.examined import MOST_EXAMINED, examined
-from ganger.why.checks.awaited.standstill import examines_others
+from ganger.why.case.same_cause import causes_in_messages
+from ganger.why.checks.awaited.blocking_jobs import MAX_EXAMINED_JOBS, with_quota_user_analysis
+from ganger.why.checks.awaited.stalled_jobs import should_examine_other_jobs
 from ganger.why.checks.check import Check
 
 UNREADABLE: Final = "queue.unreadable"
 
 
 class GangQueueCheck(Check):
-    """What the checks of both systems share."""
+    """The base class of the checks of Volcano's and KAI's Queues."""
 
     codes: ClassVar[tuple[str, ...]] = (Code.QUEUE_OVER_LIMIT, Code.QUEUE_UNUSABLE, UNREADABLE)
     reader: ClassVar[GangQueueReader]
@@ -43,23 +43,23 @@ class GangQueueCheck(Check):
         unit = case.unit
         if unit is None or unit.reported.system is None or unit.reported.system.system != self.reader.system:
             return False
-        return unit.reported.holder is not None or unit.entity is not None
+        return unit.reported.gating_system is not None or unit.entity is not None
 
     def run(self, case: Case) -> list[Finding]:
-        return case.once(self._findings, key=type(self))
+        return case.cached(self._compute_findings, key=type(self))
 
-    def blocks(self, case: Case) -> bool:
-        """Whether the objects show why its queue keeps the job waiting."""
+    def blocks_job(self, case: Case) -> bool:
+        """Return True if the objects show why the job's queue gates it."""
         return self.applies(case) and any(each.is_blocking for each in self.run(case))
 
     @abstractmethod
-    def judge(self, case: Case, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
+    def evaluate_gang(self, case: Case, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
         """The findings for a gang whose queue exists."""
 
-    def gang_of(self, case: Case) -> tuple[GangQueues, QueuedGang] | None:
+    def read_queues_and_gang(self, case: Case) -> tuple[GangQueues, QueuedGang] | None:
         """All queues, and the gang of the job. None if the gang, its queue or one above that was not read."""
         unit, kind = case.unit, self.reader.queue_kind
-        is_whole = case.has_read(kind)
+        is_whole = case.has_read_kind(kind)
         if unit is None or unit.group is None or not (is_whole or any(case.objects(kind))):
             return None
         tree = self.reader.read(case.state, case.manifests_at)
@@ -67,20 +67,22 @@ class GangQueueCheck(Check):
             tree = tree.since(self.reader.read(before.state, before.manifests_at))
         if (gang := tree.gangs.get(unit.group.uid)) is None:
             return None
-        return (tree, gang) if is_whole or not any(self._broken_chain(tree, gang)) else None
+        return (tree, gang) if is_whole or not any(self._broken_hierarchy_findings(tree, gang)) else None
 
-    def _findings(self, case: Case) -> list[Finding]:
-        if (unit := case.unit) is None or (read := self.gang_of(case)) is None:
+    def _compute_findings(self, case: Case) -> list[Finding]:
+        if (unit := case.unit) is None or (read := self.read_queues_and_gang(case)) is None:
             return []
         tree, gang = read
-        found = list(self._broken_chain(tree, gang)) or list(self.judge(case, tree, gang))
-        agrees = CauseKind.QUOTA in causes_in(unit.reported.messages) or None
+        found = list(self._broken_hierarchy_findings(tree, gang)) or list(
+            self.evaluate_gang(case, tree, gang)
+        )
+        agrees = CauseKind.QUOTA in causes_in_messages(unit.reported.messages) or None
         return [
-            replace(each, said=unit.reported.said, agrees=agrees if each.is_blocking else None)
+            replace(each, said=unit.reported.refusal_quote, agrees=agrees if each.is_blocking else None)
             for each in found
         ]
 
-    def _broken_chain(self, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
+    def _broken_hierarchy_findings(self, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
         chain = tree.chain(gang.queue)
         name = chain[-1].parent if chain else gang.queue
         if name is None:
@@ -95,7 +97,7 @@ class GangQueueCheck(Check):
                 not_judged=("Queue",),
             )
         elif not name:
-            yield self.unusable(("its PodGroup names no queue",), ("name a queue",))
+            yield self.unusable_queue_finding(("its PodGroup names no queue",), ("name a queue",))
         elif not chain:
             leaves = [each for each in sorted(tree.queues) if not tree.children(each)]
             others = few_of((each,) for each in leaves)
@@ -107,12 +109,12 @@ class GangQueueCheck(Check):
                     ", which was probably meant, or create ",
                     queue_ref(name),
                 )
-            yield self.unusable((queue_ref(name), " does not exist"), remedy)
+            yield self.unusable_queue_finding((queue_ref(name), " does not exist"), remedy)
         else:
             why = (queue_ref(name), f", the parent of {chain[-1].name}, does not exist")
-            yield self.unusable(why, ("create ", queue_ref(name)))
+            yield self.unusable_queue_finding(why, ("create ", queue_ref(name)))
 
-    def unusable(self, why: Phrase, remedy: Phrase, *commands: str) -> Finding:
+    def unusable_queue_finding(self, why: Phrase, remedy: Phrase, *commands: str) -> Finding:
         return Finding(
             code=Code.QUEUE_UNUSABLE,
             status=Effect.BLOCKS,
@@ -121,12 +123,14 @@ class GangQueueCheck(Check):
             remedies=(Remedy(kind="changeQueue", phrase=remedy, commands=commands),),
         )
 
-    def not_a_leaf(self, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
+    def non_leaf_queue_findings(self, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
         if children := tree.children(gang.queue):
             why = (queue_ref(gang.queue), " has queues below it, and only a queue without any takes jobs")
-            yield self.unusable(why, ("use a queue below it: ", *few_of((each,) for each in children)))
+            yield self.unusable_queue_finding(
+                why, ("use a queue below it: ", *few_of((each,) for each in children))
+            )
 
-    def over_limit(
+    def over_limit_findings(
         self, case: Case, tree: GangQueues, gang: QueuedGang, overruns: Sequence[Overrun]
     ) -> Iterator[Finding]:
         """One finding for each limit, that of the scarcest resource first."""
@@ -138,14 +142,17 @@ class GangQueueCheck(Check):
                 (*whose, f"{above} ", *self.limit_text(tree, gang, over)),
                 (f"{used} in use, it needs {asked} more" if over.used else f"it needs {asked}",),
             ]
-            remedies = list(self.remedies(case, tree, gang, over))
+            remedies = list(self.lift_limit_remedies(case, tree, gang, over))
             lacking = over.used + over.asked - over.limit
             if others := [(each, amount) for each, amount in over.holders if each.uid != gang.uid]:
                 others.sort(key=lambda pair: -pair[1])
                 clauses.append(
-                    ("used by ", *few_of(_holder(*each, over.resource, case.now) for each in others))
+                    (
+                        "used by ",
+                        *few_of(_describe_quota_user(*each, over.resource, case.now) for each in others),
+                    )
                 )
-                remedies[:0] = self._without_abandoned(others, lacking)
+                remedies[:0] = self._delete_abandoned_remedies(others, lacking)
             found = Finding(
                 code=Code.QUEUE_OVER_LIMIT,
                 status=Effect.BLOCKS,
@@ -155,12 +162,14 @@ class GangQueueCheck(Check):
                 is_used_by_others=lacking <= sum(amount for each, amount in others if not each.is_abandoned),
                 never=over.asked > over.limit and over.rule not in (SHARE, OVERCOMMIT),
             )
-            yield _with_users(case, found, others, lacking)
+            yield _with_quota_users(case, found, others, lacking)
 
-    def _without_abandoned(self, holders: Sequence[tuple[QueuedGang, int]], lacking: int) -> Iterator[Remedy]:
+    def _delete_abandoned_remedies(
+        self, users: Sequence[tuple[QueuedGang, int]], lacking: int
+    ) -> Iterator[Remedy]:
         """Delete as few PodGroups without Pods as free what is `lacking`. These never end by themselves."""
         refs = []
-        for gang, amount in holders:
+        for gang, amount in users:
             if gang.is_abandoned and lacking > 0:
                 refs.append(Ref.of(gang.job))
                 lacking -= amount
@@ -177,14 +186,16 @@ class GangQueueCheck(Check):
 
     @abstractmethod
     def limit_text(self, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Phrase:
-        """What follows the name of the queue: `may use 4 gpu (spec.resources.gpu.limit)`."""
+        """Return the words after the queue's name: `may use 4 gpu (spec.resources.gpu.limit)`."""
 
     @abstractmethod
-    def remedies(self, case: Case, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Iterator[Remedy]:
+    def lift_limit_remedies(
+        self, case: Case, tree: GangQueues, gang: QueuedGang, over: Overrun
+    ) -> Iterator[Remedy]:
         """The changes that lift one limit."""
 
 
-def raise_for_all(raises: Sequence[Remedy]) -> Remedy:
+def merge_raise_remedies(raises: Sequence[Remedy]) -> Remedy:
     """The `raises` of several limits as one remedy, since a gang must pass all limits."""
     return replace(
         raises[0],
@@ -195,32 +206,39 @@ def raise_for_all(raises: Sequence[Remedy]) -> Remedy:
     )
 
 
-def raise_of(kind: ReadKind, queue: str, path: tuple[str, ...], before: object, after: object) -> Remedy:
-    from ganger.why.checks.queue.kueue.changes import setting
+def raise_field_remedy(
+    kind: ReadKind, queue: str, path: tuple[str, ...], before: object, after: object
+) -> Remedy:
+    from ganger.why.checks.queue.kueue.remedies import set_fields_remedy
 
     phrase = (f"raise {'.'.join(path)} of ", queue_ref(queue), f" from {before} to {after}")
     return replace(
-        setting("raiseQuota", phrase, kind, queue, (path, after)), before=str(before), after=str(after)
+        set_fields_remedy("raiseQuota", phrase, kind, queue, (path, after)),
+        before=str(before),
+        after=str(after),
     )
 
 
-def _with_users(
-    case: Case, finding: Finding, holders: Sequence[tuple[QueuedGang, int]], lacking: int
+def _with_quota_users(
+    case: Case, finding: Finding, users: Sequence[tuple[QueuedGang, int]], lacking: int
 ) -> Finding:
-    """`finding` with the jobs to wait for, and those that keep the quota in vain."""
-    if not (finding.is_used_by_others and examines_others(case)):
+    """Return `finding` with the jobs to wait for, and the stalled jobs that use the quota."""
+    if not (finding.is_used_by_others and should_examine_other_jobs(case)):
         return finding
     used: Counter[Ref] = Counter()
-    for index, (gang, amount) in enumerate(holders):
+    for index, (gang, amount) in enumerate(users):
         pod = gang.bound[0][0] if gang.bound else next(iter(gang.needed), None)
-        if pod is not None and index < MOST_EXAMINED:  # the owner of a PodGroup may be only a part of a job
+        # The owner of a PodGroup may be only a part of a job.
+        if pod is not None and index < MAX_EXAMINED_JOBS:
             used[case.job_of(case.state.pods[pod])] += amount
         elif not gang.is_abandoned:
             used[Ref.of(gang.job)] += amount
-    return examined(case, finding, list(used), lambda ended: sum(used[job] for job in ended) >= lacking)
+    return with_quota_user_analysis(
+        case, finding, list(used), lambda ended: sum(used[job] for job in ended) >= lacking
+    )
 
 
-def _holder(gang: QueuedGang, amount: int, resource: str, now: int) -> Phrase:
+def _describe_quota_user(gang: QueuedGang, amount: int, resource: str, now: int) -> Phrase:
     idle = ", without Pods" if gang.is_abandoned else ""
     return Ref.of(gang.job), f" ({amount_text(resource, amount)}{for_so_long(gang.since, now)}{idle})"
 
@@ -230,5 +248,5 @@ def queue_ref(name: str) -> Ref:
 
 
 def amount_text(resource: str, amount: int) -> str:
-    """KAI's GPUs are in thousandths, as cpu is."""
+    """Format an amount of `resource`. KAI's GPUs are in thousandths, as cpu is."""
     return readable(CPU if resource == GPU else resource, amount)

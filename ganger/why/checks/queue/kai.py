@@ -1,4 +1,4 @@
-"""A gang that a Queue of KAI keeps waiting, and why KAI reclaims nothing for it."""
+"""A gang that a Queue of KAI gates, and why KAI reclaims nothing for it."""
 
 import dataclasses
 from bisect import bisect_left
@@ -33,15 +33,15 @@ from ganger.domain.workloads.queues.kai import KAI_QUEUES, NO_PAST_USE, NO_QUEUE
 from ganger.domain.workloads.queues.kai_shares import shares_in
 from ganger.domain.workloads.read_kinds.gang_queues import KAI_QUEUE
 from ganger.why.case.case import Case
-from ganger.why.case.job_edits import fewer_pods
-from ganger.why.case.scheduling_unit import Standing
+from ganger.why.case.job_edits import fewer_pods_remedy
+from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.checks.queue.gang_queues import (
     GangQueueCheck,
     amount_text,
+    merge_raise_remedies,
     queue_ref,
-    raise_for_all,
-    raise_of,
+    raise_field_remedy,
 )
 
 
@@ -50,25 +50,30 @@ class KaiQueueCheck(GangQueueCheck):
     reader = KAI_QUEUES
     reads = (KAI_QUEUES.queue_kind,)
 
-    def judge(self, case: Case, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
+    def evaluate_gang(self, case: Case, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
         refusal = case.unit and case.unit.reported.last_refusal
         if refusal and NO_QUEUE in refusal.words.reason:  # without shards, the label means nothing
-            yield from self._in_other_pool(tree, gang)
-        yield from self.not_a_leaf(tree, gang)
+            yield from self._node_pool_mismatch_findings(tree, gang)
+        yield from self.non_leaf_queue_findings(tree, gang)
         if overruns := kai_overruns(tree, gang):
-            yield from self.over_limit(case, tree, gang, overruns)
-        elif case.unit and case.unit.standing is Standing.REFUSED and not tree.children(gang.queue):
-            yield from Reclaim(case, tree, gang).findings()
+            yield from self.over_limit_findings(case, tree, gang, overruns)
+        elif case.unit and case.unit.standing is SchedulingState.REFUSED and not tree.children(gang.queue):
+            yield from ReclaimAnalysis(case, tree, gang).findings()
 
-    def _in_other_pool(self, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
+    def _node_pool_mismatch_findings(self, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
         other = next((each for each in tree.chain(gang.queue) if each.pool != gang.pool), None)
         if other is not None:
-            has = f" has {_label(other.pool)}, and the PodGroup has {_label(gang.pool)}"
+            has = (
+                f" has {_describe_pool_label(other.pool)}, "
+                f"and the PodGroup has {_describe_pool_label(gang.pool)}"
+            )
             why = (queue_ref(other.name), f"{has}; a shard of KAI sees only the queues of its own pool")
             if other.name == gang.queue:
-                yield self.unusable(why, (f"submit it again, with {_label(other.pool)} on its Pods",))
+                yield self.unusable_queue_finding(
+                    why, (f"submit it again, with {_describe_pool_label(other.pool)} on its Pods",)
+                )
             else:
-                yield self.unusable(
+                yield self.unusable_queue_finding(
                     why, ("put ", queue_ref(other.name), " in the pool of the queues below it")
                 )
 
@@ -77,17 +82,19 @@ class KaiQueueCheck(GangQueueCheck):
         most = f"{amount_text(over.resource, over.limit)} {over.resource}"
         return (f"may use {most} (spec.resources.{over.resource}.{over.rule}){only}",)
 
-    def remedies(self, case: Case, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Iterator[Remedy]:
-        reclaim = Reclaim(case, tree, gang)
+    def lift_limit_remedies(
+        self, case: Case, tree: GangQueues, gang: QueuedGang, over: Overrun
+    ) -> Iterator[Remedy]:
+        reclaim = ReclaimAnalysis(case, tree, gang)
         alike = (each for each in kai_overruns(tree, gang) if each.rule == over.rule)
-        yield reclaim.raising(over.rule, [(o.queue, o.resource, o.used + o.asked) for o in alike])
-        yield from reclaim.smaller()
+        yield reclaim.raise_bound_remedy(over.rule, [(o.queue, o.resource, o.used + o.asked) for o in alike])
+        yield from reclaim.smaller_gang_remedies()
         if over.rule == QUOTA:
             how = f"set preemptibility, or leave it out and use a priority below {NOT_PREEMPTIBLE_FROM}"
             yield Remedy(kind="makePreemptible", phrase=(f"make it preemptible: {how}",))
 
 
-def _label(pool: str) -> str:
+def _describe_pool_label(pool: str) -> str:
     return f"the label {NODE_POOL}={pool}" if pool else f"no label {NODE_POOL}"
 
 
@@ -95,8 +102,8 @@ def _label(pool: str) -> str:
 
 
 @dataclasses.dataclass(frozen=True)
-class Reclaim:
-    """`gang` in `tree`, which are those of `case`, or what a change makes of them."""
+class ReclaimAnalysis:
+    """KAI's reclaim for `gang` in `tree`, which are those of `case`, or the result of a change."""
 
     case: Case
     tree: GangQueues
@@ -109,34 +116,36 @@ class Reclaim:
         return fair_shares(self.tree, read.total) if self.is_changed and read.of else read
 
     @cached_property
-    def _candidates(self) -> list[Victim]:
-        """Those with a Pod on a node that the gang can use, which has some of the scarcest that it needs."""
+    def _victim_candidates(self) -> list[Victim]:
+        """Return the gangs that use the scarcest resource, and have a Pod on a node this gang can use."""
         pods, room = self.case.state.pods, FreeRoom(self.case.state)
         shapes = {pods[key].spec.shape: pods[key] for key in self.gang.needed}
-        nodes = {name for pod in shapes.values() for name in room.nodes_for(pod)}
-        useful = (each for each in candidates(self.tree, self.gang) if each.amounts.get(self._scarce))
+        nodes = {name for pod in shapes.values() for name in room.eligible_nodes(pod)}
+        useful = (
+            each for each in candidates(self.tree, self.gang) if each.amounts.get(self._scarcest_resource)
+        )
         return [each for each in useful if any(pods[key].node in nodes for key in each.pods)]
 
     @cached_property
-    def _lacking(self) -> dict[str, int]:
-        """What the cluster as a whole lacks, also of claimed GPUs, which are no resource of a node."""
+    def _cluster_shortage(self) -> dict[str, int]:
+        """Return what the whole cluster lacks by resource, including claimed GPUs, which no node lists."""
         asked = summed((self.gang.step, *(each.allocated for each in self.tree.gangs.values())))
         return {name: asked[name] - has for name, has in self.shares.total.items() if name in self.gang.step}
 
     @cached_property
-    def _scarce(self) -> str:
-        short = [name for name, amount in self._lacking.items() if amount > 0]
+    def _scarcest_resource(self) -> str:
+        short = [name for name, amount in self._cluster_shortage.items() if amount > 0]
         return min(short or self.gang.step, key=scarce_first, default="")
 
     def _fits_without(self, victims: Sequence[Victim]) -> bool:
         freed = summed(each.amounts for each in victims)
-        if any(amount > freed.get(name, 0) for name, amount in self._lacking.items()):
+        if any(amount > freed.get(name, 0) for name, amount in self._cluster_shortage.items()):
             return False
         pods, room = self.case.state.pods, FreeRoom(self.case.state)
-        room.take((pods[key] for each in victims for key in each.pods), -1)
-        return room.places(pods[key] for key in self.gang.needed) == len(self.gang.needed)
+        room.subtract_pods((pods[key] for each in victims for key in each.pods), -1)
+        return room.count_fitting_pods(pods[key] for key in self.gang.needed) == len(self.gang.needed)
 
-    def _enough(self, victims: Iterable[Victim]) -> list[Victim] | None:
+    def _first_sufficient_victims(self, victims: Iterable[Victim]) -> list[Victim] | None:
         """The first of `victims` that make room; None if all of them do not. Few are enough as a rule."""
         every, most = list(victims), 1
         while not self._fits_without(every[:most]):
@@ -145,60 +154,72 @@ class Reclaim:
             most *= 4
         return every[: bisect_left(range(most), True, key=lambda some: self._fits_without(every[:some]))]
 
-    def victims(self, at: int) -> list[Victim] | None:
-        """What KAI would evict `at` a time to start the gang; None if it may not evict enough."""
-        free = [each for each in self._candidates if max(each.until, self.gang.delayed_until) <= at]
+    def victims_at(self, at: int) -> list[Victim] | None:
+        """Return what KAI would evict `at` a time to start the gang; None if it may not evict enough."""
+        free = [each for each in self._victim_candidates if max(each.until, self.gang.delayed_until) <= at]
         others = () if self.shares.doubts else reclaimable(self.tree, self.shares, self.gang, free)
-        found = self._enough(others)
-        return self._enough(v for v in free if v.gang.queue == self.gang.queue) if found is None else found
+        found = self._first_sufficient_victims(others)
+        return (
+            self._first_sufficient_victims(v for v in free if v.gang.queue == self.gang.queue)
+            if found is None
+            else found
+        )
 
     def findings(self) -> list[Finding]:
-        """Where all jobs are asked about, gangs that are alike share the answer."""
+        """Return why KAI reclaims nothing. Where all jobs are asked about, equal gangs share the answer."""
         case, gang = self.case, self.gang
         if case.shared is None:
-            return list(self._findings())
+            return list(self._compute_findings())
         shapes = tuple(case.state.pods[key].spec.shape for key in gang.needed)
         alike = (gang.queue, gang.priority, gang.delayed_until, shapes, *gang.step.items())
         stamp = (case.state.position, case.now)
-        return case.state.cached((Code.QUEUE_NO_RECLAIM, alike), stamp, lambda: list(self._findings()))
+        return case.state.cached(
+            (Code.QUEUE_NO_RECLAIM, alike), stamp, lambda: list(self._compute_findings())
+        )
 
-    def _findings(self) -> Iterator[Finding]:
-        """None if room is not the matter, or if the end of all preemptible jobs would not make it."""
-        if self._fits_without(()) or not (self.tree.problems or self._fits_without(self._candidates)):
+    def _compute_findings(self) -> Iterator[Finding]:
+        """Yield nothing if the gang has room, or would have none even without all preemptible jobs."""
+        if self._fits_without(()) or not (self.tree.problems or self._fits_without(self._victim_candidates)):
             return
-        if now := self.victims(self.case.now):
-            may = ("by its default rules KAI may evict ", *_jobs(now))
-            yield _unknown((*may, "; time-based fair share or its configuration may forbid that"))
-        elif later := self.victims(LATEST):
-            yield self._not_yet(later)
+        if now := self.victims_at(self.case.now):
+            may = ("by its default rules KAI may evict ", *_list_victim_jobs(now))
+            yield _unknown_reclaim_finding(
+                (*may, "; time-based fair share or its configuration may forbid that")
+            )
+        elif later := self.victims_at(LATEST):
+            yield self._delayed_reclaim_finding(later)
         elif self.shares.doubts:
-            yield _unknown((self.shares.doubts[0],))
-        elif others := [each for each in self._candidates if each.gang.queue != self.gang.queue]:
-            yield from self._by_shares(others)
+            yield _unknown_reclaim_finding((self.shares.doubts[0],))
+        elif others := [each for each in self._victim_candidates if each.gang.queue != self.gang.queue]:
+            yield from self._fair_share_findings(others)
 
-    def _not_yet(self, victims: Sequence[Victim]) -> Finding:
+    def _delayed_reclaim_finding(self, victims: Sequence[Victim]) -> Finding:
         clauses: list[Phrase] = []
         if (until := self.gang.delayed_until) > self.case.now:
             clauses.append((f"its preemptionDelay lets it evict nothing before {rfc3339(until)}",))
         if protected := [each for each in victims if each.until > self.case.now]:
             end = max(each.until for each in protected)
             field = "preempt" if protected[0].gang.queue == self.gang.queue else "reclaim"
-            clauses.append((f"{field}MinRuntime protects ", *_jobs(protected), f" until {rfc3339(end)}"))
+            clauses.append(
+                (f"{field}MinRuntime protects ", *_list_victim_jobs(protected), f" until {rfc3339(end)}")
+            )
             until = max(until, end)
         wait = Remedy(kind="wait", phrase=(f"wait until {rfc3339(until)}",))
-        remedies = [_evicting(wait, victims)]
+        remedies = [_with_evictions(wait, victims)]
         if not protected:
             how = "remove its delay (the annotation kai.scheduler/preemption-delay), and submit it again"
-            remedies.append(_evicting(Remedy(kind="resubmit", phrase=(how,)), victims))
-        return _held("yet", clauses, remedies)
+            remedies.append(_with_evictions(Remedy(kind="resubmit", phrase=(how,)), victims))
+        return _no_reclaim_finding("yet", clauses, remedies)
 
-    def _by_shares(self, others: Sequence[Victim]) -> Iterator[Finding]:
+    def _fair_share_findings(self, others: Sequence[Victim]) -> Iterator[Finding]:
         tree, gang = self.tree, self.gang
         over = min(over_share(tree, self.shares, gang), key=lambda o: scarce_first(o.resource), default=None)
-        name = self._scarce if over is None else over.resource
+        name = self._scarcest_resource if over is None else over.resource
         givers = [sides(tree, gang.queue, queue)[1] for queue in sorted({v.gang.queue for v in others})]
         use = {each.name: use_of(tree, each.name).get(name, 0) for each in givers}
-        uses = few_of(self._standing(queue, name) for queue in sorted(use, key=lambda each: -use[each]))
+        uses = few_of(
+            self._describe_queue_usage(queue, name) for queue in sorted(use, key=lambda each: -use[each])
+        )
         is_lent = any(use[each.name] > each.quota.get(name, use[each.name]) for each in givers)
         if over is not None and is_lent:
             share, total = (amount_text(name, each) for each in (over.limit, self.shares.total[name]))
@@ -206,30 +227,32 @@ class Reclaim:
             why: Phrase = (queue_ref(gang.queue), has + amount_text(name, over.used + over.asked))
         elif not is_lent:
             why = (f"the other Queues are within their quota of {name}",)
-        elif self._lacking.get(name, 0) > 0:
+        elif self._cluster_shortage.get(name, 0) > 0:
             why = ("the fair shares let it take too little from other Queues",)
         else:
-            return  # which victims leave room in one piece is for KAI's search to say
+            return  # which victims leave room in one piece is for KAI's search to decide
         clauses = (why, uses, (f"assumed: {NO_PAST_USE}",)) if is_lent else (why,)
-        found = _held("", clauses, (*self._more_quota(), *self.smaller()) if is_lent else ())
+        found = _no_reclaim_finding(
+            "", clauses, (*self._raise_quota_remedies(), *self.smaller_gang_remedies()) if is_lent else ()
+        )
         yield found if is_lent else replace(found, results_from=(Stage.SCHEDULING,))
 
-    def _standing(self, queue: str, resource: str) -> Phrase:
+    def _describe_queue_usage(self, queue: str, resource: str) -> Phrase:
         figures = use_of(self.tree, queue), self.shares.of[queue]
         used, share = (amount_text(resource, each.get(resource, 0)) for each in figures)
         return queue_ref(queue), f" uses {used} with a share of {share}"
 
-    def _more_quota(self) -> Iterator[Remedy]:
+    def _raise_quota_remedies(self) -> Iterator[Remedy]:
         """A quota that covers the gang, in as few queues from its own upwards as let it reclaim."""
         raised: list[tuple[str, str, int]] = []
         for queue in self.tree.chain(self.gang.queue):
             overruns = self.tree.overruns(queue, QUOTA, queue.quota, self.gang.step)
             raised += ((queue.name, each.resource, each.used + each.asked) for each in overruns)
-            if raised and (remedy := self.raising(QUOTA, raised)).evicts:
+            if raised and (remedy := self.raise_bound_remedy(QUOTA, raised)).evicts:
                 yield remedy
                 return
 
-    def raising(self, field: str, amounts: Sequence[tuple[str, str, int]]) -> Remedy:
+    def raise_bound_remedy(self, field: str, amounts: Sequence[tuple[str, str, int]]) -> Remedy:
         """Raise the `quota` or the `limit` to `amounts`, each with its queue and resource."""
         queues, parts = dict(self.tree.queues), []
         for name, resource, amount in amounts:
@@ -238,60 +261,70 @@ class Reclaim:
             before, after = in_spec(resource, bounds[resource]), in_spec(resource, amount)
             bounds = {**bounds, resource: amount}
             queues[name] = queue._replace(quota=bounds) if field == QUOTA else queue._replace(limit=bounds)
-            parts.append(raise_of(KAI_QUEUE, name, ("spec", "resources", resource, field), before, after))
-        remedy = raise_for_all(parts)
-        return _evicting(remedy, self._after(dataclasses.replace(self.tree, queues=queues), self.gang) or ())
+            parts.append(
+                raise_field_remedy(KAI_QUEUE, name, ("spec", "resources", resource, field), before, after)
+            )
+        remedy = merge_raise_remedies(parts)
+        return _with_evictions(
+            remedy, self._victims_after_change(dataclasses.replace(self.tree, queues=queues), self.gang) or ()
+        )
 
-    def smaller(self) -> Iterator[Remedy]:
-        """As many Pods as KAI would start, if they are alike and none runs."""
+    def smaller_gang_remedies(self) -> Iterator[Remedy]:
+        """Yield a remedy that shrinks the gang to what KAI would start, if its Pods are alike and unbound."""
         case, count = self.case, len(self.gang.needed)
         group = None if case.unit is None else case.unit.group
         if group is None or group.kind != POD_GROUP or self.gang.bound or case.shared or case.original:
             return
         if len({case.state.pods[key].spec.shape.requests for key in self.gang.needed}) != 1:
             return
-        size = bisect_left(range(1, count), True, key=lambda size: self._with_only(size) is None)
+        size = bisect_left(range(1, count), True, key=lambda size: self._victims_for_gang_size(size) is None)
         if not size:
             return
 
-        def lower(manifest: Manifest) -> None:
+        def set_min_count(manifest: Manifest) -> None:
             manifest["spec"]["schedulingPolicy"]["gang"]["minCount"] = size
 
-        edit, by = ChangeObject(POD_GROUP, group.key, lower), len(case.job.pending) - size
-        if (remedy := fewer_pods(case, by=by)) is None:  # the minimum does not follow the size
-            if (after := case.after([edit])) is None or (remedy := fewer_pods(after, by=by)) is None:
+        edit, by = ChangeObject(POD_GROUP, group.key, set_min_count), len(case.job.pending) - size
+        if (remedy := fewer_pods_remedy(case, by=by)) is None:  # the minimum does not follow the size
+            if (after := case.after_edits([edit])) is None or (
+                remedy := fewer_pods_remedy(after, by=by)
+            ) is None:
                 return
             where = f"the annotation {KAI_MINIMUM}" if case.ref.kind == "Job" else "its minimum"
             phrase = (*remedy.phrase[:3], f", and {where} too, and submit it again")
             remedy = replace(remedy, phrase=phrase, commands=())
-        yield _evicting(replace(remedy, edits=(edit, *remedy.edits)), self._with_only(size) or ())
+        yield _with_evictions(
+            replace(remedy, edits=(edit, *remedy.edits)), self._victims_for_gang_size(size) or ()
+        )
 
-    def _with_only(self, size: int) -> list[Victim] | None:
+    def _victims_for_gang_size(self, size: int) -> list[Victim] | None:
         gang = self.gang
         step = {name: amount * size // len(gang.needed) for name, amount in gang.step.items()}
-        return self._after(self.tree, gang._replace(step=step, pending=step, needed=gang.needed[:size]))
+        return self._victims_after_change(
+            self.tree, gang._replace(step=step, pending=step, needed=gang.needed[:size])
+        )
 
-    def _after(self, tree: GangQueues, gang: QueuedGang) -> list[Victim] | None:
+    def _victims_after_change(self, tree: GangQueues, gang: QueuedGang) -> list[Victim] | None:
         tree = dataclasses.replace(tree, gangs={**tree.gangs, gang.uid: gang})
         if self.case.shared or self.case.original or kai_overruns(tree, gang):
             return None  # no remedy is tested for all jobs at once, or on a copy
-        return Reclaim(self.case, tree, gang, is_changed=True).victims(self.case.now)
+        return ReclaimAnalysis(self.case, tree, gang, is_changed=True).victims_at(self.case.now)
 
 
-def _evicting(remedy: Remedy, victims: Sequence[Victim]) -> Remedy:
+def _with_evictions(remedy: Remedy, victims: Sequence[Victim]) -> Remedy:
     """`remedy`, which is tested without the Pods that KAI evicts after it."""
     if not (pods := tuple(key for each in victims for key in each.pods)):
         return remedy
     edits = (*remedy.edits, *(DeleteObject("Pod", key) for key in pods))
-    phrase = (*remedy.phrase, " (KAI then evicts ", *_jobs(victims), ")")
+    phrase = (*remedy.phrase, " (KAI then evicts ", *_list_victim_jobs(victims), ")")
     return replace(remedy, phrase=phrase, edits=edits, evicts=pods)
 
 
-def _jobs(victims: Iterable[Victim]) -> Phrase:
+def _list_victim_jobs(victims: Iterable[Victim]) -> Phrase:
     return few_of((Ref.of(job),) for job in sorted({each.gang.job for each in victims}))
 
 
-def _held(when: str, clauses: Iterable[Phrase], remedies: Iterable[Remedy]) -> Finding:
+def _no_reclaim_finding(when: str, clauses: Iterable[Phrase], remedies: Iterable[Remedy]) -> Finding:
     return Finding(
         code=Code.QUEUE_NO_RECLAIM,
         status=Effect.BLOCKS,
@@ -302,6 +335,6 @@ def _held(when: str, clauses: Iterable[Phrase], remedies: Iterable[Remedy]) -> F
     )
 
 
-def _unknown(why: Phrase) -> Finding:
+def _unknown_reclaim_finding(why: Phrase) -> Finding:
     summary = ("cannot tell whether KAI will reclaim resources for it",)
     return Finding(code=Code.QUEUE_NO_RECLAIM, status=Effect.UNKNOWN, summary=summary, clauses=(why,))

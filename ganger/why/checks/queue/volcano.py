@@ -1,4 +1,4 @@
-"""A gang that a Queue of Volcano keeps waiting."""
+"""A gang that a Queue of Volcano gates."""
 
 import shlex
 from collections.abc import Iterator
@@ -30,14 +30,14 @@ from ganger.domain.quota.volcano import (
 )
 from ganger.domain.workloads.queues.volcano import VOLCANO_QUEUES
 from ganger.why.case.case import Case
-from ganger.why.case.scheduling_unit import Standing
-from ganger.why.checks.awaited.standstill import examines_others
+from ganger.why.case.scheduling_unit import SchedulingState
+from ganger.why.checks.awaited.stalled_jobs import should_examine_other_jobs
 from ganger.why.checks.queue.gang_queues import (
     GangQueueCheck,
     amount_text,
+    merge_raise_remedies,
     queue_ref,
-    raise_for_all,
-    raise_of,
+    raise_field_remedy,
 )
 
 
@@ -45,36 +45,38 @@ class VolcanoQueueCheck(GangQueueCheck):
     reader = VOLCANO_QUEUES
     reads = (VOLCANO_QUEUES.queue_kind,)
 
-    def judge(self, case: Case, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
+    def evaluate_gang(self, case: Case, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
         queue = queue_ref(gang.queue)
         if (state := tree.queues[gang.queue].state) != "Open":
             command = shlex.join(("vcctl", "queue", "operate", "-a", "open", "-n", gang.queue))
-            yield self.unusable((queue, f" is not open: its state is {state}"), ("open ", queue), command)
+            yield self.unusable_queue_finding(
+                (queue, f" is not open: its state is {state}"), ("open ", queue), command
+            )
         if uses_capacity(tree):
-            yield from self.not_a_leaf(tree, gang)
+            yield from self.non_leaf_queue_findings(tree, gang)
         if case.original is not None:  # no Volcano has run on a copy
-            gang = _as_submitted_again(case, gang)
+            gang = _with_reduced_min_resources(case, gang)
         overruns = volcano_overruns(tree, gang)
-        if not overruns and (over := _beyond_cluster(case, tree, gang)) is not None:
+        if not overruns and (over := _cluster_size_overrun(case, tree, gang)) is not None:
             is_small = over.asked > over.limit
             summary = f"Volcano finds the cluster too {'small' if is_small else 'full'} for it"
-            for found in self.over_limit(case, tree, gang, [over]):
+            for found in self.over_limit_findings(case, tree, gang, [over]):
                 yield replace(found, summary=(summary,), never=is_small)
             return
-        if not overruns and case.unit is not None and case.unit.standing is Standing.FITS:
+        if not overruns and case.unit is not None and case.unit.standing is SchedulingState.FITS:
             overruns = list(share_overruns(tree, gang))  # without room, the share only repeats that
         if not overruns and case.unit is not None and case.unit.reported.waits_for_capacity:
             overruns = sorted(overcommit_overruns(tree, gang), key=lambda each: scarce_first(each.resource))[
                 :1
             ]
-        if not overruns and case.original is not None and case.unit and case.unit.reported.holder:
+        if not overruns and case.original is not None and case.unit and case.unit.reported.gating_system:
             later = [*overcommit_overruns(tree, gang), *share_overruns(*once_enqueued(tree, gang))]
-            overruns = later if later and not _lacks_nodes(case) else []
-        yield from self.over_limit(case, tree, gang, overruns)
+            overruns = later if later and not _planned_job_lacks_nodes(case) else []
+        yield from self.over_limit_findings(case, tree, gang, overruns)
 
-    def borrowed(self, case: Case) -> Iterator[Phrase]:
-        """Which queues have more than their share of the scarcest resource that a gang waits for."""
-        if not self.applies(case) or (found := self.gang_of(case)) is None:
+    def borrower_clauses(self, case: Case) -> Iterator[Phrase]:
+        """Yield clauses on the queues above their share of the scarcest resource that the gang awaits."""
+        if not self.applies(case) or (found := self.read_queues_and_gang(case)) is None:
             return
         tree, gang = found
         resource = min(gang.minimum, key=scarce_first, default="")
@@ -95,7 +97,7 @@ class VolcanoQueueCheck(GangQueueCheck):
         if over.rule == CAPABILITY:
             return (f"{most} (spec.capability)",)
         if over.rule == GUARANTEES:
-            return (f"{most}: the rest is guaranteed to ", *_guaranteed(tree, over))
+            return (f"{most}: the rest is guaranteed to ", *_list_guaranteed_siblings(tree, over))
         rivals = {
             each.queue
             for each in tree.gangs.values()
@@ -104,17 +106,21 @@ class VolcanoQueueCheck(GangQueueCheck):
         names = few_of((queue_ref(name),) for name in sorted(rivals - {over.queue}))
         return (f"{most}, its share by spec.weight", *((" beside ", *names) if names else ()))
 
-    def remedies(self, case: Case, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Iterator[Remedy]:
+    def lift_limit_remedies(
+        self, case: Case, tree: GangQueues, gang: QueuedGang, over: Overrun
+    ) -> Iterator[Remedy]:
         if over.rule == CAPABILITY:
-            overruns = capability_overruns(tree, gang) if examines_others(case) else [over]
-            yield raise_for_all(list(map(_raised, overruns)))
+            overruns = capability_overruns(tree, gang) if should_examine_other_jobs(case) else [over]
+            yield merge_raise_remedies(list(map(_raise_capability_remedy, overruns)))
         elif over.rule == GUARANTEES:
-            yield Remedy(kind="raiseQuota", phrase=("lower spec.guarantee of ", *_guaranteed(tree, over)))
+            yield Remedy(
+                kind="raiseQuota", phrase=("lower spec.guarantee of ", *_list_guaranteed_siblings(tree, over))
+            )
         elif over.rule not in (CLUSTER, OVERCOMMIT):
             yield Remedy(kind="raiseQuota", phrase=("raise spec.weight of ", queue_ref(over.queue)))
 
 
-def _beyond_cluster(case: Case, tree: GangQueues, gang: QueuedGang) -> Overrun | None:
+def _cluster_size_overrun(case: Case, tree: GangQueues, gang: QueuedGang) -> Overrun | None:
     """The scarcest resource for which the size of the cluster is the limit of the queue.
 
     Not every configuration has this limit, so Volcano must have blamed the queue. On a copy, a plain lack
@@ -123,27 +129,27 @@ def _beyond_cluster(case: Case, tree: GangQueues, gang: QueuedGang) -> Overrun |
     if case.unit is None or not case.unit.reported.blames_queue_or_cluster:
         return None
     over = min(cluster_overruns(tree, gang), key=lambda each: scarce_first(each.resource), default=None)
-    return None if over is None or (case.original is not None and _lacks_nodes(case)) else over
+    return None if over is None or (case.original is not None and _planned_job_lacks_nodes(case)) else over
 
 
-def _lacks_nodes(case: Case) -> bool:
-    from ganger.why.case.planned_pods import planned
+def _planned_job_lacks_nodes(case: Case) -> bool:
+    from ganger.why.case.planned_pods import planned_job
 
-    plan = planned(case)
+    plan = planned_job(case)
     if plan.entity is None or plan.entity.gate is not None:
         return False
     attempt = plan.trial.decide(plan.entity).attempt
     return attempt.outcome != "scheduled" and not attempt.victims
 
 
-def _as_submitted_again(case: Case, gang: QueuedGang) -> QueuedGang:
+def _with_reduced_min_resources(case: Case, gang: QueuedGang) -> QueuedGang:
     """On a copy with a changed job, `minResources` is at most what the largest of the needed Pods request."""
     job, before = case.job, (case.original or case).job
     if job.bound or (job.missing, job.needed) == (before.missing, before.needed):
         return gang
-    from ganger.why.case.planned_pods import planned
+    from ganger.why.case.planned_pods import planned_job
 
-    if not (shapes := [pod.spec.shape for pod in planned(case).pods]):
+    if not (shapes := [pod.spec.shape for pod in planned_job(case).pods]):
         return gang
     needed = job.needed or len(shapes)
     minimum = {
@@ -153,15 +159,15 @@ def _as_submitted_again(case: Case, gang: QueuedGang) -> QueuedGang:
     return gang._replace(minimum=minimum, step=minimum)
 
 
-def _raised(over: Overrun) -> Remedy:
+def _raise_capability_remedy(over: Overrun) -> Remedy:
     enough = round_quota(over.resource, over.used + over.asked)
     before, after = (quantity_of(over.resource, each) for each in (over.limit, enough))
-    return raise_of(
+    return raise_field_remedy(
         VOLCANO_QUEUES.queue_kind, over.queue, ("spec", "capability", over.resource), before, after
     )
 
 
-def _guaranteed(tree: GangQueues, over: Overrun) -> Phrase:
+def _list_guaranteed_siblings(tree: GangQueues, over: Overrun) -> Phrase:
     """The siblings of the queue that have a guarantee of the resource."""
     parent = tree.queues[over.queue].parent or ROOT
     return few_of(

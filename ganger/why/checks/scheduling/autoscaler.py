@@ -1,4 +1,4 @@
-"""What Cluster Autoscaler or Karpenter said of the Pods that fit no node."""
+"""The reports of Cluster Autoscaler or Karpenter about the Pods that fit no node."""
 
 from collections.abc import Iterable
 
@@ -8,8 +8,8 @@ from ganger.domain.workloads.jobs.operators import Operator
 from ganger.domain.workloads.reporters.cluster_autoscaler import ScaleUpAnswer
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.pod_faults import PodFault, advice, findings_for
-from ganger.why.checks.common.program_logs import Program, reading_program_log
+from ganger.why.checks.common.pod_faults import PodFault, findings_from_pod_faults, untested_remedy
+from ganger.why.checks.common.program_logs import Program, read_program_log_remedy
 from ganger.why.checks.common.scale_up import SCALE_UP_TIMEOUT_US, scale_up_answers
 
 
@@ -20,20 +20,22 @@ class Autoscaler(Check):
         answers = scale_up_answers(case)
         if not answers or case.placement is None or case.placement.cause is None:
             return ()
-        return findings_for(case, ((pod, self._fault(case, answer)) for pod, answer in answers))
+        return findings_from_pod_faults(
+            case, ((pod, self._scale_up_fault(case, answer)) for pod, answer in answers)
+        )
 
-    def _fault(self, case: Case, answer: ScaleUpAnswer) -> PodFault:
+    def _scale_up_fault(self, case: Case, answer: ScaleUpAnswer) -> PodFault:
         who, said = answer.autoscaler, answer.said
         if answer.coming:
             late = ("the node is overdue: it has not come within 15 minutes",)
             is_late = case.now - said.last > SCALE_UP_TIMEOUT_US
             program = Program(who, Operator(who.lower().replace(" ", "-")))
-            wait = advice("wait", "wait until the new node is ready")
+            wait = untested_remedy("wait", "wait until the new node is ready")
             return PodFault(
                 self.codes[0],
                 "must wait for a new node",
                 ((f"{who} {answer.coming}",), *([late] if is_late else [])),
-                (reading_program_log(case, program),) if is_late else wait,
+                (read_program_log_remedy(case, program),) if is_late else wait,
                 said,
                 Effect.WAITS,
             )

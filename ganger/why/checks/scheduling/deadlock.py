@@ -23,13 +23,13 @@ from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.history.lookup.jobs import job_of
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.deadlocks import SERVICE_KINDS, deadlock_finding, waits_for_its_pods
+from ganger.why.checks.common.deadlocks import SERVICE_KINDS, deadlock_finding, waits_for_remaining_pods
 from ganger.why.checks.common.free_room import FreeRoom
-from ganger.why.checks.common.pod_faults import pods_needed
+from ganger.why.checks.common.pod_faults import needed_pod_count
 from ganger.why.checks.common.scale_up import scale_up_answers
-from ganger.why.checks.scheduling.unplaced_pods import pending_of_one_role
+from ganger.why.checks.scheduling.unplaced_pods import describe_pending_by_role
 
-_OF_DAEMON_SET: Final = "pod-template-generation"
+_DAEMON_SET_LABEL: Final = "pod-template-generation"
 """The label that a DaemonSet gives to its Pods."""
 
 
@@ -40,62 +40,76 @@ class Deadlock(Check):
         job = case.job
         if case.ref.kind == "Pod" and job.pending and case.shared is None and case.forked_at is None:
             job = replace(case, ref=case.job_of(job.pending[0])).job
-        if not _is_half_started(job) or _can_complete(FreeRoom(case.state), job):
+        if not _is_half_started(job) or _can_place_remaining_pods(FreeRoom(case.state), job):
             return
         own = {pod.key for pod in job.pods}
-        begun = _half_started(case.state, case)
+        begun = _half_started_jobs(case.state, case)
         others = [each for each in begun if own.isdisjoint(pod.key for pod in each.pods)]
         if not others:
             return
         room = FreeRoom(case.state, is_empty=True)
-        room.take(pod for pod in _pods_that_stay(case.state, case) if pod.key not in own)
-        stuck = _never_complete(room, [job, *others])
+        room.subtract_pods(pod for pod in _long_running_pods(case.state, case) if pod.key not in own)
+        stuck = _deadlocked_jobs(room, [job, *others])
         if not stuck or stuck[0] is not job or any(answer.coming for _, answer in scale_up_answers(case)):
             return
         rivals = [
             each for each in stuck[1:] if _is_blocked_by(room, job, each) and _is_blocked_by(room, each, job)
         ]
         rivals.sort(key=lambda each: (len(each.bound), each.ref))
-        victims = _way_out(room, job, rivals)
-        if not victims or _can_preempt([job, *rivals]):
+        victims = _choose_deadlock_victims(room, job, rivals)
+        if not victims or _can_preempt_each_other([job, *rivals]):
             return
         requested = sorted(
             {name for pod in job.pending for name, _ in pod.spec.shape.requests}, key=scarce_first
         )
-        resource = next((name for name in requested if room.places(_awaited(job), name) < _lacks(job)), PODS)
-        theirs = _amount(resource, [pod for each in rivals for pod in each.bound])
-        lacking = pending_of_one_role(job, _lacks(job)) or so_many(_lacks(job), "more Pod")
-        needs = (f" uses {_amount(resource, job.bound)} {resource}, and needs room for {lacking}",)
+        resource = next(
+            (
+                name
+                for name in requested
+                if room.count_fitting_pods(_awaited_pods(job), name) < _lacking_pod_count(job)
+            ),
+            PODS,
+        )
+        theirs = _format_total_request(resource, [pod for each in rivals for pod in each.bound])
+        lacking = describe_pending_by_role(job, _lacking_pod_count(job)) or so_many(
+            _lacking_pod_count(job), "more Pod"
+        )
+        needs = (
+            f" uses {_format_total_request(resource, job.bound)} {resource}, and needs room for {lacking}",
+        )
         it = "it" if job is case.job else job.ref
         found = deadlock_finding(self.codes[0], it, needs, rivals, theirs, victims)
         yield structs.replace(found, resource=resource)
 
 
-def _deferred(job: JobView) -> int:
+def _deferred_pod_count(job: JobView) -> int:
     """Count the missing Pods that their controller creates only when other Pods are ready."""
     later = {name for part in job.parts if part.facts and part.facts.order for name in part.facts.order.later}
     return sum(role.number for role in job.missing if role.name in later)
 
 
-def _awaited(job: JobView) -> list[Pod]:
+def _awaited_pods(job: JobView) -> list[Pod]:
     """Return the pending Pods. In a job with one role, these also stand for the deferred Pods."""
     facts = job.parts[0].facts if job.parts else None
-    return [*job.pending, *job.pending[:1] * (_deferred(job) if facts and len(facts.roles) == 1 else 0)]
+    return [
+        *job.pending,
+        *job.pending[:1] * (_deferred_pod_count(job) if facts and len(facts.roles) == 1 else 0),
+    ]
 
 
-def _lacks(job: JobView) -> int:
+def _lacking_pod_count(job: JobView) -> int:
     """Count the awaited Pods that the job needs."""
-    lacking = (pods_needed(job) or len(job.bound) + len(job.pending)) - len(job.bound)
-    awaited = len(_awaited(job))
-    return min(lacking, awaited) if lacking <= len(job.pending) + _deferred(job) else lacking
+    lacking = (needed_pod_count(job) or len(job.bound) + len(job.pending)) - len(job.bound)
+    awaited = len(_awaited_pods(job))
+    return min(lacking, awaited) if lacking <= len(job.pending) + _deferred_pod_count(job) else lacking
 
 
 def _is_half_started(job: JobView) -> bool:
-    return waits_for_its_pods(job) and 0 < _lacks(job) <= len(_awaited(job))
+    return waits_for_remaining_pods(job) and 0 < _lacking_pod_count(job) <= len(_awaited_pods(job))
 
 
 @once_per_state
-def _half_started(state: State, case: Case) -> list[JobView]:
+def _half_started_jobs(state: State, case: Case) -> list[JobView]:
     first = (next(iter(state.pending_of(entity)), None) for entity in state.queue.entities.values())
     real = (pod for pod in first if pod and pod.manifest not in (case.made or ()))
     refs = {job_of(case.cluster, state, pod) for pod in real}
@@ -104,56 +118,60 @@ def _half_started(state: State, case: Case) -> list[JobView]:
 
 
 @once_per_state
-def _pods_that_stay(state: State, case: Case) -> list[Pod]:
+def _long_running_pods(state: State, case: Case) -> list[Pod]:
     """Return the bound Pods of services and DaemonSets, except those of half-started jobs."""
-    begun = {pod.key for job in _half_started(state, case) for pod in job.bound}
+    begun = {pod.key for job in _half_started_jobs(state, case) for pod in job.bound}
     return [
         pod
         for pod in state.pods.values()
         if pod.node and is_active(pod) and pod.key not in begun
-        if pod.service or any(name == _OF_DAEMON_SET for name, _ in pod.labels)
+        if pod.service or any(name == _DAEMON_SET_LABEL for name, _ in pod.labels)
     ]
 
 
-def _can_complete(room: FreeRoom, job: JobView) -> bool:
-    return room.places(_awaited(job)) >= _lacks(job)
+def _can_place_remaining_pods(room: FreeRoom, job: JobView) -> bool:
+    return room.count_fitting_pods(_awaited_pods(job)) >= _lacking_pod_count(job)
 
 
-def _never_complete(room: FreeRoom, jobs: list[JobView]) -> list[JobView]:
-    """Those of `jobs` that are left, in their order. `room` begins empty, and ends with their Pods."""
+def _deadlocked_jobs(room: FreeRoom, jobs: list[JobView]) -> list[JobView]:
+    """Return those of `jobs` that can never get all Pods, in order. Their Pods stay taken from `room`."""
     for job in jobs:
-        room.take(job.bound)
-    while done := {job.ref: job for job in jobs if _can_complete(room, job)}:
+        room.subtract_pods(job.bound)
+    while done := {job.ref: job for job in jobs if _can_place_remaining_pods(room, job)}:
         jobs = [job for job in jobs if job.ref not in done]
         for job in done.values():
-            room.take(job.bound, -1)
+            room.subtract_pods(job.bound, -1)
     return jobs
 
 
-def _is_blocked_by(room: FreeRoom, job: JobView, holder: JobView) -> bool:
-    """Whether `holder` has, on a node that `job` could use, a resource that `job` is short of."""
-    nodes = {node for pod in {pod.spec: pod for pod in job.pending}.values() for node in room.nodes_for(pod)}
+def _is_blocked_by(room: FreeRoom, job: JobView, other: JobView) -> bool:
+    """Return True if `other` uses, on a node that `job` could use, a resource that `job` is short of."""
+    nodes = {
+        node for pod in {pod.spec: pod for pod in job.pending}.values() for node in room.eligible_nodes(pod)
+    }
     wanted = {name for pod in job.pending for name, _ in pod.spec.shape.requests}
-    short = {name for name in wanted if room.places(_awaited(job), name) < _lacks(job)} or wanted
-    return any(pod.node in nodes and any(map(pod.spec.shape.requested, short)) for pod in holder.bound)
+    short = {
+        name for name in wanted if room.count_fitting_pods(_awaited_pods(job), name) < _lacking_pod_count(job)
+    } or wanted
+    return any(pod.node in nodes and any(map(pod.spec.shape.requested, short)) for pod in other.bound)
 
 
-def _way_out(room: FreeRoom, job: JobView, rivals: Sequence[JobView]) -> list[JobView]:
+def _choose_deadlock_victims(room: FreeRoom, job: JobView, rivals: Sequence[JobView]) -> list[JobView]:
     """The rivals that must go so that `job` completes; none if it does not even without all of them."""
     for rival in rivals:
-        room.take(rival.bound, -1)
-    is_enough, victims = _can_complete(room, job), []
+        room.subtract_pods(rival.bound, -1)
+    is_enough, victims = _can_place_remaining_pods(room, job), []
     for rival in reversed(rivals):
-        room.take(rival.bound)
-        if is_enough and not _can_complete(room, job):
-            room.take(rival.bound, -1)
+        room.subtract_pods(rival.bound)
+        if is_enough and not _can_place_remaining_pods(room, job):
+            room.subtract_pods(rival.bound, -1)
             victims.append(rival)
     for victim in victims:
-        room.take(victim.bound)
+        room.subtract_pods(victim.bound)
     return victims
 
 
-def _can_preempt(jobs: Sequence[JobView]) -> bool:
+def _can_preempt_each_other(jobs: Sequence[JobView]) -> bool:
     lowest = {job.ref: min(pod.spec.priority for pod in job.bound) for job in jobs}
     return any(
         pod.spec.preemption_policy != "Never" and pod.spec.priority > priority
@@ -164,7 +182,7 @@ def _can_preempt(jobs: Sequence[JobView]) -> bool:
     )
 
 
-def _amount(resource: str, pods: Sequence[Pod]) -> str:
+def _format_total_request(resource: str, pods: Sequence[Pod]) -> str:
     return readable(
         resource, sum(1 if resource == PODS else pod.spec.shape.requested(resource) for pod in pods)
     )

@@ -11,12 +11,12 @@ from ganger.domain.kube.times import rfc3339
 from ganger.domain.workloads.read_kinds.events import kept_events
 from ganger.domain.workloads.reporters.kai import EVICT
 from ganger.why.case.case import Case
-from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
-from ganger.why.checks.binding.kai_binder import kai_gangs, last_start
+from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
+from ganger.why.checks.binding.kai_binder import kai_last_start_time, kai_pod_groups
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.pod_faults import advice
+from ganger.why.checks.common.pod_faults import untested_remedy
 from ganger.why.checks.scheduling.unplaced_pods import cause_clauses
-from ganger.why.checks.started import enough_are_bound
+from ganger.why.checks.started import enough_pods_are_bound
 
 _ACTIONS: Final = {
     "reclaim": "it was a reclaim, since its Queue used more than its quota or its fair share",
@@ -34,45 +34,45 @@ class WithheldPreemption(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         if (unit := case.unit) is None:
             return
-        if (until := _paused_until(case)) is not None:
-            yield _paused(unit, until)
-        elif (refusal := refusal_of_binding(case.once(_about_preemption))) is not None:
+        if (until := _preemption_pause_end(case)) is not None:
+            yield _preemption_paused_finding(unit, until)
+        elif (refusal := refusal_of_binding(case.cached(_preemption_message))) is not None:
             yield Finding(
                 code=Code.SCHEDULING_WOULD_NOT_BIND,
                 status=Effect.BLOCKS,
                 summary=("it preempts nothing, because ganger could not bind it afterwards",),
                 clauses=((refusal,),),
-                said=unit.reported.said,
+                said=unit.reported.refusal_quote,
             )
 
 
-def is_paused(case: Case) -> bool:
-    return _paused_until(case) is not None
+def is_preemption_paused(case: Case) -> bool:
+    return _preemption_pause_end(case) is not None
 
 
 def is_preemption_withheld(case: Case) -> bool:
-    return is_paused(case) or refusal_of_binding(case.once(_about_preemption)) is not None
+    return is_preemption_paused(case) or refusal_of_binding(case.cached(_preemption_message)) is not None
 
 
-def _paused_until(case: Case) -> str | None:
-    unit, said = case.unit, case.once(_about_preemption)
+def _preemption_pause_end(case: Case) -> str | None:
+    unit, said = case.unit, case.cached(_preemption_message)
     if unit is None or not said:
         return None
-    return unit.reported.paused_until if case.state.others_decide else end_of_pause(said)
+    return unit.reported.preemption_paused_until if case.state.others_decide else end_of_pause(said)
 
 
-def _about_preemption(case: Case) -> str:
-    """What the scheduler says about the job's preemption. Without its store, the conditions have that."""
-    if (unit := case.unit) is None or unit.standing not in (Standing.REFUSED, Standing.FITS):
+def _preemption_message(case: Case) -> str:
+    """Return the scheduler's message on the job's preemption: from its store, or else the conditions."""
+    if (unit := case.unit) is None or unit.standing not in (SchedulingState.REFUSED, SchedulingState.FITS):
         return ""
     if case.state.others_decide:
         return "\n".join(unit.reported.messages)
-    found = unit.analysis.preemption if unit.standing is Standing.REFUSED else None
+    found = unit.analysis.preemption if unit.standing is SchedulingState.REFUSED else None
     return "" if found is None else found.outcome
 
 
-def _paused(unit: SchedulingUnit, until: str) -> Finding:
-    lacks = cause_clauses(unit.analysis)[:1] if unit.standing is Standing.REFUSED else ()
+def _preemption_paused_finding(unit: SchedulingUnit, until: str) -> Finding:
+    lacks = cause_clauses(unit.analysis)[:1] if unit.standing is SchedulingState.REFUSED else ()
     look = "find out what takes the freed nodes; if it is another scheduler, keep its Pods off with a taint"
     return Finding(
         code=Code.SCHEDULING_PREEMPTION_PAUSED,
@@ -83,8 +83,8 @@ def _paused(unit: SchedulingUnit, until: str) -> Finding:
             *lacks,
             ("it starts earlier if enough capacity becomes free",),
         ),
-        said=unit.reported.said,
-        remedies=advice("protectNodes", look),
+        said=unit.reported.refusal_quote,
+        remedies=untested_remedy("protectNodes", look),
         is_used_by_others=True,
     )
 
@@ -92,7 +92,7 @@ def _paused(unit: SchedulingUnit, until: str) -> Finding:
 class KaiEviction(Check):
     """KAI has evicted the Pods of a job, and the job has not started again.
 
-    KAI deletes Pods without a condition. Only the Event Evict of their PodGroup tells why, and for which
+    KAI deletes Pods without a condition. Only the Event Evict of their PodGroup reports why, and for which
     gang. Source: KAI 0.17.0, pkg/scheduler/cache/status_updater/default_status_updater.go.
     """
 
@@ -101,31 +101,35 @@ class KaiEviction(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         if case.forked_at is not None:  # no change undoes the past, so this must not fail its test
             return
-        for gang in kai_gangs(case):
+        for gang in kai_pod_groups(case):
             uid = gang["metadata"]["uid"]
-            said = next((each for each in case.said(uid) if each.reason == EVICT), None)
-            if said is None or said.last < last_start(gang) or not _lacks_pods(case):
+            event = next((each for each in case.kube_events_about(uid) if each.reason == EVICT), None)
+            if event is None or event.last < kai_last_start_time(gang) or not _needs_more_bound_pods(case):
                 continue
             events = kept_events(case.state, case.ref.namespace, uid)
-            eviction = next(each for each in events if each["message"] == said.message).get("eviction", {})
+            eviction = next(each for each in events if each["message"] == event.message).get("eviction", {})
             why = _ACTIONS.get(eviction.get("action"))
             yield Finding(
                 code=self.codes[0],
                 status=Effect.WAITS,
-                summary=("KAI evicted its Pods", *_for_whom(case, eviction), f" at {rfc3339(said.last)}"),
+                summary=(
+                    "KAI evicted its Pods",
+                    *_preemptor_clause(case, eviction),
+                    f" at {rfc3339(event.last)}",
+                ),
                 clauses=((why or "its Event says why",),),
-                said=said,
+                said=event,
                 is_used_by_others=True,
             )
             return
 
 
-def _lacks_pods(case: Case) -> bool:
+def _needs_more_bound_pods(case: Case) -> bool:
     facts = case.job.parts[0].facts if case.job.parts else None
-    return not enough_are_bound(case) and not (facts and facts.succeeded is not None)
+    return not enough_pods_are_bound(case) and not (facts and facts.succeeded is not None)
 
 
-def _for_whom(case: Case, eviction: dict[str, str]) -> Phrase:
+def _preemptor_clause(case: Case, eviction: dict[str, str]) -> Phrase:
     if not eviction.get("name"):
         return ()
     gang = Ref("PodGroup", eviction.get("namespace", ""), eviction["name"])

@@ -1,4 +1,4 @@
-"""Faulty nodes keep a job waiting: they have refused Pods, or their conditions have tainted them."""
+"""Faulty nodes block a job: they have refused Pods, or their conditions have tainted them."""
 
 from collections.abc import Iterator, Mapping
 from typing import Final
@@ -24,22 +24,22 @@ from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingUnit
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.free_room import fits_alone
-from ganger.why.checks.common.node_health import fault_of
-from ganger.why.checks.common.pod_faults import advice
-from ganger.why.checks.scheduling.evictions import is_paused
-from ganger.why.checks.scheduling.kept_off import (
-    avoided_by,
-    fits_in,
+from ganger.why.checks.common.free_room import fits_without_other_jobs
+from ganger.why.checks.common.node_health import kubelet_reported_fault
+from ganger.why.checks.common.pod_faults import untested_remedy
+from ganger.why.checks.scheduling.evictions import is_preemption_paused
+from ganger.why.checks.scheduling.reserved_for_others import (
+    entity_fits_in_usage,
+    nodes_avoided_by_job,
     refused_entity,
     usage_without_reservations,
 )
-from ganger.why.checks.scheduling.unplaced_pods import its_pods
+from ganger.why.checks.scheduling.unplaced_pods import pods_summary_phrase
 from ganger.why.trial.trial import Trial
 
 _AVOIDED: Final = "scheduling.nodeAvoided"
 _REFUSES: Final = "scheduling.nodeRefuses"
-_SAID: Final = 2
+_MAX_NODES_DESCRIBED: Final = 2
 
 
 class AvoidedNodes(Check):
@@ -50,38 +50,38 @@ class AvoidedNodes(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         if (unit := case.unit) is None:
             return
-        if avoided := case.once(avoided_by):
-            yield _avoided(case, avoided)
-        elif unit.reported.names_avoided_nodes:
-            yield _as_reported(case, unit)
+        if avoided := case.cached(nodes_avoided_by_job):
+            yield _avoided_nodes_finding(case, avoided)
+        elif unit.reported.mentions_avoided_nodes:
+            yield _reported_avoidance_finding(case, unit)
         elif case.state.gpu.setbacks.refusals and case.forked_at is None:
-            yield from _tried_last(case)
+            yield from _node_tried_last_findings(case)
 
 
 def waits_for_avoided_nodes(case: Case) -> bool:
     """Whether the avoided nodes are the cause, so that the answer must not blame a lack of capacity."""
-    if (unit := case.unit) is not None and unit.reported.names_avoided_nodes:
+    if (unit := case.unit) is not None and unit.reported.mentions_avoided_nodes:
         return unit.starts_only_in_dry_run and not unit.reported.withholds_preemption
     state, entity = case.state, refused_entity(case)
-    if entity is None or not (avoided := case.once(avoided_by)):
+    if entity is None or not (avoided := case.cached(nodes_avoided_by_job)):
         return False
     # The job cannot do without these nodes.
-    if fits_alone(case) and not fits_alone(case, avoided):
+    if fits_without_other_jobs(case) and not fits_without_other_jobs(case, avoided):
         return True
     # The job would start or preempt if ganger forgot the refusals.
-    forgetful = _without_refusals(state)
+    forgetful = _state_without_refusals(state)
     decision = Trial(case.cluster, forgetful, case.now).decide(forgetful.queue.entities[entity.name])
-    if decision.bindings or (decision.attempt.victims and not is_paused(case)):
+    if decision.bindings or (decision.attempt.victims and not is_preemption_paused(case)):
         return True
     # Reservations are in its way too, but their end would not be enough.
     free = usage_with_nominated(state, entity.priority, pods_to_try(state, entity))
-    return fits_in(state, entity, free) and not fits_in(
+    return entity_fits_in_usage(state, entity, free) and not entity_fits_in_usage(
         state, entity, usage_without_reservations(case, entity)
     )
 
 
 @once_per_state
-def _without_refusals(state: State) -> State:
+def _state_without_refusals(state: State) -> State:
     other = state.fork()
     setbacks = other.gpu.setbacks
     setbacks.refusals, setbacks.device_errors, setbacks.preemptions = {}, {}, {}
@@ -89,31 +89,33 @@ def _without_refusals(state: State) -> State:
     return other
 
 
-def _avoided(case: Case, avoided: Mapping[str, NodeRefusal | DeviceErrors]) -> Finding:
-    nodes, is_cause = list(avoided), case.once(waits_for_avoided_nodes)
-    clauses: list[Phrase] = [(why_avoided(node, avoided[node], case.now),) for node in nodes[:_SAID]]
-    if more := nodes[_SAID:]:
+def _avoided_nodes_finding(case: Case, avoided: Mapping[str, NodeRefusal | DeviceErrors]) -> Finding:
+    nodes, is_cause = list(avoided), case.cached(waits_for_avoided_nodes)
+    clauses: list[Phrase] = [
+        (why_avoided(node, avoided[node], case.now),) for node in nodes[:_MAX_NODES_DESCRIBED]
+    ]
+    if more := nodes[_MAX_NODES_DESCRIBED:]:
         clauses.append((f"{named(compressed(more))} {number_of(len(more), 'is', 'are')} avoided too",))
-    clauses += _about_bindings(case)
+    clauses += _refused_binding_clauses(case)
     if is_cause and any(isinstance(each, NodeRefusal) for each in avoided.values()):
         clauses.append(('the scheduler\'s message counts a skipped node under "Too many pods"',))
     which = number_of(len(nodes), "a node that has refused Pods", "nodes that have refused Pods")
     return Finding(
         code=_AVOIDED,
         status=Effect.BLOCKS if is_cause else Effect.WAITS,
-        summary=_cannot_use(case, which) if is_cause else (f"it avoids {which}",),
+        summary=_cannot_use_summary(case, which) if is_cause else (f"it avoids {which}",),
         clauses=tuple(clauses),
-        objects=tuple(Ref("Node", "", node) for node in nodes[:_SAID]),
-        remedies=_look_at(case, nodes[0], avoided[nodes[0]]),
-        is_used_by_others=fits_alone(case, nodes),
+        objects=tuple(Ref("Node", "", node) for node in nodes[:_MAX_NODES_DESCRIBED]),
+        remedies=_inspect_node_remedies(case, nodes[0], avoided[nodes[0]]),
+        is_used_by_others=fits_without_other_jobs(case, nodes),
     )
 
 
-def _cannot_use(case: Case, which: str) -> Phrase:
-    return its_pods(case, len(case.job.pending), f"cannot use {which}", f"cannot use {which}")
+def _cannot_use_summary(case: Case, which: str) -> Phrase:
+    return pods_summary_phrase(case, len(case.job.pending), f"cannot use {which}", f"cannot use {which}")
 
 
-def _refusals(case: Case) -> list[NodeRefusal]:
+def _node_refusals_of_job(case: Case) -> list[NodeRefusal]:
     """The refusals of the job, the oldest first."""
     state = case.state
     names = {job_subject_of(state, pod) for pod in case.job.pods} if state.gpu.setbacks.refusals else ()
@@ -121,8 +123,8 @@ def _refusals(case: Case) -> list[NodeRefusal]:
     return sorted(found, key=lambda each: (each.at_us, each.node, each.pod))
 
 
-def _about_bindings(case: Case) -> Iterator[Phrase]:
-    if may_refuse_any_binding(refusals := case.once(_refusals)):
+def _refused_binding_clauses(case: Case) -> Iterator[Phrase]:
+    if may_refuse_any_binding(refusals := case.cached(_node_refusals_of_job)):
         count = len(nodes_with_refused_binding(refusals))
         yield (f"its bindings to {count} nodes were refused, so the cause may not be a node",)
     answers = [each.message for each in refusals if each.message]
@@ -130,31 +132,35 @@ def _about_bindings(case: Case) -> Iterator[Phrase]:
         yield (f"the API server said: {answers[-1]}",)
 
 
-def _look_at(case: Case, node: str, record: NodeRefusal | DeviceErrors) -> tuple[Remedy, ...]:
+def _inspect_node_remedies(case: Case, node: str, record: NodeRefusal | DeviceErrors) -> tuple[Remedy, ...]:
     reason = record.reason if isinstance(record, NodeRefusal) else DEVICE_ERROR
     if reason == BINDING_REFUSED:
-        which = "its bindings" if may_refuse_any_binding(case.once(_refusals)) else f"bindings to {node}"
+        which = (
+            "its bindings"
+            if may_refuse_any_binding(case.cached(_node_refusals_of_job))
+            else f"bindings to {node}"
+        )
         look = f"check which admission policy or webhook refuses {which}"
-        return advice(
+        return untested_remedy(
             "fixBinding", look, kubectl("get", "validatingadmissionpolicies,validatingwebhookconfigurations")
         )
     what = "the devices and the device plugin" if reason == DEVICE_ERROR else "the kubelet"
-    return advice("repairNode", f"check {what} of {node}", kubectl("describe", "node", node))
+    return untested_remedy("repairNode", f"check {what} of {node}", kubectl("describe", "node", node))
 
 
-def _as_reported(case: Case, unit: SchedulingUnit) -> Finding:
-    """Without the store of `ganger schedule`, only the condition of a Pod tells of avoided nodes."""
-    is_cause, which = case.once(waits_for_avoided_nodes), "nodes that have refused Pods"
+def _reported_avoidance_finding(case: Case, unit: SchedulingUnit) -> Finding:
+    """Return the finding on avoided nodes from a Pod's condition, without `ganger schedule`'s store."""
+    is_cause, which = case.cached(waits_for_avoided_nodes), "nodes that have refused Pods"
     return Finding(
         code=_AVOIDED,
         status=Effect.BLOCKS if is_cause else Effect.WAITS,
-        summary=_cannot_use(case, which) if is_cause else (f"ganger schedule avoids {which}",),
+        summary=_cannot_use_summary(case, which) if is_cause else (f"ganger schedule avoids {which}",),
         clauses=(
             ("a kubelet has rejected Pods, or a binding was refused, so such a node counts as full",),
             ("`ganger why` on the store of ganger schedule names the nodes",),
         ),
-        said=unit.reported.said if is_cause else None,
-        remedies=advice(
+        said=unit.reported.refusal_quote if is_cause else None,
+        remedies=untested_remedy(
             "repairNode",
             "check the nodes that the Events NodeAvoided name",
             kubectl("get", "events", "-A", "--field-selector", "reason=NodeAvoided"),
@@ -163,13 +169,13 @@ def _as_reported(case: Case, unit: SchedulingUnit) -> Finding:
     )
 
 
-def _tried_last(case: Case) -> Iterator[Finding]:
-    """The job skips no node, but its binding was just refused, or it waits after a refusal."""
-    refusals = case.once(_refusals)
+def _node_tried_last_findings(case: Case) -> Iterator[Finding]:
+    """Yield a finding if the job skips no node, but waits after a node or a binding has refused it."""
+    refusals = case.cached(_node_refusals_of_job)
     if not refusals or not (refused_entity(case) or any(map(was_binding_refused, case.job.pending))):
         return
     last = refusals[-1]
-    clauses: list[Phrase] = [(what_refused(last),), *_about_bindings(case)]
+    clauses: list[Phrase] = [(what_refused(last),), *_refused_binding_clauses(case)]
     if not may_refuse_any_binding(refusals):
         clauses.append(("ganger tries that node only if no other node has room",))
     yield Finding(
@@ -178,12 +184,12 @@ def _tried_last(case: Case) -> Iterator[Finding]:
         summary=(f"it was refused on {last.node}",),
         clauses=tuple(clauses),
         objects=(Ref("Node", "", last.node),),
-        remedies=_look_at(case, last.node, last),
+        remedies=_inspect_node_remedies(case, last.node, last),
     )
 
 
 class FailingNodes(Check):
-    """Taints keep the Pods from nodes, and the conditions of these nodes say why they have them."""
+    """Taints exclude the Pods from nodes, and the conditions of these nodes explain the taints."""
 
     codes = ("scheduling.nodeFails",)
 
@@ -193,7 +199,7 @@ class FailingNodes(Check):
         if (cause := case.placement.cause) is None or cause.kind is not CauseKind.TAINTS:
             return
         for node in map(Ref.of, cause.objects):
-            if node.kind == "Node" and (found := fault_of(case, node.name)):
+            if node.kind == "Node" and (found := kubelet_reported_fault(case, node.name)):
                 fault, said = found
                 yield Finding(
                     code=self.codes[0],
@@ -201,7 +207,7 @@ class FailingNodes(Check):
                     summary=("a node that it could use is out of order",),
                     clauses=((node, f" {fault}"),),
                     said=said,
-                    remedies=advice(
+                    remedies=untested_remedy(
                         "repairNode", f"read the conditions of node {node.name}", kubectl_on("describe", node)
                     ),
                 )

@@ -14,13 +14,18 @@ from ganger.domain.state.conditions import SCHEDULER_ERROR, was_binding_refused
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.reporters.binder import bind_failure
 from ganger.why.case.case import Case
-from ganger.why.case.dry_run import Doubt
-from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
-from ganger.why.checks.binding.kai_binder import is_with_binder
+from ganger.why.case.dry_run import UnknownReason
+from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
+from ganger.why.checks.binding.kai_binder import waits_for_kai_binder
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.program_logs import program_of, reading_program_log, stalled_us, unless_settled
-from ganger.why.checks.queue.by_objects import is_blocked_by_gang_queue
-from ganger.why.checks.scheduling.unplaced_pods import its_pods
+from ganger.why.checks.common.program_logs import (
+    if_it_lasts_prefix,
+    program_for_stage,
+    read_program_log_remedy,
+    time_without_progress_us,
+)
+from ganger.why.checks.queue.gang_queue_verdicts import is_blocked_by_gang_queue
+from ganger.why.checks.scheduling.unplaced_pods import pods_summary_phrase
 
 
 class FitsOrNotJudged(Check):
@@ -35,22 +40,22 @@ class FitsOrNotJudged(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         unit = case.unit
-        if unit is None or unit.is_logged or is_with_binder(case):
+        if unit is None or unit.is_scheduled_by_ganger or waits_for_kai_binder(case):
             return
         if unit.lacks_needed_member:
-            yield _lacks_needed_member(unit)
-        elif unit.standing is Standing.FITS:
+            yield _needed_member_finding(unit)
+        elif unit.standing is SchedulingState.FITS:
             is_led = case.state.policy is None and unit.group is not None and unit.group.followers
             is_untried = is_led or (case.job.missing and unit.reported.awaits_members)
-            if not (is_untried or unit.reported.names_own_rule or is_blocked_by_gang_queue(case)):
-                yield _fits(case, unit)
-        elif unit.standing is Standing.UNKNOWN and unit.dry_run.unread is not None:
-            yield _cannot_tell(case, unit, unit.dry_run.unread)
-        elif unit.standing is Standing.REFUSED and (doubt := _doubt_of_refusal(unit)) is not None:
-            yield _cannot_tell(case, unit, doubt)
+            if not (is_untried or unit.reported.mentions_ganger_only_rule or is_blocked_by_gang_queue(case)):
+                yield _fits_but_unbound_finding(case, unit)
+        elif unit.standing is SchedulingState.UNKNOWN and unit.dry_run.unread_input is not None:
+            yield _cannot_tell_finding(case, unit, unit.dry_run.unread_input)
+        elif unit.standing is SchedulingState.REFUSED and (doubt := _doubt_about_refusal(unit)) is not None:
+            yield _cannot_tell_finding(case, unit, doubt)
 
 
-def _lacks_needed_member(unit: SchedulingUnit) -> Finding:
+def _needed_member_finding(unit: SchedulingUnit) -> Finding:
     return Finding(
         code=Code.SCHEDULING_NEEDED_MEMBER,
         status=Effect.BLOCKS,
@@ -59,39 +64,45 @@ def _lacks_needed_member(unit: SchedulingUnit) -> Finding:
             ("under the policy gpu, no other member can replace the head, index 0 or the minimum of a task",),
             ("`ganger why` on the store of ganger schedule names that member",),
         ),
-        said=unit.reported.said,
+        said=unit.reported.refusal_quote,
         is_used_by_others=None,
     )
 
 
-def _fits(case: Case, unit: SchedulingUnit) -> Finding:
-    """ganger would start it: the scheduler has refused it, or not tried it since something changed."""
+def _fits_but_unbound_finding(case: Case, unit: SchedulingUnit) -> Finding:
+    """Return the finding for Pods that ganger would start, but their scheduler refused or has not retried."""
     assert unit.dry_run.opinion is not None
-    room, number, agrees = unit.dry_run.opinion.room, len(case.job.pending), unit.dry_run.agrees
+    room, number, agrees = (
+        unit.dry_run.opinion.room_text,
+        len(case.job.pending),
+        unit.dry_run.agrees_with_scheduler,
+    )
     if len(unit.pods) == 1 < number and (places := unit.dry_run.opinion.decision.bindings):
         room = f"the first Pod fits on {places[0].node}"
     code, clauses = Code.SCHEDULING_FITS, [room]
-    summary = its_pods(case, number, "is not bound yet", "are not bound yet")
+    summary = pods_summary_phrase(case, number, "is not bound yet", "are not bound yet")
     if (
-        (said := unit.reported.said)
+        (said := unit.reported.refusal_quote)
         and said.reason == SCHEDULER_ERROR
         and not any(_failed_to_bind(pod) for pod in unit.pods)
     ):
-        return _scheduler_fails(case, said, room)
-    if awaited := unit.dry_run.opinion.awaited:
+        return _scheduler_error_finding(case, said, room)
+    if awaited := unit.dry_run.opinion.awaited_claim_text:
         code, clauses, agrees = Code.SCHEDULING_NODES_CHOSEN, [f"{room}, but {awaited}"], agrees or None
-    elif (doubt := _doubt_of_room(unit, room)) is not None:
-        return _cannot_tell(case, unit, doubt, agrees=None if unit.dry_run.unread_fields else agrees or None)
-    elif unit.dry_run.refused_then:
+    elif (doubt := _doubt_about_fit(unit, room)) is not None:
+        return _cannot_tell_finding(
+            case, unit, doubt, agrees=None if unit.dry_run.unread_fields else agrees or None
+        )
+    elif unit.dry_run.refuses_at_refusal_time:
         code = "scheduling.fitsNow"
-        summary = its_pods(case, number, "was refused, but fits now", "were refused, but fit now")
+        summary = pods_summary_phrase(case, number, "was refused, but fits now", "were refused, but fit now")
         clauses = [f"{FITS_NOW}: {room}", f"{unit.scheduler} has not tried it since"]
     return Finding(
         code=code,
         status=Effect.WAITS,
         summary=summary,
         clauses=tuple((each,) for each in clauses),
-        said=unit.reported.said,
+        said=unit.reported.refusal_quote,
         agrees=agrees,
     )
 
@@ -100,26 +111,35 @@ def _failed_to_bind(pod: Pod) -> bool:
     return bool(pod.condition and bind_failure(pod.condition.message, is_known=was_binding_refused(pod)))
 
 
-def _scheduler_fails(case: Case, said: Quoted, room: str) -> Finding:
+def _scheduler_error_finding(case: Case, said: Quoted, room: str) -> Finding:
     """Return the finding for an error of the scheduler. It tries again, so a new error may pass."""
-    log = reading_program_log(case, program_of(case, Stage.SCHEDULING), unless_settled(case, said))
+    log = read_program_log_remedy(
+        case, program_for_stage(case, Stage.SCHEDULING), if_it_lasts_prefix(case, said)
+    )
     return Finding(
         code=Code.SCHEDULING_ERROR,
-        status=Effect.BLOCKS if stalled_us(case, said) else Effect.WAITS,
-        summary=its_pods(case, len(case.job.pending), "cannot be scheduled", "cannot be scheduled"),
+        status=Effect.BLOCKS if time_without_progress_us(case, said) else Effect.WAITS,
+        summary=pods_summary_phrase(
+            case, len(case.job.pending), "cannot be scheduled", "cannot be scheduled"
+        ),
         clauses=(("its scheduler runs, but its attempt ends with an error",), (f"there is room: {room}",)),
         said=said,
         remedies=(log,),
     )
 
 
-def _doubt_of_room(unit: SchedulingUnit, room: str) -> Doubt | None:
+def _doubt_about_fit(unit: SchedulingUnit, room: str) -> UnknownReason | None:
     state, pods, reasons = unit.state, unit.pods, unit.reported.unjudged_reasons
     if not state.others_decide:
         return None
     names = tuple(
         not_judged_for(
-            unit.cluster, state, pods, unit.group, refused_then=unit.dry_run.refused_then, copy=unit.trial
+            unit.cluster,
+            state,
+            pods,
+            unit.group,
+            refused_then=unit.dry_run.refuses_at_refusal_time,
+            copy=unit.trial,
         )
     )
     unread = [*unread_kinds(state, pods), *unread_behind(state, ", ".join(reasons))]
@@ -128,37 +148,41 @@ def _doubt_of_room(unit: SchedulingUnit, room: str) -> Doubt | None:
         f". {about_unread(state, unread)}" if unread else "",
     )
     if fields := unit.dry_run.unread_fields:
-        return Doubt(f"{fits}, but {fields.text}{to_read}", (*fields.names, *names))
+        return UnknownReason(f"{fits}, but {fields.text}{to_read}", (*fields.names, *names))
     if reasons:
         names = tuple(dict.fromkeys((kind_of_reason(reasons[0]).value, *names)))
         says = f"says: {', '.join(reasons)}" if are_fixed_phrases(reasons) else "gives a reason of its own"
-        return Doubt(f"{fits}, but its scheduler {says}{to_read}", names)
-    return Doubt(f"{fits}, but {may_decide(names)}{to_read}", names) if names else None
+        return UnknownReason(f"{fits}, but its scheduler {says}{to_read}", names)
+    return UnknownReason(f"{fits}, but {may_decide(names)}{to_read}", names) if names else None
 
 
-def _doubt_of_refusal(unit: SchedulingUnit) -> Doubt | None:
+def _doubt_about_refusal(unit: SchedulingUnit) -> UnknownReason | None:
     if not unit.state.others_decide:
         return None
     if (nodes := unread_nodes(unit.cluster, unit.state)) is not None:
-        return Doubt(nodes.text, (UNREAD_NODES,))
+        return UnknownReason(nodes.text, (UNREAD_NODES,))
     if unlisted := unit.reported.left_to_extender:
         text = f"an extender of {unit.scheduler} seems to manage {named(unlisted)}, which no node lists"
-        return Doubt(f"{text}; ganger cannot see what is free of that", (CauseKind.PLUGIN.value,))
-    if not unit.dry_run.agrees and CauseKind.PLUGIN in map(kind_of_reason, unit.reported.unjudged_reasons):
+        return UnknownReason(f"{text}; ganger cannot see what is free of that", (CauseKind.PLUGIN.value,))
+    if not unit.dry_run.agrees_with_scheduler and CauseKind.PLUGIN in map(
+        kind_of_reason, unit.reported.unjudged_reasons
+    ):
         text = "its scheduler names a plugin or an extender that ganger does not model"
-        return Doubt(text, (CauseKind.PLUGIN.value,))
+        return UnknownReason(text, (CauseKind.PLUGIN.value,))
     return None
 
 
-def _cannot_tell(case: Case, unit: SchedulingUnit, doubt: Doubt, *, agrees: bool | None = None) -> Finding:
-    pods = its_pods(case, len(case.job.pending), "has no node", "have no node")
-    is_untried = unit.reported.refusal is None and unit.standing is Standing.FITS
+def _cannot_tell_finding(
+    case: Case, unit: SchedulingUnit, doubt: UnknownReason, *, agrees: bool | None = None
+) -> Finding:
+    pods = pods_summary_phrase(case, len(case.job.pending), "has no node", "have no node")
+    is_untried = unit.reported.refusal is None and unit.standing is SchedulingState.FITS
     return Finding(
         code=Code.SCHEDULING_NOT_JUDGED,
         status=Effect.UNKNOWN,
         summary=(*pods, " yet" if is_untried else ", and ganger cannot tell why"),
         clauses=((doubt.text,),),
-        said=unit.reported.said,
+        said=unit.reported.refusal_quote,
         agrees=agrees,
         not_judged=doubt.names,
         repeats=("scheduling.gpuMemory", *([Code.SCHEDULING_NO_SCHEDULER] if is_untried else [])),

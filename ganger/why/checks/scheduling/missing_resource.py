@@ -21,16 +21,24 @@ from ganger.domain.workloads.queues.kai import GPUS
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.free_room import FreeRoom
-from ganger.why.checks.common.node_health import failing_provider, reading_log, running_plugin
-from ganger.why.checks.common.pod_faults import advice, of_its_pods
+from ganger.why.checks.common.node_health import (
+    failing_driver_pod,
+    read_pod_log_remedy,
+    running_device_plugin_pod,
+)
+from ganger.why.checks.common.pod_faults import describe_pod_count, untested_remedy
 from ganger.why.checks.common.scale_up import scale_up_answers
 from ganger.why.checks.scheduling.evictions import is_preemption_withheld
-from ganger.why.checks.scheduling.unplaced_pods import its_pods, unplaced_pods, with_other_spec
+from ganger.why.checks.scheduling.unplaced_pods import (
+    change_pod_spec_remedy,
+    pods_summary_phrase,
+    unplaced_pods,
+)
 
-_SIMILAR: Final = 0.8
+_SIMILARITY_CUTOFF: Final = 0.8
 """By difflib. `nvidia.com/gpus` is that near to `nvidia.com/gpu`, and `amd.com/gpu` is not."""
 
-_CAPACITIES: Final[WeakKeyDictionary[State, dict[str, tuple[NodeRecord, dict[str, int]]]]] = (
+_CAPACITY_CACHE: Final[WeakKeyDictionary[State, dict[str, tuple[NodeRecord, dict[str, int]]]]] = (
     WeakKeyDictionary()
 )
 """By node: a record of it in the log, and its capacity then. All jobs and all forks ask for the same.
@@ -41,7 +49,7 @@ _LABEL: Final = "nvidia.com/gpu.memory"
 _MIB: Final = 2**20
 
 
-class _Lack(NamedTuple):
+class _ResourceFault(NamedTuple):
     code: str
     clauses: tuple[str | Phrase, ...]
     remedies: tuple[Remedy, ...]
@@ -60,109 +68,122 @@ class MissingResource(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         if not case.state.node_records:
             return
-        told = set(() if case.unit is None else case.unit.reported.left_to_extender)
+        reported = set(() if case.unit is None else case.unit.reported.left_to_extender)
         for unplaced in unplaced_pods(case):
             asked = {name for spec in {pod.spec for pod in unplaced.pods} for name, _ in spec.shape.requests}
-            for resource in sorted(asked - told, key=scarce_first):
+            for resource in sorted(asked - reported, key=scarce_first):
                 if "/" not in resource or case.state.devices.class_for(resource) is not None:
                     continue
                 pods = [pod for pod in unplaced.pods if pod.spec.shape.requested(resource)]
-                lack = self._lack(case, resource, pods)
-                if lack is None or not _holds_job(case, pods) or _is_node_coming(case):
+                lack = self._diagnose_resource(case, resource, pods)
+                if lack is None or not _job_needs_these_pods(case, pods) or _is_node_coming(case):
                     continue
-                told.add(resource)
+                reported.add(resource)
                 yield Finding(
                     code=lack.code,
                     status=unplaced.status,
-                    summary=(f"{of_its_pods(case, len(pods))} cannot get {resource}",),
+                    summary=(f"{describe_pod_count(case, len(pods))} cannot get {resource}",),
                     clauses=tuple(map(phrase, lack.clauses)),
                     remedies=lack.remedies,
                     resource=resource,
                 )
 
-    def _lack(self, case: Case, resource: str, pods: Sequence[Pod]) -> _Lack | None:
+    def _diagnose_resource(self, case: Case, resource: str, pods: Sequence[Pod]) -> _ResourceFault | None:
         totals = case.state.nodes.totals()
         is_offered = totals.get(resource, (0, 0))[0] > 0
         if is_offered and case.state.observed is None:
             return None  # a simulated device does not fail
         room = FreeRoom(case.state)
-        before = room.places(pods, resource)
+        before = room.count_fitting_pods(pods, resource)
         if before == len(pods):
             return None
-        nodes = room.nodes_for(pods[0]) if is_offered else case.state.nodes.names()
+        nodes = room.eligible_nodes(pods[0]) if is_offered else case.state.nodes.names()
         allocatable = {node: case.state.nodes.facts(node).allocatable.get(resource) for node in nodes}
         reported = {node: int(amount) for node, amount in allocatable.items() if amount is not None}
-        capacities = _capacities(case, list(reported), resource)
+        capacities = _capacity_by_node(case, list(reported), resource)
         unhealthy = {node: lost for node in reported if (lost := capacities[node] - reported[node]) > 0}
         for node, lost in unhealthy.items():
-            room.give(node, resource, lost)
-        if unhealthy and (not is_offered or room.places(pods, resource) > before):
-            sick = self._unhealthy(resource, unhealthy, sum(capacities[node] for node in unhealthy))
-            provider = failing_provider(case, resource, unhealthy)
-            return _blaming(provider, sick) if provider else sick
-        # A Pod that selects no nodes is kept from those with the resource by their taints, not by a plugin.
+            room.add_free_amount(node, resource, lost)
+        if unhealthy and (not is_offered or room.count_fitting_pods(pods, resource) > before):
+            sick = self._unhealthy_devices_fault(
+                resource, unhealthy, sum(capacities[node] for node in unhealthy)
+            )
+            provider = failing_driver_pod(case, resource, unhealthy)
+            return _with_failing_driver_pod(provider, sick) if provider else sick
+        # A Pod that selects no nodes is excluded from those with the resource by their taints, not by a
+        # plugin.
         selects = bool(pods[0].spec.shape.node_selector) or pods[0].spec.shape.required is not None
         is_gone = not any(reported.values()) and (selects or not is_offered)
         if is_offered and not is_gone:
             return None
-        lack: _Lack | None = None
+        lack: _ResourceFault | None = None
         if reported and is_gone:
-            lack = self._none_reported(case, resource, list(reported), is_offered=is_offered)
-        elif not is_offered and (bare := _without_plugin(case, resource)):
-            lack = self._plugin_silent(case, resource, bare, f"no node lists {resource}")
+            lack = self._zero_capacity_fault(case, resource, list(reported), is_offered=is_offered)
+        elif not is_offered and (bare := _nodes_without_device_plugin(case, resource)):
+            lack = self._device_plugin_fault(case, resource, bare, f"no node lists {resource}")
         elif not is_offered:
             shape = pods[0].spec.shape
             offered = [name for name, (has, _) in totals.items() if has and not shape.requested(name)]
-            lack = self._absent(case, resource, pods, offered)
+            lack = self._absent_resource_fault(case, resource, pods, offered)
         if lack is not None and lack.code == self.codes[2]:
             return lack
-        if provider := failing_provider(case, resource, allocatable):
+        if provider := failing_driver_pod(case, resource, allocatable):
             none = f"no {'suitable ' if is_offered else ''}node has {resource}"
-            return _blaming(provider, _Lack(self.codes[1], (none,), ()))
+            return _with_failing_driver_pod(provider, _ResourceFault(self.codes[1], (none,), ()))
         return lack
 
-    def _unhealthy(self, resource: str, lost: Mapping[str, int], capacity: int) -> _Lack:
-        def heal(node: Manifest) -> None:
+    def _unhealthy_devices_fault(
+        self, resource: str, lost: Mapping[str, int], capacity: int
+    ) -> _ResourceFault:
+        def restore_allocatable(node: Manifest) -> None:
             node["status"]["allocatable"][resource] = node["status"]["capacity"][resource]
 
         remedy = Remedy(
             kind="repairDevices",
             phrase=(f"repair the devices or restart the device plugin on {named(lost)}",),
-            edits=tuple(ChangeObject("Node", node, heal) for node in lost),
+            edits=tuple(ChangeObject("Node", node, restore_allocatable) for node in lost),
             subjects=tuple(f"Node/{node}" for node in lost),
         )
         clauses = (
             f"{sum(lost.values())} of {capacity} {resource} are unhealthy on {named(lost)}",
             "they count as capacity, but are not allocatable",
         )
-        return _Lack(self.codes[0], clauses, (remedy,))
+        return _ResourceFault(self.codes[0], clauses, (remedy,))
 
-    def _none_reported(self, case: Case, resource: str, nodes: Sequence[str], *, is_offered: bool) -> _Lack:
-        """A node without devices can report 0, too. Only its labels tell it from one that has lost them."""
+    def _zero_capacity_fault(
+        self, case: Case, resource: str, nodes: Sequence[str], *, is_offered: bool
+    ) -> _ResourceFault:
+        """Diagnose nodes that report 0. Only labels distinguish lost devices from a node without any."""
         none = (
             f"no {'suitable ' if is_offered else ''}node has {resource}: its capacity is 0 on {named(nodes)}"
         )
-        labelled = [node for node in nodes if _tell_of(case.state.nodes.facts(node).labels, resource)]
+        labelled = [
+            node for node in nodes if _labels_indicate_devices(case.state.nodes.facts(node).labels, resource)
+        ]
         if not labelled:
             remedy = f"add a node with {resource}, or check the device plugin if one has devices"
             clauses = none, "no label there indicates such devices"
-            return _Lack(self.codes[3], clauses, advice("addNodes", remedy))
-        return self._plugin_silent(case, resource, labelled, none)
+            return _ResourceFault(self.codes[3], clauses, untested_remedy("addNodes", remedy))
+        return self._device_plugin_fault(case, resource, labelled, none)
 
-    def _plugin_silent(self, case: Case, resource: str, nodes: Sequence[str], none: str) -> _Lack:
-        """The labels of `nodes` tell of devices. A plugin that runs, or offers others, is not gone."""
+    def _device_plugin_fault(
+        self, case: Case, resource: str, nodes: Sequence[str], none: str
+    ) -> _ResourceFault:
+        """Diagnose nodes whose labels indicate devices. A plugin that runs, or offers others, is not gone."""
         tell, facts = f"the labels of {named(nodes)} indicate devices", case.state.nodes.facts
-        if others := _of_vendor(resource, (name for node in nodes for name in _devices_of(facts(node)))):
+        if others := _same_vendor_resources(
+            resource, (name for node in nodes for name in _device_resources_of(facts(node)))
+        ):
             remedy = f"request {named(others)}, or configure the device plugin to offer {resource}"
             clauses = none, f"the device plugin offers {named(others)} there"
-            return _Lack(self.codes[3], clauses, advice("repairDevices", remedy))
-        if (plugin := running_plugin(case, resource, set(nodes))) is not None:
+            return _ResourceFault(self.codes[3], clauses, untested_remedy("repairDevices", remedy))
+        if (plugin := running_device_plugin_pod(case, resource, set(nodes))) is not None:
             runs = (
                 f"{tell}; ",
                 Ref.of(plugin.subject),
                 " seems to be the device plugin: it runs, but offers none",
             )
-            return _Lack(self.codes[1], (none, runs), (reading_log(plugin),))
+            return _ResourceFault(self.codes[1], (none, runs), (read_pod_log_remedy(plugin),))
         was_there = any(resource in facts(node).allocatable for node in nodes)
         verb = "restart" if was_there else "install"
         why = (
@@ -171,14 +192,18 @@ class MissingResource(Check):
             else "but no device plugin has registered them"
         )
         remedy = f"{verb} the device plugin and check the driver on {named(nodes)}"
-        return _Lack(self.codes[1], (none, f"{tell}, {why}"), advice("repairDevices", remedy))
+        return _ResourceFault(
+            self.codes[1], (none, f"{tell}, {why}"), untested_remedy("repairDevices", remedy)
+        )
 
-    def _absent(self, case: Case, resource: str, pods: Sequence[Pod], offered: Sequence[str]) -> _Lack:
+    def _absent_resource_fault(
+        self, case: Case, resource: str, pods: Sequence[Pod], offered: Sequence[str]
+    ) -> _ResourceFault:
         by_lower = {name.lower(): name for name in sorted(offered)}
-        near = get_close_matches(resource.lower(), by_lower, 1, _SIMILAR)
+        near = get_close_matches(resource.lower(), by_lower, 1, _SIMILARITY_CUTOFF)
         meant = by_lower[near[0]] if near else None
 
-        def rename(spec: Manifest) -> None:
+        def rename_or_drop_resource(spec: Manifest) -> None:
             for container in (*(spec.get("containers") or ()), *(spec.get("initContainers") or ())):
                 for part in ("requests", "limits"):
                     amounts = (container.get("resources") or {}).get(part) or {}
@@ -187,23 +212,27 @@ class MissingResource(Check):
 
         absent = f"no node has a resource called {resource}"
         if meant:
-            remedy = with_other_spec(
-                case, "renameResource", f"with {meant} in place of {resource}", pods, rename
+            remedy = change_pod_spec_remedy(
+                case, "renameResource", f"with {meant} in place of {resource}", pods, rename_or_drop_resource
             )
-            return _Lack(self.codes[2], (absent, f"the nearest name that nodes have is {meant}"), (remedy,))
-        install = advice("addNodes", f"add nodes with {resource}, or install its device plugin")
-        without = with_other_spec(case, "dropRequest", f"without {resource}", pods, rename)
-        if others := _of_vendor(
+            return _ResourceFault(
+                self.codes[2], (absent, f"the nearest name that nodes have is {meant}"), (remedy,)
+            )
+        install = untested_remedy("addNodes", f"add nodes with {resource}, or install its device plugin")
+        without = change_pod_spec_remedy(
+            case, "dropRequest", f"without {resource}", pods, rename_or_drop_resource
+        )
+        if others := _same_vendor_resources(
             resource, (name for name, (has, _) in case.state.nodes.totals().items() if has)
         ):
-            offer = advice(
+            offer = untested_remedy(
                 "addNodes", f"add nodes with {resource}, or configure the device plugin to offer it"
             )
-            return _Lack(self.codes[3], (absent, f"nodes offer {named(others)}"), (*offer, without))
-        return _Lack(self.codes[3], (absent,), (*install, without))
+            return _ResourceFault(self.codes[3], (absent, f"nodes offer {named(others)}"), (*offer, without))
+        return _ResourceFault(self.codes[3], (absent,), (*install, without))
 
 
-def _blaming(provider: Pod, lack: _Lack) -> _Lack:
+def _with_failing_driver_pod(provider: Pod, lack: _ResourceFault) -> _ResourceFault:
     ref = Ref.of(provider.subject)
     repair = Remedy(
         kind="repairDevices",
@@ -212,33 +241,33 @@ def _blaming(provider: Pod, lack: _Lack) -> _Lack:
         commands=(kubectl("describe", "pod", provider.name, namespace=provider.namespace),),
     )
     fails = (ref, f" on {provider.node} fails, and seems to be its driver or device plugin")
-    return _Lack(lack.code, (*lack.clauses, fails), (repair, *lack.remedies))
+    return _ResourceFault(lack.code, (*lack.clauses, fails), (repair, *lack.remedies))
 
 
-def _devices_of(node: NodeFacts) -> list[str]:
+def _device_resources_of(node: NodeFacts) -> list[str]:
     return [name for name, amount in node.allocatable.items() if "/" in name and int(amount)]
 
 
-def _of_vendor(resource: str, names: Iterable[str]) -> list[str]:
+def _same_vendor_resources(resource: str, names: Iterable[str]) -> list[str]:
     return sorted({name for name in names if name.partition("/")[0] == resource.partition("/")[0]})
 
 
-def _without_plugin(case: Case, resource: str) -> list[str]:
-    """The nodes whose labels tell of such devices, if no node offers devices that these labels could mean."""
+def _nodes_without_device_plugin(case: Case, resource: str) -> list[str]:
+    """Return the nodes whose labels indicate such devices, if none of these nodes offers any device."""
     nodes = map(case.state.nodes.facts, case.state.nodes.names())
-    labelled = [node for node in nodes if _tell_of(node.labels, resource)]
-    return [] if any(map(_devices_of, labelled)) else [node.name for node in labelled]
+    labelled = [node for node in nodes if _labels_indicate_devices(node.labels, resource)]
+    return [] if any(map(_device_resources_of, labelled)) else [node.name for node in labelled]
 
 
-def _tell_of(labels: Mapping[str, str], resource: str) -> bool:
+def _labels_indicate_devices(labels: Mapping[str, str], resource: str) -> bool:
     """Whether labels such as `nvidia.com/gpu.present` or `cloud.google.com/gke-accelerator` name devices."""
     words = resource.rpartition("/")[2], "accelerator"
     keys = (key for key, value in labels.items() if value not in ("false", "0"))
     return any(word in key for key in keys for word in words)
 
 
-def _holds_job(case: Case, pods: Sequence[Pod]) -> bool:
-    """A gang can reach its minimum without some of its Pods."""
+def _job_needs_these_pods(case: Case, pods: Sequence[Pod]) -> bool:
+    """Return False if the gang can reach its minimum without `pods`."""
     job = case.job
     return job.needed is None or job.wanted is None or job.wanted - len(pods) < job.needed
 
@@ -247,31 +276,31 @@ def _is_node_coming(case: Case) -> bool:
     return any(answer.coming for _, answer in scale_up_answers(case))
 
 
-def _capacities(case: Case, nodes: Sequence[str], resource: str) -> dict[str, int]:
-    known, made = _CAPACITIES.setdefault(case.cluster.state, {}), case.made or {}
-    found: dict[str, int] = {}
+def _capacity_by_node(case: Case, nodes: Sequence[str], resource: str) -> dict[str, int]:
+    cache, made = _CAPACITY_CACHE.setdefault(case.cluster.state, {}), case.made or {}
+    capacities: dict[str, int] = {}
     unread: dict[int, NodeRecord] = {}
     for node in nodes:
-        record, (then, capacity) = case.state.node_records[node], known.get(node, (None, {}))
+        record, (then, capacity) = case.state.node_records[node], cache.get(node, (None, {}))
         if then == record and record.manifest not in made:
-            found[node] = capacity.get(resource, 0)
+            capacities[node] = capacity.get(resource, 0)
         else:
             unread[record.manifest] = record
     for position, manifest in case.manifests_at(list(unread)).items():
         record, capacity = unread[position], amounts_of((manifest.get("status") or {}).get("capacity") or {})
-        found[record.key] = capacity.get(resource, 0)
+        capacities[record.key] = capacity.get(resource, 0)
         if position not in made:
-            known[record.key] = record, capacity
-    return found
+            cache[record.key] = record, capacity
+    return capacities
 
 
-class ClassResources(Check):
+class DeviceClassResources(Check):
     """`ganger schedule` refuses Pods that request an extended resource which only a DeviceClass serves."""
 
     codes = ("scheduling.resourceOfDeviceClass",)
 
     def applies(self, case: Case) -> bool:
-        """A simulated cluster allocates such resources."""
+        """Return True for an observed cluster with DeviceClasses. A simulated one allocates them."""
         state = case.state
         return state.observed is not None and bool(state.devices.classes and state.nodes.names())
 
@@ -293,14 +322,14 @@ class ClassResources(Check):
                 code=self.codes[0],
                 status=Effect.BLOCKS,
                 summary=(
-                    *its_pods(case, len(pods), "requests", "request"),
+                    *pods_summary_phrase(case, len(pods), "requests", "request"),
                     " a resource that ganger does not allocate",
                 ),
                 clauses=(
                     (f"{resource} comes from DeviceClass {served.name}",),
                     ("ganger schedule refuses such an extended resource, even if devices are free",),
                 ),
-                remedies=advice("fixTemplate", f"{instead}, or use kube-scheduler"),
+                remedies=untested_remedy("fixTemplate", f"{instead}, or use kube-scheduler"),
                 resource=resource,
             )
 
@@ -336,48 +365,48 @@ class GpuMemory(Check):
         asking: dict[int, list[Pod]] = {}
         for pod in unplaced.pods:
             annotations = manifests[pod.manifest]["metadata"].get("annotations") or {}
-            if asked := _number(annotations.get(_ANNOTATION, "")):
-                asking.setdefault(asked, []).append(pod)
-        for asked, pods in sorted(asking.items()):
-            facts = map(case.state.nodes.facts, names := FreeRoom(case.state).nodes_for(pods[0]))
+            if requested := _parse_int_or_zero(annotations.get(_ANNOTATION, "")):
+                asking.setdefault(requested, []).append(pod)
+        for requested, pods in sorted(asking.items()):
+            facts = map(case.state.nodes.facts, names := FreeRoom(case.state).eligible_nodes(pods[0]))
             memory = {
-                name: _mebibytes(each.labels.get(_LABEL, ""))
+                name: _parse_gpu_memory_mib(each.labels.get(_LABEL, ""))
                 for name, each in zip(names, facts, strict=True)
                 if any(map(each.allocatable.get, GPUS))
             }
-            if memory and max(memory.values()) < asked:
-                clauses, remedies = zip(*_lacks(memory), strict=True)
+            if memory and max(memory.values()) < requested:
+                clauses, remedies = zip(*_gpu_memory_clauses_remedies(memory), strict=True)
                 yield Finding(
                     code=self.codes[0],
                     status=unplaced.status,
-                    summary=(f"{of_its_pods(case, len(pods))} cannot get {asked} MiB of one GPU",),
+                    summary=(f"{describe_pod_count(case, len(pods))} cannot get {requested} MiB of one GPU",),
                     clauses=tuple((each,) for each in clauses),
-                    said=case.unit.reported.said if case.unit else None,
+                    said=case.unit.reported.refusal_quote if case.unit else None,
                     remedies=remedies,
                 )
 
 
-def _lacks(memory: dict[str, int]) -> Iterator[tuple[str, Remedy]]:
+def _gpu_memory_clauses_remedies(memory: dict[str, int]) -> Iterator[tuple[str, Remedy]]:
     if unknown := sorted(name for name, has in memory.items() if not has):
         text = f"label {named(unknown)} with {_LABEL}, in MiB for one GPU; GPU Feature Discovery does that"
         yield (
             f"KAI compares {_ANNOTATION} with the label {_LABEL}, and finds no number on {named(unknown)}",
-            advice("labelGpuMemory", text, kubectl("get", "nodes", "-L", _LABEL))[0],
+            untested_remedy("labelGpuMemory", text, kubectl("get", "nodes", "-L", _LABEL))[0],
         )
     if most := max(memory.values()):
         yield (
             f"by the label {_LABEL}, KAI counts at most {most} MiB for a GPU of a suitable node",
-            advice("lowerGpuMemory", f"submit it again with {_ANNOTATION} of at most {most}, or whole GPUs")[
-                0
-            ],
+            untested_remedy(
+                "lowerGpuMemory", f"submit it again with {_ANNOTATION} of at most {most}, or whole GPUs"
+            )[0],
         )
 
 
-def _mebibytes(label: str) -> int:
-    """As KAI reads it: a large number is in bytes, and the result is rounded down to hundreds."""
-    number = _number(label)
+def _parse_gpu_memory_mib(label: str) -> int:
+    """Parse the label as KAI does: a large number is in bytes, and MiB are rounded down to hundreds."""
+    number = _parse_int_or_zero(label)
     return (number if number < _MIB else number // _MIB) // 100 * 100
 
 
-def _number(text: str) -> int:
+def _parse_int_or_zero(text: str) -> int:
     return int(text) if text.isascii() and text.isdecimal() and len(text) < 19 else 0

@@ -21,89 +21,98 @@ from ganger.domain.state.queue import LastOutcome
 from ganger.domain.workloads.jobs.reader import OwnDomains
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
-from ganger.why.case.scheduling_unit import SchedulingUnit, Standing
-from ganger.why.checks.awaited.examined import with_node_users
+from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
+from ganger.why.checks.awaited.blocking_jobs import with_stalled_node_users
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.free_room import (
     FreeRoom,
+    describe_oversized_group,
     never_fits,
-    never_fits_whole,
-    too_large_for_domains,
+    non_gang_job_never_fits,
 )
 from ganger.why.checks.scheduling.evictions import is_preemption_withheld
 from ganger.why.checks.scheduling.faulty_nodes import waits_for_avoided_nodes
-from ganger.why.checks.scheduling.kept_off import is_kept_off
-from ganger.why.checks.scheduling.unplaced_pods import about_cause, cause_clauses, its_pods
+from ganger.why.checks.scheduling.reserved_for_others import is_blocked_by_reservations
+from ganger.why.checks.scheduling.unplaced_pods import cause_clauses, pods_summary_phrase, with_cause_details
 
-_OF_GATES = (CauseKind.GATES, CauseKind.MINIMUM, CauseKind.MISSING_GROUP, CauseKind.QUOTA)
+_GATE_CAUSES = (CauseKind.GATES, CauseKind.MINIMUM, CauseKind.MISSING_GROUP, CauseKind.QUOTA)
 
 
 class NoRoom(Check):
     codes = (
-        *(f"scheduling.{kind}" for kind in CauseKind if kind not in _OF_GATES),
+        *(f"scheduling.{kind}" for kind in CauseKind if kind not in _GATE_CAUSES),
         Code.SCHEDULING_ERROR,
         Code.SCHEDULING_PREEMPTION,
     )
 
     def run(self, case: Case) -> Iterator[Finding]:
         unit = case.unit
-        if unit is None or unit.standing is not Standing.REFUSED:
+        if unit is None or unit.standing is not SchedulingState.REFUSED:
             return
-        if any(map(was_binding_refused, unit.pods)) or unit.reported.names_refused_binding:
+        if any(map(was_binding_refused, unit.pods)) or unit.reported.mentions_refused_binding:
             return  # there was room: the stage `binding` has the cause
-        if case.once(is_kept_off) or case.once(waits_for_avoided_nodes):
+        if case.cached(is_blocked_by_reservations) or case.cached(waits_for_avoided_nodes):
             return
         if is_preemption_withheld(case) or unit.lacks_needed_member:
             return
-        told, number = unit.analysis, _refused_pods(case, unit)
-        if told.cause is not None and told.cause.resource in unit.reported.left_to_extender:
-            return  # the check `fits` says that this is not known
-        code = Code.SCHEDULING_PLUGIN if told.cause is None else f"scheduling.{told.cause.kind}"
+        analysis, number = unit.analysis, _refused_pod_count(case, unit)
+        if analysis.cause is not None and analysis.cause.resource in unit.reported.left_to_extender:
+            return  # the check `fits` reports that this is not known
+        code = Code.SCHEDULING_PLUGIN if analysis.cause is None else f"scheduling.{analysis.cause.kind}"
         status = Effect.BLOCKS
-        summary, clauses = its_pods(case, number, "does not fit", "do not fit"), cause_clauses(told)
-        victims = () if told.preemption is None else told.preemption.victims
-        if told.verdict is VerdictKind.SCHEDULER_ERROR:
+        summary, clauses = (
+            pods_summary_phrase(case, number, "does not fit", "do not fit"),
+            cause_clauses(analysis),
+        )
+        victims = () if analysis.preemption is None else analysis.preemption.victims
+        if analysis.verdict is VerdictKind.SCHEDULER_ERROR:
             code = Code.SCHEDULING_ERROR if code == Code.SCHEDULING_PLUGIN else code
-            summary = its_pods(case, number, "cannot be scheduled", "cannot be scheduled")
-        elif _preempts(unit):
+            summary = pods_summary_phrase(case, number, "cannot be scheduled", "cannot be scheduled")
+        elif _waits_for_preemption(unit):
             code, status = Code.SCHEDULING_PREEMPTION, Effect.WAITS
-            summary = its_pods(case, number, "waits for a preemption", "wait for a preemption")
-            which = " of lower priority" if _are_lower(unit, victims) else ""
+            summary = pods_summary_phrase(case, number, "waits for a preemption", "wait for a preemption")
+            which = " of lower priority" if _victims_have_lower_priority(unit, victims) else ""
             lower = f"it fits after evicting {so_many(len(victims), 'Pod')}{which}"
-            awaited = "its victims have not ended yet" if told.awaited else lower
+            awaited = "its victims have not ended yet" if analysis.awaited else lower
             clauses = (*clauses, (awaited,)) if victims else clauses
         if (system := unit.reported.system) is not None and not system.schedules and unit.reported.admitted:
-            clauses = (*clauses, (f"{system.system} has admitted it{_to_flavors(case)}",))
-        never = never_fits(case.state, unit.pods, unit.group) or never_fits_whole(case)
-        if never and (too_large := too_large_for_domains(case.state, unit.pods, unit.group)):
+            clauses = (*clauses, (f"{system.system} has admitted it{_describe_flavor_selectors(case)}",))
+        never = never_fits(case.state, unit.pods, unit.group) or non_gang_job_never_fits(case)
+        if never and (too_large := describe_oversized_group(case.state, unit.pods, unit.group)):
             clauses = (too_large, *clauses)
-        found = Finding(
+        finding = Finding(
             code=code,
             status=status,
             summary=summary,
             clauses=clauses,
-            said=unit.reported.said,
-            agrees=None if unit.is_logged else _agrees(unit),
+            said=unit.reported.refusal_quote,
+            agrees=None if unit.is_scheduled_by_ganger else _agrees_with_scheduler(unit),
             is_used_by_others=_is_used_by_others(unit, never=never),
             never=never and status is Effect.BLOCKS,
         )
-        if found.is_used_by_others and status is Effect.BLOCKS:
-            found = replace(found, remedies=(*_if_policy_gpu(unit), *_for_part_of_gpu(unit)))
-        found = _with_followers(unit, found)
-        found = about_cause(_with_domains(case, unit.pods[0], found) if unit.pods else found, told)
-        yield with_node_users(case, found, case.job.pending)
+        if finding.is_used_by_others and status is Effect.BLOCKS:
+            finding = replace(
+                finding, remedies=(*_use_gpu_policy_remedies(unit), *_fractional_gpu_remedies(unit))
+            )
+        finding = _with_follower_clause(unit, finding)
+        finding = with_cause_details(
+            _with_exclusive_topology(case, unit.pods[0], finding) if unit.pods else finding, analysis
+        )
+        yield with_stalled_node_users(case, finding, case.job.pending)
 
 
-def _agrees(unit: SchedulingUnit) -> bool | None:
-    """A dry run knows no avoided nodes, so it cannot disagree with a refusal that counts them as full."""
-    return unit.dry_run.agrees or (None if unit.reported.names_avoided_nodes else unit.dry_run.agrees)
+def _agrees_with_scheduler(unit: SchedulingUnit) -> bool | None:
+    """Return the dry run's agreement; None in place of False if avoided nodes count: it knows none."""
+    return unit.dry_run.agrees_with_scheduler or (
+        None if unit.reported.mentions_avoided_nodes else unit.dry_run.agrees_with_scheduler
+    )
 
 
-def _for_part_of_gpu(unit: SchedulingUnit) -> Iterator[Remedy]:
-    """The search finds nothing for a part of a GPU, since it sees no request."""
-    if unit.is_logged or (opinion := unit.dry_run.opinion) is None or not opinion.rule:
+def _fractional_gpu_remedies(unit: SchedulingUnit) -> Iterator[Remedy]:
+    """Yield remedies for a part of a GPU. The search finds none, since it sees no request."""
+    if unit.is_scheduled_by_ganger or (opinion := unit.dry_run.opinion) is None or not opinion.rule:
         return
-    from ganger.why.trial.own_rules import NO_SHARED_GPU
+    from ganger.why.trial.volcano_kai_rules import NO_SHARED_GPU
 
     if NO_SHARED_GPU in opinion.rule:
         yield Remedy(
@@ -112,29 +121,29 @@ def _for_part_of_gpu(unit: SchedulingUnit) -> Iterator[Remedy]:
         yield Remedy(kind="addNodes", phrase=("add a node with a GPU",))
 
 
-def _to_flavors(case: Case) -> str:
+def _describe_flavor_selectors(case: Case) -> str:
     """The flavors from which Kueue has put a selector into its Pods."""
     if (queued := queued_workload(case)) is None:
         return ""
-    from ganger.why.case.kueue.placing import narrowing_flavors
+    from ganger.why.case.kueue.placing import node_restricting_flavors
 
     return " and".join(
         f" to flavor {name}, which sets the selector {', '.join(map('='.join, labels.items()))}"
-        for name in narrowing_flavors(queued)
+        for name in node_restricting_flavors(queued)
         if name in queued.objects.flavors and (labels := queued.objects.flavors[name].node_labels)
     )
 
 
-def _are_lower(unit: SchedulingUnit, victims: Iterable[str]) -> bool:
-    """Those of a gang that is released need not be."""
+def _victims_have_lower_priority(unit: SchedulingUnit, victims: Iterable[str]) -> bool:
+    """Return True if all victims have a lower priority. Those of a released gang need not."""
     pods, entity = (unit.state.pods[key] for key in victims if key in unit.state.pods), unit.entity
     if unit.state.policy is None or entity is None:
         return True
     return all(pod.spec.priority < entity.priority for pod in pods)
 
 
-def _preempts(unit: SchedulingUnit) -> bool:
-    if unit.is_logged:
+def _waits_for_preemption(unit: SchedulingUnit) -> bool:
+    if unit.is_scheduled_by_ganger:
         return unit.entity is not None and unit.entity.verdict is LastOutcome.WAITING
     return unit.analysis.verdict is VerdictKind.WAITING_ON_PREEMPTION
 
@@ -146,8 +155,8 @@ def _is_used_by_others(unit: SchedulingUnit, *, never: bool) -> bool | None:
     return not (never or cause.kind in (CauseKind.MEMBERS, CauseKind.VOLUMES))
 
 
-def _refused_pods(case: Case, unit: SchedulingUnit) -> int:
-    """The Pods that wait with it. Of single Pods, the equal ones and those that were refused, too."""
+def _refused_pod_count(case: Case, unit: SchedulingUnit) -> int:
+    """Count the Pods that wait with `unit`; of single Pods, also the equal and the refused ones."""
     own, shapes = {pod.key for pod in unit.pods}, {pod.spec.shape for pod in unit.pods}
     return sum(
         pod.key in own or (not pod.spec.gates and (pod.spec.shape in shapes or pod.condition is not None))
@@ -155,35 +164,35 @@ def _refused_pods(case: Case, unit: SchedulingUnit) -> int:
     )
 
 
-def _with_followers(unit: SchedulingUnit, found: Finding) -> Finding:
-    """`found`, a refusal, which says so if its figures count Pods that do not exist yet.
+def _with_follower_clause(unit: SchedulingUnit, finding: Finding) -> Finding:
+    """Return the refusal `finding` with a clause if its figures count Pods that do not exist yet.
 
     Under the policy `gpu`, a leader is tried with the Pods that its operator makes once it has a node.
     """
     every = with_stand_ins(unit.state, unit.group, unit.pods)
     if len(every) == len(unit.pods):
-        return found
+        return finding
     followers = so_many(len(every) - len(unit.pods), "Pod")
     could_fit = unit.entity is not None and fits_when_others_end(unit.state, unit.entity)
-    has_places = FreeRoom(unit.state, is_empty=True).places(every) >= len(every)
+    has_places = FreeRoom(unit.state, is_empty=True).count_fitting_pods(every) >= len(every)
     return replace(
-        found,
+        finding,
         summary=("its leader and the Pods that follow it do not fit",),
-        clauses=(*found.clauses, (f"this counts {followers} to be created once the leader has a node",)),
+        clauses=(*finding.clauses, (f"this counts {followers} to be created once the leader has a node",)),
         is_used_by_others=could_fit or (None if has_places else False),
     )
 
 
-# Words for a Pod that an operator keeps in one domain with its unit, and apart from other units.
+# Words for a Pod that an operator confines to one domain with its unit, and apart from other units.
 #
 # Its affinity names a hash that its user has never seen.
 
 
-def _with_domains(case: Case, pod: Pod, finding: Finding) -> Finding:
+def _with_exclusive_topology(case: Case, pod: Pod, finding: Finding) -> Finding:
     """The `finding` that `pod` is refused, with what the rule of its operator adds."""
-    if (found := _rule_of(case, pod)) is None:
+    if (found := _exclusive_topology_rule(case, pod)) is None:
         return finding
-    rule, own = found
+    rule, pod_labels = found
     nodes = case.state.nodes
     domain_of = {
         name: labels[rule.topology]
@@ -193,12 +202,12 @@ def _with_domains(case: Case, pod: Pod, finding: Finding) -> Finding:
     needs = (f"each {rule.unit} needs a {rule.topology} of its own (exclusive-topology)",)
     if not domain_of:
         return replace(finding, clauses=(needs, (f"no node has the label {rule.topology}",)))
-    holders: dict[str, Pod] = {}
+    occupants: dict[str, Pod] = {}
     for other in case.state.pods.values():
         labels = dict(other.labels)
         if other.terminal or (domain := domain_of.get(other.node or "")) is None or rule.label not in labels:
             continue
-        if labels[rule.label] == own[rule.label]:
+        if labels[rule.label] == pod_labels[rule.label]:
             near = (
                 f"it must run in the same {rule.topology} as ",
                 Ref.of(other.subject),
@@ -206,22 +215,22 @@ def _with_domains(case: Case, pod: Pod, finding: Finding) -> Finding:
             )
             return replace(finding, clauses=(*finding.clauses, near))
         if rule.priority_label:
-            excludes = labels.get(rule.priority_label) == own.get(rule.priority_label)
+            excludes = labels.get(rule.priority_label) == pod_labels.get(rule.priority_label)
         else:
             excludes = other.key.startswith(f"{case.ref.namespace}/")
         if excludes:
-            holders.setdefault(domain, other)
-    if finding.code != Code.SCHEDULING_AFFINITY or len(holders) < len(set(domain_of.values())):
+            occupants.setdefault(domain, other)
+    if finding.code != Code.SCHEDULING_AFFINITY or len(occupants) < len(set(domain_of.values())):
         return finding
-    taken = few_of((Ref.of(holders[domain].subject),) for domain in sorted(holders))
+    taken = few_of((Ref.of(occupants[domain].subject),) for domain in sorted(occupants))
     more = Remedy(kind="addNodes", phrase=(f"add nodes with a new value of the label {rule.topology}",))
     return replace(
         finding, clauses=(needs, (f"each {rule.topology} is taken: by ", *taken)), remedies=(more,)
     )
 
 
-def _rule_of(case: Case, pod: Pod) -> tuple[OwnDomains, dict[str, str]] | None:
-    """With the labels of `pod`."""
+def _exclusive_topology_rule(case: Case, pod: Pod) -> tuple[OwnDomains, dict[str, str]] | None:
+    """Return the operator's rule for exclusive topology that applies to `pod`, and the Pod's labels."""
     labels = dict(pod.labels)
     for role in (role for part in case.job.parts if part.facts for role in part.facts.roles):
         if role.domains and role.domains.label in labels and set(role.marks) <= labels.items():
@@ -234,10 +243,10 @@ def _rule_of(case: Case, pod: Pod) -> tuple[OwnDomains, dict[str, str]] | None:
 # It is about the past, so no copy of the cluster can test it.
 
 
-def _if_policy_gpu(unit: SchedulingUnit) -> Iterator[Remedy]:
-    """For a `unit` that empty nodes would have room for."""
+def _use_gpu_policy_remedies(unit: SchedulingUnit) -> Iterator[Remedy]:
+    """Yield the remedy `--policy gpu` if packing would leave room for a `unit` that fits empty nodes."""
     state, entity, cause = unit.state, unit.entity, unit.analysis.cause
-    if state.policy is not None or not unit.is_logged or not unit.level or entity is None:
+    if state.policy is not None or not unit.is_scheduled_by_ganger or not unit.level or entity is None:
         return
     if cause is None or cause.kind is not CauseKind.RESOURCES or cause.topology_key is not None:
         return
@@ -249,7 +258,7 @@ def _if_policy_gpu(unit: SchedulingUnit) -> Iterator[Remedy]:
 
 
 def _fits_if_packed(unit: SchedulingUnit, contention: Contention) -> bool:
-    """Whether it lacks GPUs now, but not if each Pod had gone to the node with the fewest free."""
+    """Return True if `unit` lacks GPUs now, but not if each Pod had gone to the fullest node."""
     state, resource, group = unit.state, contention.resource, unit.group
     if group is not None and (group.kind != POD_GROUP or group.parent is not None):
         return False

@@ -22,14 +22,14 @@ from ganger.domain.workloads.jobs.owners import TEMPLATE_HASH
 from ganger.domain.workloads.jobs.reader import JobPart, RollingUpdate
 from ganger.domain.workloads.jobs.readers.apps import revision_of
 from ganger.why.case.case import Case
-from ganger.why.case.job_gpus import loss_of
-from ganger.why.case.scheduling_unit import Standing
+from ganger.why.case.job_gpus import loss_if_stopped
+from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.free_room import FreeRoom
 from ganger.why.checks.common.job_parts import metadata_of
 
 
-class _Stalled(NamedTuple):
+class _StalledRollout(NamedTuple):
     """`old` Pods run, and `new` ones wait. `sets` are the ReplicaSets that were read, the newest last."""
 
     case: Case
@@ -38,15 +38,16 @@ class _Stalled(NamedTuple):
     new: Sequence[Pod]
     sets: Sequence[JobPart]
 
-    def resized(self, *, new: int, keeps_old: bool = False) -> tuple[Edit, ...]:
-        """What the controller does to the ReplicaSets; nothing if they were not read."""
+    def replica_set_edits(self, *, new: int, keeps_old: bool = False) -> tuple[Edit, ...]:
+        """Return the edits by which the controller resizes the ReplicaSets; none if they were not read."""
         sizes = [(part, 0) for part in self.sets[:-1] if not keeps_old] + [(p, new) for p in self.sets[-1:]]
         return tuple(
-            ChangeObject("ReplicaSet.apps", part.ref.key, partial(_resize, size)) for part, size in sizes
+            ChangeObject("ReplicaSet.apps", part.ref.key, partial(_set_replicas, size))
+            for part, size in sizes
         )
 
 
-def _resize(size: int, replica_set: Manifest) -> None:
+def _set_replicas(size: int, replica_set: Manifest) -> None:
     replica_set["spec"]["replicas"] = size
 
 
@@ -54,11 +55,11 @@ class Rollout(Check):
     codes = ("scheduling.rollout",)
 
     def applies(self, case: Case) -> bool:
-        """On a copy, the other checks tell whether the new Pods have room."""
+        """Return False on a copy, where the other checks determine whether the new Pods have room."""
         return case.forked_at is None
 
     def run(self, case: Case) -> Iterator[Finding]:
-        if (stalled := _stalled(case)) is None:
+        if (stalled := _find_stalled_rollout(case)) is None:
             return
         limits, old, new, job = stalled.limits, stalled.old, stalled.new, stalled.case.job
         stay: Phrase = (
@@ -71,13 +72,16 @@ class Rollout(Check):
         if group is not None and members < group.min_count <= limits.replicas and not job.missing:
             summary = "its rollout waits for a gang that the surge cannot fill"
             why = f"the gang needs {group.min_count} new Pods, and the rollout creates only {members}"
-            remedies = _remedies(stalled, group.min_count)
-            if FreeRoom(case.state).places([new[0]] * group.min_count) >= group.min_count:
-                edits = stalled.resized(new=group.min_count, keeps_old=True)
-                remedies.insert(0, _rolling(stalled, "maxSurge", group.min_count, edits))
-        elif lacks := _what_old_pods_use(stalled):
+            remedies = _rollout_remedies(stalled, group.min_count)
+            if FreeRoom(case.state).count_fitting_pods([new[0]] * group.min_count) >= group.min_count:
+                edits = stalled.replica_set_edits(new=group.min_count, keeps_old=True)
+                remedies.insert(0, _rolling_update_remedy(stalled, "maxSurge", group.min_count, edits))
+        elif lacks := _shortage_from_old_pods(stalled):
             summary = f"its rollout waits for the {lacks} of its own old {number_of(len(old), 'Pod', 'Pods')}"
-            why, remedies = "a new Pod can start only when an old Pod has ended", _remedies(stalled, 1)
+            why, remedies = (
+                "a new Pod can start only when an old Pod has ended",
+                _rollout_remedies(stalled, 1),
+            )
         else:
             return
         yield Finding(
@@ -90,7 +94,7 @@ class Rollout(Check):
         )
 
 
-def _stalled(case: Case) -> _Stalled | None:
+def _find_stalled_rollout(case: Case) -> _StalledRollout | None:
     """The rolling update of the Deployment, or of that of the Pod, if it may remove no more old Pods."""
     if case.ref.kind == "Pod" and case.job.pending and TEMPLATE_HASH in dict(case.job.pending[0].labels):
         case = dataclasses.replace(case, ref=case.job_of(case.job.pending[0]))
@@ -108,63 +112,70 @@ def _stalled(case: Case) -> _Stalled | None:
     newest = (TEMPLATE_HASH, labels[-1].get(TEMPLATE_HASH) if labels else None)
     old = [pod for pod in job.bound if newest not in pod.labels]
     new = [pod for pod in job.pending if newest in pod.labels]
-    return _Stalled(case, limits, old, new, sets) if old and newest[1] else None
+    return _StalledRollout(case, limits, old, new, sets) if old and newest[1] else None
 
 
-def _what_old_pods_use(stalled: _Stalled) -> str:
-    """`room` or `quota`, if a new Pod lacks that and has it without the old Pods. Else empty."""
+def _shortage_from_old_pods(stalled: _StalledRollout) -> str:
+    """Return `resources` or `quota` if a new Pod lacks that only because of the old Pods; else empty."""
     case = stalled.case
     if stalled.new:
         one = dataclasses.replace(case, ref=Ref.of(stalled.new[0].subject), shared=None)
-        if one.unit is None or one.unit.standing is not Standing.REFUSED:
+        if one.unit is None or one.unit.standing is not SchedulingState.REFUSED:
             return ""
-        after = one.after([DeleteObject("Pod", pod.key) for pod in stalled.old])
-        return "resources" if after and after.unit and after.unit.standing is Standing.FITS else ""
+        after = one.after_edits([DeleteObject("Pod", pod.key) for pod in stalled.old])
+        return "resources" if after and after.unit and after.unit.standing is SchedulingState.FITS else ""
     from ganger.why.checks.creation.resource_quota import QuotaExceeded
 
     if not stalled.sets or not any(QuotaExceeded().run(case)):
         return ""
-    after = case.after(stalled.resized(new=stalled.limits.replicas))
+    after = case.after_edits(stalled.replica_set_edits(new=stalled.limits.replicas))
     return "quota" if after and not any(QuotaExceeded().run(after)) else ""
 
 
-def _remedies(stalled: _Stalled, step: int) -> list[Remedy]:
-    """Both end with new Pods alone, which is what is tested. `step` new Pods must start together."""
+def _rollout_remedies(stalled: _StalledRollout, step: int) -> list[Remedy]:
+    """Return strategy changes, tested with new Pods alone. `step` new Pods must start together."""
     replicas, bound = stalled.limits.replicas, len(stalled.case.job.bound)
-    end, down = stalled.resized(new=replicas), min(max(replicas - bound, 0) + step, replicas)
+    end, down = stalled.replica_set_edits(new=replicas), min(max(replicas - bound, 0) + step, replicas)
     recreate = {"type": "Recreate", "rollingUpdate": None}
     remedies = [
-        _stopping(stalled, _changing(stalled, "the strategy", "Recreate", recreate, end), stalled.old)
+        _with_stopped_pods(
+            stalled, _change_strategy_remedy(stalled, "the strategy", "Recreate", recreate, end), stalled.old
+        )
     ]
-    if down == replicas or _each_makes_room(stalled):
+    if down == replicas or _each_old_pod_frees_room(stalled):
         remedies.insert(
-            0, _stopping(stalled, _rolling(stalled, "maxUnavailable", down, end), stalled.old[:step])
+            0,
+            _with_stopped_pods(
+                stalled, _rolling_update_remedy(stalled, "maxUnavailable", down, end), stalled.old[:step]
+            ),
         )
     return remedies
 
 
-def _stopping(stalled: _Stalled, remedy: Remedy, pods: Sequence[Pod]) -> Remedy:
+def _with_stopped_pods(stalled: _StalledRollout, remedy: Remedy, pods: Sequence[Pod]) -> Remedy:
     """`remedy`, which stops `pods` before their replacements run."""
-    return replace(remedy, loses=(loss_of(stalled.case, remedy.subjects[0], pods),))
+    return replace(remedy, loses=(loss_if_stopped(stalled.case, remedy.subjects[0], pods),))
 
 
-def _each_makes_room(stalled: _Stalled) -> bool:
+def _each_old_pod_frees_room(stalled: _StalledRollout) -> bool:
     """The controller chooses the old Pod that goes, so each must leave a place for a new one."""
     room = FreeRoom(stalled.case.state)
     for pod in stalled.old if stalled.new else ():
-        room.take([pod], -1)
-        if not room.places(stalled.new[:1]):
+        room.subtract_pods([pod], -1)
+        if not room.count_fitting_pods(stalled.new[:1]):
             return False
-        room.take([pod])
+        room.subtract_pods([pod])
     return True
 
 
-def _rolling(stalled: _Stalled, field: str, value: int, edits: tuple[Edit, ...]) -> Remedy:
-    return _changing(stalled, field, str(value), {"rollingUpdate": {field: value}}, edits)
+def _rolling_update_remedy(
+    stalled: _StalledRollout, field: str, value: int, edits: tuple[Edit, ...]
+) -> Remedy:
+    return _change_strategy_remedy(stalled, field, str(value), {"rollingUpdate": {field: value}}, edits)
 
 
-def _changing(
-    stalled: _Stalled, what: str, to: str, strategy: Mapping[str, Any], edits: tuple[Edit, ...]
+def _change_strategy_remedy(
+    stalled: _StalledRollout, what: str, to: str, strategy: Mapping[str, Any], edits: tuple[Edit, ...]
 ) -> Remedy:
     ref = stalled.case.job.parts[0].ref
     return Remedy(

@@ -20,18 +20,18 @@ from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.kept.verdicts import GATED
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.why.case.case import Case
-from ganger.why.checks.binding.kai_binder import is_with_binder
+from ganger.why.checks.binding.kai_binder import waits_for_kai_binder
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.node_health import is_running, reading_log
-from ganger.why.checks.common.pod_faults import advice
-from ganger.why.checks.common.program_logs import checking_program, scheduler_called
-from ganger.why.checks.queue.by_objects import is_blocked_by_gang_queue
-from ganger.why.checks.scheduling.unplaced_pods import UnplacedPods, unplaced_pods, with_other_spec
+from ganger.why.checks.common.node_health import is_pod_running_well, read_pod_log_remedy
+from ganger.why.checks.common.pod_faults import untested_remedy
+from ganger.why.checks.common.program_logs import check_program_runs_remedy, scheduler_program
+from ganger.why.checks.queue.gang_queue_verdicts import is_blocked_by_gang_queue
+from ganger.why.checks.scheduling.unplaced_pods import UnplacedPods, change_pod_spec_remedy, unplaced_pods
 
-_PATIENCE_US: Final = 300 * SECOND
-"""A scheduler that works has said something of some Pod by then."""
+_RESPONSE_TIMEOUT_US: Final = 300 * SECOND
+"""The time within which a working scheduler has reported on some Pod."""
 
-_WITHOUT_OPERATOR: Final = ("v1", "apps/v1", "batch/v1")
+_BUILT_IN_API_VERSIONS: Final = ("v1", "apps/v1", "batch/v1")
 """The controllers of these kinds make no PodGroup of another system. An operator may."""
 
 
@@ -40,18 +40,18 @@ class UnservedScheduler(Check):
     tells_equal_jobs_apart = True
 
     def run(self, case: Case) -> Iterator[Finding]:
-        told: set[str] = set()
+        reported: set[str] = set()
         for unplaced in unplaced_pods(case):
-            for name in sorted({pod.spec.scheduler for pod in unplaced.pods} - told):
-                if not _is_served(case, name, unplaced):
-                    told.add(name)
-                    found = self._finding(case, name, unplaced)
-                    if not (signs := list(_signs_of_life(case, name))):
+            for name in sorted({pod.spec.scheduler for pod in unplaced.pods} - reported):
+                if not _is_scheduler_active(case, name, unplaced):
+                    reported.add(name)
+                    found = self._no_scheduler_finding(case, name, unplaced)
+                    if not (signs := list(_installation_evidence(case, name))):
                         yield found
                     elif not unplaced.is_ahead:
-                        yield _installed(case, name, found, signs)
+                        yield _silent_scheduler_finding(case, name, found, signs)
 
-    def _finding(self, case: Case, name: str, unplaced: UnplacedPods) -> Finding:
+    def _no_scheduler_finding(self, case: Case, name: str, unplaced: UnplacedPods) -> Finding:
         pods = [pod for pod in unplaced.pods if pod.spec.scheduler == name]
         state, status = case.state, unplaced.status
         if state.observed is None:
@@ -59,14 +59,16 @@ class UnservedScheduler(Check):
             summary = f"no scheduler is called {name}"
             clauses = [f"schedulerName is {name}, and this cluster has only {named(served)}"]
         else:
-            served = sorted({*_at_work(state), *state.schedules, DEFAULT_SCHEDULER} - {name})
+            served = sorted(
+                {*_last_activity_by_scheduler(state), *state.schedules, DEFAULT_SCHEDULER} - {name}
+            )
             waited = case.now - min(pod.created_us for pod in pods)
             summary = f"no scheduler called {name} seems to run"
-            which = "since this job came" if name in _at_work(state) else "that was read"
+            which = "since this job came" if name in _last_activity_by_scheduler(state) else "that was read"
             clauses = [f"schedulerName is {name}, which has bound or refused no Pod {which}"]
             if unplaced.is_ahead:
                 status, summary = Effect.UNKNOWN, f"nothing shows that a scheduler called {name} runs"
-            elif waited < _PATIENCE_US:
+            elif waited < _RESPONSE_TIMEOUT_US:
                 status, summary = Effect.WAITS, f"no scheduler called {name} has answered yet"
                 clauses.append(f"after {duration(waited)}, it may be absent or only slow")
             else:
@@ -74,13 +76,15 @@ class UnservedScheduler(Check):
         other = next(iter(get_close_matches(name, served, 1, 0.8)), None)
         other = other or (DEFAULT_SCHEDULER if DEFAULT_SCHEDULER in served else served[0])
 
-        def rename(spec: Manifest) -> None:
+        def set_scheduler_name(spec: Manifest) -> None:
             if spec.get("schedulerName", DEFAULT_SCHEDULER) == name:
                 spec["schedulerName"] = other
 
         remedies = (
-            with_other_spec(case, "changeScheduler", f"with schedulerName {other}", pods, rename),
-            *advice("startScheduler", f"install or start the scheduler {name}"),
+            change_pod_spec_remedy(
+                case, "changeScheduler", f"with schedulerName {other}", pods, set_scheduler_name
+            ),
+            *untested_remedy("startScheduler", f"install or start the scheduler {name}"),
         )
         return Finding(
             code=self.codes[0],
@@ -91,72 +95,79 @@ class UnservedScheduler(Check):
         )
 
 
-def _signs_of_life(case: Case, name: str) -> Iterator[Phrase]:
-    """What shows that the scheduler `name` is installed, though it has not answered."""
+def _installation_evidence(case: Case, name: str) -> Iterator[Phrase]:
+    """Yield clauses that show that the scheduler `name` is installed, though it has not answered."""
     if case.state.observed is None:
         return
-    if (pod := _pod_of(case, name)) is not None:
-        yield (Ref.of(pod.subject), " runs" if is_running(case, pod) else " exists, but does not run")
-    if (last := _last_events(case.state).get(name)) is not None and case.now - last < _PATIENCE_US:
+    if (pod := _find_scheduler_pod(case, name)) is not None:
+        yield (
+            Ref.of(pod.subject),
+            " runs" if is_pod_running_well(case, pod) else " exists, but does not run",
+        )
+    if (
+        last := _last_event_times(case.state).get(name)
+    ) is not None and case.now - last < _RESPONSE_TIMEOUT_US:
         yield (f"it wrote an Event {duration(max(case.now - last, 0))} ago",)
     if (unit := case.unit) and unit.group and (by := unit.reported.system) and name in by.schedulers:
         owners = case.trial().manifest_at(unit.group.manifest)["metadata"].get("ownerReferences") or ()
-        if any(each.get("apiVersion") in _WITHOUT_OPERATOR for each in owners):
+        if any(each.get("apiVersion") in _BUILT_IN_API_VERSIONS for each in owners):
             yield (f"{by.system} seems to have created the PodGroup of this job",)
 
 
-def _installed(case: Case, name: str, found: Finding, signs: Sequence[Phrase]) -> Finding:
-    """`found` without the guess that the scheduler is absent."""
-    pod, yet = _pod_of(case, name), " yet" if found.status is Effect.WAITS else ""
-    check = replace(checking_program(case, scheduler_called(name)), kind="startScheduler")
+def _silent_scheduler_finding(case: Case, name: str, finding: Finding, signs: Sequence[Phrase]) -> Finding:
+    """`finding` without the guess that the scheduler is absent."""
+    pod, yet = _find_scheduler_pod(case, name), " yet" if finding.status is Effect.WAITS else ""
+    check = replace(check_program_runs_remedy(case, scheduler_program(name)), kind="startScheduler")
     return replace(
-        found,
+        finding,
         summary=(f"its scheduler {name} has not answered{yet}",),
-        clauses=(found.clauses[0], *signs),
-        remedies=(check if pod is None else reading_log(pod),),
+        clauses=(finding.clauses[0], *signs),
+        remedies=(check if pod is None else read_pod_log_remedy(pod),),
     )
 
 
-def _pod_of(case: Case, name: str) -> Pod | None:
+def _find_scheduler_pod(case: Case, name: str) -> Pod | None:
     """A Pod that is named after the scheduler. Those of kube-scheduler serve the name default-scheduler."""
     own = f"-{name.removesuffix('-scheduler')}-scheduler-"
-    pods = (pod for pod in _named_as_schedulers(case.state) if own in f"-{pod.name}-")
+    pods = (pod for pod in _pods_named_like_schedulers(case.state) if own in f"-{pod.name}-")
     pods = (pod for pod in pods if name not in (pod.spec.scheduler, "kube-scheduler"))
-    return min(pods, key=lambda pod: (not is_running(case, pod), pod.key), default=None)
+    return min(pods, key=lambda pod: (not is_pod_running_well(case, pod), pod.key), default=None)
 
 
 @once_per_state
-def _named_as_schedulers(state: State) -> list[Pod]:
+def _pods_named_like_schedulers(state: State) -> list[Pod]:
     return [pod for pod in state.pods.values() if "scheduler" in pod.name and not pod.terminal]
 
 
 @once_per_state
-def _last_events(state: State) -> Mapping[str, int]:
-    """When each program last wrote an Event that was kept."""
+def _last_event_times(state: State) -> Mapping[str, int]:
+    """Return when each program last wrote an Event that is stored."""
     kept = (each.manifest for each in state.read_objects.get(KUBE_EVENT.name, {}).values())
     return dict(sorted((each["by"], each["last"]) for each in kept))
 
 
-def _is_served(case: Case, name: str, unplaced: UnplacedPods) -> bool:
+def _is_scheduler_active(case: Case, name: str, unplaced: UnplacedPods) -> bool:
     state, job = case.state, case.job
     if state.observed is None:
         return name in state.config.scheduler_names
     if name in (DEFAULT_SCHEDULER, *state.schedules) or any(
-        _was_tried(pod) for pod in job.pending if pod.spec.scheduler == name
+        _was_bound_or_refused(pod) for pod in job.pending if pod.spec.scheduler == name
     ):
         return True
-    said = (each for pod in job.pending if pod.spec.scheduler == name for each in case.said(pod.uid))
+    said = (
+        each for pod in job.pending if pod.spec.scheduler == name for each in case.kube_events_about(pod.uid)
+    )
     if any(each.by == name or "Bind" in each.reason for each in said):  # a binder acts on its choice
         return True
-    # Volcano says nothing of a gang whose Queue is missing, and KAI nothing once it has chosen nodes.
-    if is_blocked_by_gang_queue(case) or is_with_binder(case):
+    # Volcano reports nothing of a gang whose Queue is missing, and KAI nothing once it has chosen nodes.
+    if is_blocked_by_gang_queue(case) or waits_for_kai_binder(case):
         return True
     # Some systems answer in the group of a gang alone. A plan or a copy does not have these answers.
     if any(group.foreign or group.condition for group in job.groups) and (
         unplaced.is_ahead or case.forked_at is not None or case.refusal is not None
     ):
         return True
-    last, since = _at_work(state).get(name), min(pod.created_us for pod in unplaced.pods)
+    last, since = _last_activity_by_scheduler(state).get(name), min(pod.created_us for pod in unplaced.pods)
     if (
         (unit := case.unit)
         and unit.reported.admitted
@@ -164,19 +175,20 @@ def _is_served(case: Case, name: str, unplaced: UnplacedPods) -> bool:
         and name in by.schedulers
     ):
         last = last or 0  # it has let the gang into its queue
-    return last is not None and (unplaced.is_ahead or last >= since or case.now - since < _PATIENCE_US)
+    return last is not None and (
+        unplaced.is_ahead or last >= since or case.now - since < _RESPONSE_TIMEOUT_US
+    )
 
 
 @once_per_state
-def _at_work(state: State) -> Mapping[str, int]:
-    """When each scheduler was last seen at work."""
+def _last_activity_by_scheduler(state: State) -> Mapping[str, int]:
     last: dict[str, int] = {}
-    for pod in filter(_was_tried, state.pods.values()):
+    for pod in filter(_was_bound_or_refused, state.pods.values()):
         refused = pod.condition.since if pod.condition and not pod.node else 0
         name = pod.spec.scheduler
         last[name] = max(pod.created_us, pod.started_us or 0, refused, last.get(name, 0))
     return last
 
 
-def _was_tried(pod: Pod) -> bool:
+def _was_bound_or_refused(pod: Pod) -> bool:
     return pod.node is not None or (pod.condition is not None and pod.condition.reason != GATED)

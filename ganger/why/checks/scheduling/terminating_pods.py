@@ -17,17 +17,17 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.free_room import FreeRoom, fits_alone
-from ganger.why.checks.common.node_health import steps_for_stuck, why_stuck
-from ganger.why.checks.common.pod_faults import LONGEST_REPLACEMENT_US, pods_needed, unbound_pods
-from ganger.why.checks.scheduling.kept_off import avoided_by
-from ganger.why.trial.setbacks import is_given_up, is_overdue
+from ganger.why.checks.common.free_room import FreeRoom, fits_without_other_jobs
+from ganger.why.checks.common.node_health import describe_stuck_pods, stuck_pod_remedies
+from ganger.why.checks.common.pod_faults import LONGEST_REPLACEMENT_US, needed_pod_count, unbound_pods
+from ganger.why.checks.scheduling.reserved_for_others import nodes_avoided_by_job
+from ganger.why.trial.setbacks import is_declared_stuck, is_termination_overdue
 
-_OF_NODES: Final = (CauseKind.RESOURCES, CauseKind.TAINTS, CauseKind.TOPOLOGY)
-_BACK: Final = Toleration(UNREACHABLE_KEY, "Exists", "", "")
+_NODE_CAUSES: Final = (CauseKind.RESOURCES, CauseKind.TAINTS, CauseKind.TOPOLOGY)
+_TOLERATE_UNREACHABLE: Final = Toleration(UNREACHABLE_KEY, "Exists", "", "")
 
 
-class StuckHolders(Check):
+class BlockedByTerminatingPods(Check):
     """The capacity that the Pods need is used by Pods which were deleted, and do not end."""
 
     codes = ("scheduling.heldByTerminating",)
@@ -36,64 +36,65 @@ class StuckHolders(Check):
         state, logged = case.state, case.state.gpu.setbacks.stuck
         if (state.observed is None and not logged) or case.forked_at is not None:
             return
-        if not (stuck := case.once_for_all(_overdue)) or case.placement is None:
+        if not (stuck := case.cached_for_all_jobs(_overdue_terminating_pods)) or case.placement is None:
             return
-        if (cause := case.placement.cause) is None or cause.kind not in _OF_NODES:
+        if (cause := case.placement.cause) is None or cause.kind not in _NODE_CAUSES:
             return
         if cause.kind is not CauseKind.RESOURCES and not logged:
             return
-        if not (holders := _in_the_way(case, stuck)):
+        if not (blockers := _blocking_stuck_pods(case, stuck)):
             return
-        who = number_of(len(holders), "a Pod that is", "Pods that are")
+        who = number_of(len(blockers), "a Pod that is", "Pods that are")
         yield Finding(
             code=self.codes[0],
             status=Effect.BLOCKS,
             summary=(f"the capacity that it needs is used by {who} stuck in Terminating",),
-            clauses=(why_stuck(state, holders),),
-            objects=tuple(Ref.of(pod.subject) for pod in holders[:3]),
-            remedies=tuple(replace(each, stops_no_work=True) for each in steps_for_stuck(state, holders)),
+            clauses=(describe_stuck_pods(state, blockers),),
+            objects=tuple(Ref.of(pod.subject) for pod in blockers[:3]),
+            remedies=tuple(replace(each, stops_no_work=True) for each in stuck_pod_remedies(state, blockers)),
             resource=cause.resource,
-            is_used_by_others=bool(logged) and fits_alone(case, case.once(avoided_by)),
+            is_used_by_others=bool(logged)
+            and fits_without_other_jobs(case, case.cached(nodes_avoided_by_job)),
         )
 
 
-def _overdue(case: Case) -> list[Pod]:
-    return [pod for pod in _leaving(case.state) if is_overdue(case.state, pod, case.now)]
+def _overdue_terminating_pods(case: Case) -> list[Pod]:
+    return [pod for pod in _terminating_pods(case.state) if is_termination_overdue(case.state, pod, case.now)]
 
 
 @once_per_state
-def _leaving(state: State) -> list[Pod]:
+def _terminating_pods(state: State) -> list[Pod]:
     return [pod for pod in state.pods.values() if pod.exceptions.deletion and pod.node and not pod.terminal]
 
 
-def _in_the_way(case: Case, stuck: list[Pod]) -> list[Pod]:
+def _blocking_stuck_pods(case: Case, stuck: list[Pod]) -> list[Pod]:
     """Those of `stuck` that must end so that the job has room; none if it has none without all of them."""
     if not stuck or not (pods := unbound_pods(case)):
         return []
-    needed = pods_needed(case.job)
+    needed = needed_pod_count(case.job)
     bound = sum(pod.key not in case.state.gpu.setbacks.stuck for pod in case.job.bound)
     lacking = len(pods) if needed is None else min(needed - bound, len(pods))
-    room, holders = FreeRoom(case.state), []
-    room.leave_out(case.once(avoided_by))
+    room, blockers = FreeRoom(case.state), []
+    room.exclude_nodes(case.cached(nodes_avoided_by_job))
     # An unreachable node with a logged Pod counts as if it were back: that is also how the Pod would end.
     dead = {str(pod.node) for pod in stuck if pod.key in case.state.gpu.setbacks.stuck}
     if dead := {node for node in dead if is_node_unreachable(case.state, node)}:
         others = (node for node in case.state.nodes.names() if node not in dead)
-        room.leave_out(node for node in others if is_node_unreachable(case.state, node))
-        pods = list(map(_tolerating_unreachable, pods))
-    room.take(stuck, -1)
-    if room.places(pods) < lacking:
+        room.exclude_nodes(node for node in others if is_node_unreachable(case.state, node))
+        pods = list(map(_with_unreachable_toleration, pods))
+    room.subtract_pods(stuck, -1)
+    if room.count_fitting_pods(pods) < lacking:
         return []
     for pod in sorted(stuck, key=lambda pod: pod.key):
-        room.take([pod])
-        if room.places(pods) < lacking:
-            room.take([pod], -1)
-            holders.append(pod)
-    return holders
+        room.subtract_pods([pod])
+        if room.count_fitting_pods(pods) < lacking:
+            room.subtract_pods([pod], -1)
+            blockers.append(pod)
+    return blockers
 
 
-def _tolerating_unreachable(pod: Pod) -> Pod:
-    shape = replace(pod.spec.shape, tolerations=(*pod.spec.shape.tolerations, _BACK))
+def _with_unreachable_toleration(pod: Pod) -> Pod:
+    shape = replace(pod.spec.shape, tolerations=(*pod.spec.shape.tolerations, _TOLERATE_UNREACHABLE))
     return replace(pod, spec=replace(pod.spec, shape=shape))
 
 
@@ -104,14 +105,14 @@ class StuckMembers(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         state, job = case.state, case.job
-        stuck = [pod for pod in job.bound if is_given_up(state, pod)]
+        stuck = [pod for pod in job.bound if is_declared_stuck(state, pod)]
         if job.missing and state.observed is not None:  # under any scheduler, its controller may wait for it
-            stuck = [pod for pod in job.bound if is_overdue(state, pod, case.now)]
+            stuck = [pod for pod in job.bound if is_termination_overdue(state, pod, case.now)]
         if not stuck:
             return
         working = sum(pod.deletion is None for pod in job.bound)
         wants_more = job.missing or job.pending or not job.parts
-        if not wants_more or working >= (pods_needed(job) or len(job.bound)):
+        if not wants_more or working >= (needed_pod_count(job) or len(job.bound)):
             return
         deleted = max(pod.deletion.at for pod in stuck if pod.deletion is not None)
         is_unreplaced = bool(job.missing) and case.now > deleted + LONGEST_REPLACEMENT_US
@@ -125,7 +126,7 @@ class StuckMembers(Check):
             code=self.codes[0],
             status=Effect.BLOCKS if is_unreplaced else Effect.WAITS,
             summary=(f"{who} {number_of(count, 'is', 'are')} stuck in Terminating",),
-            clauses=(why_stuck(state, stuck), (then,)),
+            clauses=(describe_stuck_pods(state, stuck), (then,)),
             objects=tuple(Ref.of(pod.subject) for pod in stuck[:3]),
-            remedies=steps_for_stuck(state, stuck),
+            remedies=stuck_pod_remedies(state, stuck),
         )

@@ -16,7 +16,7 @@ from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.reader import role_index
 from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.why.case.case import Case
-from ganger.why.case.job_edits import in_templates
+from ganger.why.case.job_edits import template_edits
 from ganger.why.explaining.analysis import Analysis, RootCause
 
 _WHY_NONE_IS_FREE: Final = (
@@ -40,7 +40,7 @@ class UnplacedPods(NamedTuple):
 
 
 def unplaced_pods(case: Case) -> Iterator[UnplacedPods]:
-    """First those before the scheduler, then those which are gated or missing. Neither is empty."""
+    """Yield the Pods that are before the scheduler, then the gated or missing ones; no empty batch."""
     job = case.job
     if job.needed and len(job.bound) >= job.needed:
         return
@@ -48,14 +48,16 @@ def unplaced_pods(case: Case) -> Iterator[UnplacedPods]:
     if ready := [pod for pod in waiting if not pod.spec.gates]:
         yield UnplacedPods(ready, is_ahead=False)
     if case.shared is None and (len(ready) < len(waiting) or job.missing or (job.groups and not job.pods)):
-        from ganger.why.case.planned_pods import planned
+        from ganger.why.case.planned_pods import planned_job
 
         known = {pod.key for pod in ready}
-        if later := [pod for pod in planned(case).pods if pod.key not in known]:
+        if later := [pod for pod in planned_job(case).pods if pod.key not in known]:
             yield UnplacedPods(later, is_ahead=True)
 
 
-def with_other_spec(case: Case, kind: str, change: str, pods: Sequence[Pod], rewrite: Rewrite) -> Remedy:
+def change_pod_spec_remedy(
+    case: Case, kind: str, change: str, pods: Sequence[Pod], rewrite: Rewrite
+) -> Remedy:
     """The remedy to `rewrite` the spec of `pods`: in the templates of their job, or else in new Pods."""
     top = case.job.parts[0] if case.job.parts else None
     edits: tuple[Edit, ...] = ()
@@ -66,25 +68,28 @@ def with_other_spec(case: Case, kind: str, change: str, pods: Sequence[Pod], rew
             kind=kind, phrase=(f"recreate the {number_of(len(pods), 'Pod', 'Pods')} {change}",), edits=edits
         )
     paths = [role.path for role in top.facts.roles] if top.facts else []
-    edits = in_templates(top, paths, lambda template: rewrite(template.get("spec") or {}))
+    edits = template_edits(top, paths, lambda template: rewrite(template.get("spec") or {}))
     return Remedy(
         kind=kind, phrase=("submit ", top.ref, f" {change}"), edits=edits, subjects=(top.ref.subject,)
     )
 
 
-def its_pods(case: Case, number: int, one: str, many: str) -> Phrase:
-    """`2 of its 6 Pods do not fit`, where `one` is `does not fit` and `many` is `do not fit`."""
+def pods_summary_phrase(case: Case, number: int, one: str, many: str) -> Phrase:
+    """Return a phrase such as `2 of its 6 Pods do not fit`, with the verb `one` or `many` by number."""
     if case.ref.kind == POD.name:
         return (f"it {one}",)
     total = max(
         case.job.wanted or 0, number, sum(not (pod.terminal or pod.deletion) for pod in case.job.pods)
     )
     return (
-        f"{pending_of_one_role(case.job, number) or of_its(number, total)} {number_of(number, one, many)}",
+        (
+            f"{describe_pending_by_role(case.job, number) or of_its(number, total)} "
+            f"{number_of(number, one, many)}"
+        ),
     )
 
 
-def pending_of_one_role(job: JobView, number: int) -> str:
+def describe_pending_by_role(job: JobView, number: int) -> str:
     """Name `number` pending Pods by their role, as in `its head Pod`; empty unless one of several has all."""
     roles = job.parts[0].facts.roles if job.parts and job.parts[0].facts else ()
     found = (
@@ -97,29 +102,29 @@ def pending_of_one_role(job: JobView, number: int) -> str:
     return of_its(number, roles[index].number).replace("Pod", f"{roles[index].name} Pod")
 
 
-def cause_clauses(told: Analysis) -> tuple[Phrase, ...]:
-    """What decided a refusal. Without a cause, that is the message of the plugin."""
-    if told.cause is None:
-        return ((told.summary or told.note,),)
-    return told.cause.clauses
+def cause_clauses(analysis: Analysis) -> tuple[Phrase, ...]:
+    """Return the clauses on what decided a refusal; without a cause, the message of the plugin."""
+    if analysis.cause is None:
+        return ((analysis.summary or analysis.note,),)
+    return analysis.cause.clauses
 
 
-def about_cause(finding: Finding, told: Analysis) -> Finding:
+def with_cause_details(finding: Finding, analysis: Analysis) -> Finding:
     """`finding` with the objects of the cause. Another check may know why a resource is short."""
-    if (cause := told.cause) is None:
+    if (cause := analysis.cause) is None:
         return finding
     is_bare_shortage = cause.kind is CauseKind.RESOURCES and len(finding.clauses) == 1
     return replace(
         finding,
         objects=tuple(map(Ref.of, cause.objects)),
         resource=cause.resource,
-        remedies=(*finding.remedies, *creating_absent(cause)),
+        remedies=(*finding.remedies, *create_absent_remedies(cause)),
         repeats=_WHY_NONE_IS_FREE if is_bare_shortage else (),
     )
 
 
-def creating_absent(cause: RootCause | None) -> tuple[Remedy, ...]:
-    """It cannot be tested: only its user knows what such an object should say."""
+def create_absent_remedies(cause: RootCause | None) -> tuple[Remedy, ...]:
+    """Return the remedy to create the absent objects. It is untested: only the user knows their content."""
     if cause is None or not cause.absent:
         return ()
     names = number_of(len(cause.absent), "that name", "these names")

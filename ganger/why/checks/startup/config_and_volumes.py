@@ -5,8 +5,8 @@ from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
-from ganger.why.checks.common.pod_faults import PodFault, advice
-from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
+from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
+from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describe_container
 
 
 class MissingConfiguration(StartupCheck):
@@ -14,22 +14,26 @@ class MissingConfiguration(StartupCheck):
 
     codes = ("startup.configMissing", "startup.configInvalid")
 
-    def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
+    def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         container = next((each for each in stuck.containers if each.waits == kubelet.CONFIG_ERROR), None)
-        said = stuck.quote(container.waits, container.message) if container else stuck.setup_failure(case)
+        said = (
+            stuck.quote_kubelet(container.waits, container.message)
+            if container
+            else stuck.setup_failure(case)
+        )
         missing = kubelet.missing_config(said.message) if said else None
         if missing is None:
             if container is None:
                 return None
-            why = f"the kubelet cannot create the configuration of {container_named(container)}"
+            why = f"the kubelet cannot create the configuration of {describe_container(container)}"
             change = "correct the env, the mounts or the securityContext of the container"
             if kubelet.would_run_as_root(container.message):
-                why = f"{container_named(container)} has runAsNonRoot, and its image may run as root"
+                why = f"{describe_container(container)} has runAsNonRoot, and its image may run as root"
                 change = "set securityContext.runAsUser to a number other than 0 in the template"
-            remedy = advice("fixTemplate", change)
+            remedy = untested_remedy("fixTemplate", change)
             return PodFault(self.codes[1], "cannot create a container", ((why,),), remedy, said)
         source = Ref(missing.kind, case.ref.namespace, missing.name) if missing.name else f"a {missing.kind}"
-        user = container_named(container) if container else "a volume"
+        user = describe_container(container) if container else "a volume"
         lacks = f"has no key {missing.key}" if missing.key else "does not exist"
         change = f"add the key {missing.key} to " if missing.key else "create "
         return PodFault(
@@ -46,7 +50,7 @@ class VolumeNotMounted(StartupCheck):
 
     codes = ("startup.mountFailed", "startup.attachFailed")
 
-    def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
+    def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         said = stuck.setup_failure(case)
         if said is None or said.reason not in kubelet.MOUNT_FAILURES or kubelet.missing_config(said.message):
             return None
@@ -67,5 +71,5 @@ class VolumeNotMounted(StartupCheck):
             remedy = "end the Pod that uses the volume, or use a ReadWriteMany volume"
         else:
             code, verb, why = self.codes[1], "attach", f"the driver fails to attach {volume}"
-        remedies = advice("fixVolume", remedy, kubectl_on("describe", stuck.ref))
+        remedies = untested_remedy("fixVolume", remedy, kubectl_on("describe", stuck.ref))
         return PodFault(code, f"cannot {verb} a volume", ((why,),), remedies, said, names_nodes=True)

@@ -7,9 +7,9 @@ from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Effect
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
-from ganger.why.checks.common.pod_faults import PodFault, advice
+from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
 from ganger.why.checks.started import is_sidecar_of
-from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
+from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describe_container
 
 _RESTARTED: Final = "it was restarted, and has not yet run longer than before the crash"
 
@@ -17,7 +17,7 @@ _RESTARTED: Final = "it was restarted, and has not yet run longer than before th
 class CrashAtStart(StartupCheck):
     codes = (Code.STARTUP_CRASHED, Code.STARTUP_INIT_FAILED)
 
-    def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
+    def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         if stuck.status.get("reason") or stuck.pod.disruption is not None:
             return None  # it was ended from outside
         container = next((each for each in stuck.containers if _is_crashing(case, stuck, each)), None)
@@ -25,25 +25,27 @@ class CrashAtStart(StartupCheck):
             return None
         is_init = container.is_init and not is_sidecar_of(case, stuck.pod, container)
         name = (
-            f"sidecar {container.name}" if container.is_init and not is_init else container_named(container)
+            f"sidecar {container.name}"
+            if container.is_init and not is_init
+            else describe_container(container)
         )
         logs = kubectl("logs", stuck.pod.name, "-c", container.name, namespace=stuck.pod.namespace)
-        said = stuck.quote(container.waits or ended.reason, ended.message or container.message)
+        said = stuck.quote_kubelet(container.waits or ended.reason, ended.message or container.message)
         if ended.reason == kubelet.OOM_KILLED:
             why, remedy = (
                 "ran out of memory (OOMKilled)",
-                advice("fixTemplate", f"raise the memory limit of {name}"),
+                untested_remedy("fixTemplate", f"raise the memory limit of {name}"),
             )
-        elif hook := kubelet.failed_hook(case.said(stuck.pod.uid)):
+        elif hook := kubelet.failed_hook(case.kube_events_about(stuck.pod.uid)):
             why, said = "was ended, since a postStart hook failed", hook
-            remedy = advice("fixTemplate", "correct the postStart hook")
-        elif probe := kubelet.killing_probe(case.said(stuck.pod.uid), ended):
+            remedy = untested_remedy("fixTemplate", "correct the postStart hook")
+        elif probe := kubelet.killing_probe(case.kube_events_about(stuck.pod.uid), ended):
             which = f"{probe.message.partition(' ')[0].lower()} probe"
             why, said = f"was stopped by the kubelet, since its {which} failed", probe
-            remedy = advice("fixProbe", f"correct the {which} of {name}, or give it more time", logs)
+            remedy = untested_remedy("fixProbe", f"correct the {which} of {name}, or give it more time", logs)
         else:
             why = "ends again and again" if ended.code < 0 else f"ended with exit code {ended.code}"
-            remedy = advice("readLogs", f"read the log of {name}, and correct what it reports", logs)
+            remedy = untested_remedy("readLogs", f"read the log of {name}, and correct what it reports", logs)
         return PodFault(
             self.codes[is_init],
             "failed in an init container" if is_init else "crashed at the start",

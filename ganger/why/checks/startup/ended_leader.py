@@ -14,11 +14,11 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.reader import JobFacts, is_active
 from ganger.why.case.case import Case
-from ganger.why.checks.awaited.standstill import leftovers_of
+from ganger.why.checks.awaited.stalled_jobs import diagnose_leftovers
 from ganger.why.checks.check import Check
-from ganger.why.checks.started import enough_run, runs
+from ganger.why.checks.started import enough_pods_run, is_pod_running
 
-_LEADERS: Final = ("chief", "driver", "head", "launcher", "leader", "master", "mpimaster")
+_LEADER_ROLES: Final = ("chief", "driver", "head", "launcher", "leader", "master", "mpimaster")
 
 
 class EndedLeader(Check):
@@ -29,12 +29,12 @@ class EndedLeader(Check):
         if case.forked_at is not None or not (active := list(filter(is_active, case.job.pods))):
             return
         whole = case
-        if case.ref.kind == POD.name and case.state.read_objects and not runs(case, active[0]):
+        if case.ref.kind == POD.name and case.state.read_objects and not is_pod_running(case, active[0]):
             whole = replace(case, ref=case.job_of(active[0]))
         if (facts := whole.job.parts[0].facts if whole.job.parts else None) is None:
             return
         if whole is case and facts.has_ended:
-            if facts.succeeded and (left := leftovers_of(case)):
+            if facts.succeeded and (left := diagnose_leftovers(case)):
                 yield Finding(
                     code=self.codes[1],
                     status=Effect.CLEARED,
@@ -43,13 +43,13 @@ class EndedLeader(Check):
                     clauses=(left.clause,),
                 )
             return
-        leader = _ended_leader(whole, facts)
+        leader = _find_ended_leader(whole, facts)
         if (leader or facts.has_ended) and not (
-            case.once(enough_run) or all(runs(case, pod) for pod in active)
+            case.cached(enough_pods_run) or all(is_pod_running(case, pod) for pod in active)
         ):
-            yield self._finding(whole, facts, leader)
+            yield self._leader_ended_finding(whole, facts, leader)
 
-    def _finding(self, whole: Case, facts: JobFacts, leader: tuple[str, Pod] | None) -> Finding:
+    def _leader_ended_finding(self, whole: Case, facts: JobFacts, leader: tuple[str, Pod] | None) -> Finding:
         clauses: list[Phrase] = []
         remedies: list[Remedy] = []
         if leader is not None:
@@ -59,7 +59,7 @@ class EndedLeader(Check):
             phrase = ("read in the log of ", ref, " why it ended without its workers")
             logs = kubectl("logs", pod.name, namespace=pod.namespace)
             remedies.append(Remedy(kind="readLogs", phrase=phrase, commands=(logs,)))
-        if (left := leftovers_of(whole)) is not None:
+        if (left := diagnose_leftovers(whole)) is not None:
             clauses.append(left.clause)
             remedies += [structs.replace(left.deletion, edits=())] if left.deletion else []
         elif facts.has_ended:
@@ -74,14 +74,14 @@ class EndedLeader(Check):
         )
 
 
-def _ended_leader(case: Case, facts: JobFacts) -> tuple[str, Pod] | None:
+def _find_ended_leader(case: Case, facts: JobFacts) -> tuple[str, Pod] | None:
     """The leading role and its last Pod, if all its Pods have ended.
 
     A role that runs before the other roles may be meant to end first.
     """
     for role in facts.roles if len(facts.roles) > 1 else ():
         runs_first = facts.order is not None and role.name not in facts.order.later
-        if role.name in _LEADERS and role.marks and (facts.has_ended or not runs_first):
+        if role.name in _LEADER_ROLES and role.marks and (facts.has_ended or not runs_first):
             pods = [pod for pod in case.job.pods if set(role.marks).issubset(pod.labels)]
             if pods and all(pod.terminal for pod in pods):
                 return role.name, max(pods, key=lambda pod: (pod.created_us, pod.key))

@@ -7,24 +7,24 @@ from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref, few_of
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
-from ganger.why.checks.common.pod_faults import PodFault, advice
-from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
+from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
+from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describe_container
 
-_STARTS: Final = {
+_START_ERRORS: Final = {
     "devices": (
         "the node cannot give it its devices",
-        advice("repairNode", "repair the driver and the container toolkit of the node"),
+        untested_remedy("repairNode", "repair the driver and the container toolkit of the node"),
     ),
     "command": (
         "its command is not in the image",
-        advice("fixTemplate", "correct the command of the container, or use an image that has it"),
+        untested_remedy("fixTemplate", "correct the command of the container, or use an image that has it"),
     ),
 }
-_ANY_START: Final = (
+_OTHER_START_ERROR: Final = (
     "",
-    advice("fixTemplate", "check the command, the mounts and the hooks of the container"),
+    untested_remedy("fixTemplate", "check the command, the mounts and the hooks of the container"),
 )
-_PULLS: Final = {
+_PULL_ERRORS: Final = {
     "disk": ("the disk of the node is full", "free or enlarge the disk for images, or use a smaller image"),
     "access": ("the registry refuses access", "check the name of the image and the imagePullSecrets"),
     "rate": ("the rate of pulls is limited", "log in to the registry, or use a mirror"),
@@ -35,7 +35,7 @@ _PULLS: Final = {
         "check the registry's name and the network of the node",
     ),
 }
-_ANY_PULL: Final = ("", "check the name and the tag of the image, and the imagePullSecrets")
+_OTHER_PULL_ERROR: Final = ("", "check the name and the tag of the image, and the imagePullSecrets")
 
 
 class RuntimeFails(StartupCheck):
@@ -43,34 +43,34 @@ class RuntimeFails(StartupCheck):
 
     codes = ("startup.sandboxFailed", "startup.runtimeFailed")
 
-    def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
+    def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         if container := next((each for each in stuck.containers if each.cannot_be_started), None):
             ended = container.failure
             reason = ended.reason if ended else container.waits
             message = (ended.message if ended else "") or container.message
             cause = kubelet.start_cause(message)
-            detail, remedies = _STARTS[cause] if cause else _ANY_START
-            why = f"the runtime cannot start {container_named(container)} ({reason})"
+            detail, remedies = _START_ERRORS[cause] if cause else _OTHER_START_ERROR
+            why = f"the runtime cannot start {describe_container(container)} ({reason})"
             return PodFault(
                 self.codes[1],
                 "cannot start a container",
                 tuple((each,) for each in (why, detail) if each),
                 remedies,
-                stuck.quote(reason, message),
+                stuck.quote_kubelet(reason, message),
                 names_nodes=True,
             )
-        said = stuck.setup_failure(case)
-        if said is None or said.reason not in kubelet.SANDBOX_FAILURES:
+        event = stuck.setup_failure(case)
+        if event is None or event.reason not in kubelet.SANDBOX_FAILURES:
             return None
-        if handler := kubelet.missing_handler(said.message):
+        if handler := kubelet.missing_handler(event.message):
             why = f"the container runtime has no handler {handler}"
             remedy = "install the handler on the node, or change runtimeClassName"
-        elif said.reason == kubelet.DEVICES_FAILED:
+        elif event.reason == kubelet.DEVICES_FAILED:
             why, remedy = "the claimed devices cannot be prepared", "check the DRA driver on the node"
-        elif kubelet.lacks_sandbox_image(said.message):
+        elif kubelet.lacks_sandbox_image(event.message):
             why = "the container runtime cannot pull its sandbox image (pause)"
             remedy = "let the node reach that image, or change it in the configuration of the runtime"
-        elif kubelet.is_about_network(said):
+        elif kubelet.is_about_network(event):
             why, remedy = (
                 "the network of the Pod cannot be set up",
                 "check the CNI plugin and its free addresses",
@@ -80,8 +80,8 @@ class RuntimeFails(StartupCheck):
                 "the container runtime fails to create it",
                 "check the container runtime of the node",
             )
-        remedies = advice("repairNode", remedy, kubectl_on("describe", stuck.ref))
-        return PodFault(self.codes[0], "cannot get a sandbox", ((why,),), remedies, said, names_nodes=True)
+        remedies = untested_remedy("repairNode", remedy, kubectl_on("describe", stuck.ref))
+        return PodFault(self.codes[0], "cannot get a sandbox", ((why,),), remedies, event, names_nodes=True)
 
 
 class ImageNotPulled(StartupCheck):
@@ -89,11 +89,11 @@ class ImageNotPulled(StartupCheck):
 
     codes = ("startup.imagePull", "startup.invalidImageName", "startup.imageNeverPulled")
 
-    def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
+    def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         container = next((each for each in stuck.containers if each.waits in kubelet.IMAGE_FAILURES), None)
         if container is None:
             return None
-        said, detail, cause = stuck.quote(container.waits, container.message), "", None
+        quote, detail, cause = stuck.quote_kubelet(container.waits, container.message), "", None
         if container.waits == kubelet.INVALID_IMAGE:
             code, why, remedy = self.codes[1], "is not a valid name", "correct the name of the image"
         elif container.waits == kubelet.NEVER_PULL:
@@ -104,19 +104,21 @@ class ImageNotPulled(StartupCheck):
             )
         else:
             code, why = self.codes[0], "cannot be pulled"
-            said = kubelet.failed_pull(case.said(stuck.pod.uid), container.image) or said
-            cause = kubelet.pull_cause(said.message.replace(container.image, "")) if said else None
-            detail, remedy = _PULLS[cause] if cause else _ANY_PULL
-        clauses = (f"image {container.image} of {container_named(container)} {why}", detail)
+            quote = kubelet.failed_pull(case.kube_events_about(stuck.pod.uid), container.image) or quote
+            cause = kubelet.pull_cause(quote.message.replace(container.image, "")) if quote else None
+            detail, remedy = _PULL_ERRORS[cause] if cause else _OTHER_PULL_ERROR
+        clauses = (f"image {container.image} of {describe_container(container)} {why}", detail)
         fault = PodFault(
             code,
             "cannot get an image",
             tuple((each,) for each in clauses if each),
-            advice("fixImage", remedy),
-            said,
+            untested_remedy("fixImage", remedy),
+            quote,
             names_nodes=cause == "disk",
         )
-        if cause != "access" or not (names := kubelet.missing_pull_secrets(case.said(stuck.pod.uid))):
+        if cause != "access" or not (
+            names := kubelet.missing_pull_secrets(case.kube_events_about(stuck.pod.uid))
+        ):
             return fault
         secrets = few_of((Ref("Secret", stuck.pod.namespace, name),) for name in names)
         return fault._replace(

@@ -5,8 +5,8 @@ from typing import Final
 from ganger.domain.findings.commands import kubectl, kubectl_delete
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
-from ganger.why.checks.common.node_health import fault_of, is_ready
-from ganger.why.checks.common.pod_faults import PodFault, advice
+from ganger.why.checks.common.node_health import is_node_ready, kubelet_reported_fault
+from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
 from ganger.why.checks.started import runs_on_lost_node
 from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod
 
@@ -18,7 +18,7 @@ _NUMA: Final = (
     "its CPU and topology policies cannot be met with what is free",
     "request whole cores and devices that fit one NUMA node, or loosen the kubelet's policy",
 )
-_MEANINGS: Final = {
+_REJECTIONS: Final = {
     "UnexpectedAdmissionError": _DEVICES,
     "TopologyAffinityError": _NUMA,
     "SMTAlignmentError": _NUMA,
@@ -33,50 +33,52 @@ class RejectedByKubelet(StartupCheck):
 
     codes = ("startup.rejected", "startup.evicted")
 
-    def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
+    def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         if not kubelet.is_rejection(stuck.status):
-            return self._evicted(stuck) if stuck.status.get("reason") == "Evicted" else None
+            return self._eviction_fault(stuck) if stuck.status.get("reason") == "Evicted" else None
         reason = stuck.status.get("reason") or "no reason"
-        meaning, remedy = _MEANINGS.get(reason, ("", "check the kubelet of the node"))
+        meaning, remedy = _REJECTIONS.get(reason, ("", "check the kubelet of the node"))
         if resource := kubelet.lacking_resource(reason):
             meaning = f"the node had too little {resource} left"
             remedy = "look for Pods that bypass the scheduler, or for a second scheduler"
         message, node = stuck.status.get("message") or "", str(stuck.pod.node)
         then = "" if stuck.is_replaced else ", then run the Pods again"
-        remedies = advice("repairNode", remedy + then, kubectl("describe", "node", node))
+        remedies = untested_remedy("repairNode", remedy + then, kubectl("describe", "node", node))
         if sysctl := kubelet.forbidden_sysctl(message):
             meaning = f"it does not allow the sysctl {sysctl}"
             remedies = (
-                *advice("fixTemplate", f"submit it again without {sysctl} in securityContext.sysctls"),
-                *advice("repairNode", f"add {sysctl} to allowedUnsafeSysctls of the kubelet"),
+                *untested_remedy(
+                    "fixTemplate", f"submit it again without {sysctl} in securityContext.sysctls"
+                ),
+                *untested_remedy("repairNode", f"add {sysctl} to allowedUnsafeSysctls of the kubelet"),
             )
-        elif resource and _is_in_template(case, node):
+        elif resource and _template_names_node(case, node):
             meaning += ", and nodeName in the template bypasses the scheduler"
             change = f"submit it again without nodeName, or with a lower request for {resource}"
-            remedies = advice("fixTemplate", change)
+            remedies = untested_remedy("fixTemplate", change)
         reported = (f"the kubelet reported {reason}", f": {meaning}" if meaning else "")
         return PodFault(
             self.codes[0],
             "got rejected by the kubelet",
             (reported, ("a new Pod is bound as its replacement",)) if stuck.is_replaced else (reported,),
             remedies,
-            stuck.quote(reason, message),
+            stuck.quote_kubelet(reason, message),
             names_nodes=True,
             names_pods=True,
         )
 
-    def _evicted(self, stuck: StuckPod) -> PodFault:
+    def _eviction_fault(self, stuck: StuckPod) -> PodFault:
         why = "the kubelet evicted it, for a limit of the Pod or a shortage on the node"
-        remedy = advice(
+        remedy = untested_remedy(
             "fixTemplate", "request more of the resource that the kubelet names, or use less of it"
         )
-        said = stuck.quote("Evicted", stuck.status.get("message") or "")
+        said = stuck.quote_kubelet("Evicted", stuck.status.get("message") or "")
         return PodFault(
             self.codes[1], "got evicted", ((why,),), remedy, said, names_nodes=True, names_pods=True
         )
 
 
-def _is_in_template(case: Case, node: str) -> bool:
+def _template_names_node(case: Case, node: str) -> bool:
     roles = (role for part in case.job.parts if part.facts for role in part.facts.roles)
     return any(((role.template or {}).get("spec") or {}).get("nodeName") == node for role in roles)
 
@@ -86,7 +88,7 @@ class LostNode(StartupCheck):
 
     codes = ("startup.nodeNotReady", "startup.nodeGone")
 
-    def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
+    def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         state, node = case.state, str(stuck.pod.node)
         was_running = runs_on_lost_node(case, stuck.pod)
         if not was_running and (stuck.pod.phase not in ("Pending", "Unknown") or not state.node_records):
@@ -95,17 +97,17 @@ class LostNode(StartupCheck):
         delete = kubectl_delete(stuck.ref)
         if node not in state.node_records:
             why = "the node is not among the Nodes of the cluster"
-            remedy = advice("delete", "delete these Pods, so that new ones get other nodes", delete)
+            remedy = untested_remedy("delete", "delete these Pods, so that new ones get other nodes", delete)
             return PodFault(
                 self.codes[1], f"{happens} on a node that is gone", ((why,),), remedy, names_nodes=True
             )
-        if not was_running and is_ready(case, node):
+        if not was_running and is_node_ready(case, node):
             return None
-        fault, said = fault_of(case, node) or ("", None)
+        fault, said = kubelet_reported_fault(case, node) or ("", None)
         why = f"the node {fault}" if fault else "the kubelet of the node is not ready, or does not answer"
         if was_running:
             why, said = "the kubelet of the node does not answer, so the phase Running is out of date", None
-        remedy = advice(
+        remedy = untested_remedy(
             "repairNode", "repair the node, or delete these Pods", kubectl("describe", "node", node)
         )
         return PodFault(

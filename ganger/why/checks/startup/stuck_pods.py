@@ -11,12 +11,12 @@ from ganger.domain.workloads.read_kinds.pod_status import trouble_of
 from ganger.domain.workloads.reporters.kubelet import KUBELET, ContainerReport, containers_in, setup_failure
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.pod_faults import PodFault, findings_for, pods_needed
-from ganger.why.checks.started import enough_run, runs
+from ganger.why.checks.common.pod_faults import PodFault, findings_from_pod_faults, needed_pod_count
+from ganger.why.checks.started import enough_pods_run, is_pod_running
 
 
 class StuckPod(NamedTuple):
-    """A Pod and its kept `status`, which is empty while its containers are being pulled or created.
+    """A Pod and its trimmed `status`, which is empty while its containers are being pulled or created.
 
     `is_replaced`: the Pod that replaces it is on a node. `is_retried`: it is also the first failure there.
     """
@@ -34,8 +34,8 @@ class StuckPod(NamedTuple):
     def containers(self) -> Iterable[ContainerReport]:
         return containers_in(self.status)
 
-    def quote(self, reason: str, message: str) -> Quoted | None:
-        """What the kubelet wrote into the status, which has no time of its own."""
+    def quote_kubelet(self, reason: str, message: str) -> Quoted | None:
+        """Quote a message from the Pod's status, dated at the Pod's start; None if it is empty."""
         since = self.pod.started_us or self.pod.created_us
         return (
             Quoted(by=KUBELET, reason=reason, message=message, since=since, last=since) if message else None
@@ -44,7 +44,11 @@ class StuckPod(NamedTuple):
     def setup_failure(self, case: Case) -> Quoted | None:
         """The warning about its volumes or its sandbox, if no container has come further than that."""
         is_further = any(each.is_running or each.waits or each.failure for each in self.containers)
-        return None if is_further or self.pod.phase != "Pending" else setup_failure(case.said(self.pod.uid))
+        return (
+            None
+            if is_further or self.pod.phase != "Pending"
+            else setup_failure(case.kube_events_about(self.pod.uid))
+        )
 
 
 class StartupCheck(Check):
@@ -53,22 +57,25 @@ class StartupCheck(Check):
     def run(self, case: Case) -> Iterable[Finding]:
         faults = (
             (each.pod, fault._replace(status=Effect.WAITS) if each.is_retried else fault)
-            for each in case.once(_stuck_pods)
-            if (fault := self.fault(case, each)) is not None
+            for each in case.cached(_stuck_pods)
+            if (fault := self.find_fault(case, each)) is not None
         )
-        return findings_for(case, faults)
+        return findings_from_pod_faults(case, faults)
 
     @abstractmethod
-    def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
-        """None if the Pod does not have the fault of this check."""
+    def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
+        """Return the fault that this check finds in the Pod, or None."""
 
 
-def container_named(container: ContainerReport) -> str:
+def describe_container(container: ContainerReport) -> str:
     return f"{'init ' if container.is_init else ''}container {container.name}"
 
 
 def _stuck_pods(case: Case) -> list[StuckPod]:
-    """Empty if enough Pods run. A failed Pod counts until another one runs in its place."""
+    """Return the bound Pods that do not run; none if enough Pods run.
+
+    A failed Pod counts until another one runs in its place.
+    """
     job = case.job
     facts = job.parts[0].facts if job.parts else None
     if facts is not None and facts.succeeded is not None:
@@ -76,14 +83,14 @@ def _stuck_pods(case: Case) -> list[StuckPod]:
     has_failed = facts is not None and facts.failed is not None  # its controller deletes what did not start
     left = (pod for pod in job.pods if pod.deletion is None or (has_failed and pod.phase == "Pending"))
     present = [pod for pod in left if pod.phase != "Succeeded"]
-    held = (pod for pod in present if pod.bound_to is not None and not runs(case, pod))
-    every = [StuckPod(pod, trouble_of(case.state, pod) or {}) for pod in held]
+    bound = (pod for pod in present if pod.bound_to is not None and not is_pod_running(case, pod))
+    every = [StuckPod(pod, trouble_of(case.state, pod) or {}) for pod in bound]
     if has_failed:
         return sorted(every, key=lambda each: each.pod.terminal)
-    if case.once(enough_run):
+    if case.cached(enough_pods_run):
         return []
     stuck, failed = ([each for each in every if each.pod.terminal is ended] for ended in (False, True))
-    needed = pods_needed(job)
+    needed = needed_pod_count(job)
     if needed is None:
         return stuck if any(pod.phase != "Failed" for pod in job.pods) else failed
     failed.sort(key=lambda each: (-each.pod.created_us, each.pod.key))

@@ -7,13 +7,13 @@ from ganger.domain.findings.finding import Effect, Quoted
 from ganger.domain.workloads.read_scope import is_list
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
-from ganger.why.checks.common.pod_faults import PodFault, advice
-from ganger.why.checks.started import enough_are_bound, is_sidecar_of
+from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
+from ganger.why.checks.started import enough_pods_are_bound, is_sidecar_of
 from ganger.why.checks.startup.config_and_volumes import MissingConfiguration, VolumeNotMounted
 from ganger.why.checks.startup.crash import CrashAtStart
 from ganger.why.checks.startup.image_and_runtime import ImageNotPulled, RuntimeFails
 from ganger.why.checks.startup.node_faults import LostNode
-from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, container_named
+from ganger.why.checks.startup.stuck_pods import StartupCheck, StuckPod, describe_container
 
 _AWAITED: Final = {
     "startup.noWord": "the kubelet",
@@ -29,24 +29,24 @@ class InitContainerRuns(StartupCheck):
 
     codes = ("startup.initRunning",)
 
-    def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
+    def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         running = (each for each in stuck.containers if each.is_init and each.is_running)
         container = next((each for each in running if not is_sidecar_of(case, stuck.pod, each)), None)
         if container is None or stuck.pod.phase != "Pending":
             return None
-        name = container_named(container)
+        name = describe_container(container)
         logs = kubectl("logs", stuck.pod.name, "-c", container.name, namespace=stuck.pod.namespace)
         return PodFault(
             self.codes[0],
             "cannot start before an init container ends",
             ((f"{name} still runs", ", after a restart" if container.restarts else ""),),
-            advice("readLogs", f"read in the log of {name} what it waits for", logs),
+            untested_remedy("readLogs", f"read in the log of {name} what it waits for", logs),
             status=Effect.WAITS,
             since=container.began,
         )
 
 
-_OF_FAULTS: Final = (
+_FAULT_CHECKS: Final = (
     LostNode(),
     ImageNotPulled(),
     MissingConfiguration(),
@@ -57,7 +57,7 @@ _OF_FAULTS: Final = (
 )
 
 
-class UnderWay(StartupCheck):
+class StartupInProgress(StartupCheck):
     """A Pod is bound, nothing is known to be wrong with it, and it does not run yet.
 
     It takes every Pod that no other check explains, so an unknown fault is never an all-clear.
@@ -66,39 +66,43 @@ class UnderWay(StartupCheck):
     codes = (*_AWAITED, "startup.noStatus")
 
     def applies(self, case: Case) -> bool:
-        """While Pods lack nodes, that is the news. No kubelet runs on a copy of the cluster."""
-        return case.forked_at is None and enough_are_bound(case)
+        """Return True once enough Pods are bound, but never on a fork, where no kubelet runs."""
+        return case.forked_at is None and enough_pods_are_bound(case)
 
-    def fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
-        pod, events = stuck.pod, case.said(stuck.pod.uid)
-        if pod.terminal or any(check.fault(case, stuck) for check in _OF_FAULTS):
+    def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
+        pod, events = stuck.pod, case.kube_events_about(stuck.pod.uid)
+        if pod.terminal or any(check.find_fault(case, stuck) for check in _FAULT_CHECKS):
             return None
         starting = (each for each in stuck.containers if each.is_init and each.is_running)
         if sidecar := next((each for each in starting if not each.has_passed_probe), None):
             why = f"sidecar {sidecar.name} has not passed its startup probe"
             said = kubelet.failed_startup_probe(events)
-            return _waits("startup.sidecarNotStarted", stuck, why, sidecar.began, said)
+            return _waiting_fault("startup.sidecarNotStarted", stuck, why, sidecar.began, said)
         if pull := kubelet.pull_under_way(events):
-            return _waits("startup.pulling", stuck, "the kubelet is pulling an image", pull.since, pull)
+            return _waiting_fault(
+                "startup.pulling", stuck, "the kubelet is pulling an image", pull.since, pull
+            )
         hooked = next((each for each in stuck.containers if each.has_hook), None)
         if hooked and (start := kubelet.last_start(events)):
-            why = f"the postStart hook of {container_named(hooked)} has not ended"
-            return _waits("startup.inHook", stuck, why, start.last, None)
+            why = f"the postStart hook of {describe_container(hooked)} has not ended"
+            return _waiting_fault("startup.inHook", stuck, why, start.last, None)
         if pod.started_us is not None or stuck.status:
             why = "the kubelet is creating the containers, or pulling their images"
-            why += f"; {container_named(hooked)} also has a postStart hook" if hooked else ""
-            return _waits("startup.creating", stuck, why, pod.started_us or 0, next(iter(events), None))
+            why += f"; {describe_container(hooked)} also has a postStart hook" if hooked else ""
+            return _waiting_fault(
+                "startup.creating", stuck, why, pod.started_us or 0, next(iter(events), None)
+            )
         if _lacks_statuses(case, stuck):
             why = "bound; cannot tell whether it runs, since the source has no status from the kubelet"
             return PodFault(
                 "startup.noStatus", "may not run", ((why,),), status=Effect.UNKNOWN, names_nodes=True
             )
         bound = pod.created_us if pod.condition is None or is_list(case.state) else pod.condition.since
-        return _waits("startup.noWord", stuck, "the kubelet has reported nothing yet", bound, None)
+        return _waiting_fault("startup.noWord", stuck, "the kubelet has reported nothing yet", bound, None)
 
 
-def _waits(code: str, stuck: StuckPod, why: str, since: int, said: Quoted | None) -> PodFault:
-    remedy = advice(
+def _waiting_fault(code: str, stuck: StuckPod, why: str, since: int, said: Quoted | None) -> PodFault:
+    remedy = untested_remedy(
         "wait", "wait; if it takes too long, read the Events of the Pod", kubectl_on("describe", stuck.ref)
     )
     return PodFault(
@@ -114,7 +118,7 @@ def _waits(code: str, stuck: StuckPod, why: str, since: int, said: Quoted | None
 
 
 def _lacks_statuses(case: Case, stuck: StuckPod) -> bool:
-    """An audit policy can leave out what kubelets write, and a file can be stripped of statuses."""
+    """Return True if the source omits kubelet statuses, as audit logs and stripped files can."""
     if (observed := case.state.observed) is None:
         return False
     position = stuck.pod.manifest

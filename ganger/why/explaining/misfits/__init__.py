@@ -1,4 +1,4 @@
-"""Why Pods do not fit on any node: what keeps them off, and which nodes are nearly suitable.
+"""Explains why Pods fit on no node: what excludes them, and which nodes are nearly suitable.
 
 Start with `why_none_fits.py`.
 """

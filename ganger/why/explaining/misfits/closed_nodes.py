@@ -1,4 +1,4 @@
-"""The closed nodes that keep a topology domain from fitting. A taint or a cordon closes a node to a Pod."""
+"""Finds the topology domains that fail for their closed nodes: those with a taint or a cordon."""
 
 from collections.abc import Callable, Iterable, Sequence
 from typing import NamedTuple
@@ -12,7 +12,7 @@ from ganger.domain.nodes.plugins.taint_toleration import taints_in_the_way
 from ganger.domain.nodes.pods_that_fit import NodeRoom
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
-from ganger.why.explaining.misfits.nearly_suitable import NearNode, clauses, suitability_for
+from ganger.why.explaining.misfits.nearly_suitable import NearNode, near_node_clauses, suitability_for_pod
 from ganger.why.explaining.topology_domains import kind_of_domain
 
 
@@ -27,7 +27,7 @@ class ClosedDomain(NamedTuple):
     def fits_if_opened(self) -> bool:
         return sum(each.now for each in self.nodes) >= self.missing
 
-    def fewest(self, can_open: Callable[[NodeFacts], bool]) -> list[NodeFacts]:
+    def fewest_nodes_to_open(self, can_open: Callable[[NodeFacts], bool]) -> list[NodeFacts]:
         """The fewest nodes that can be opened and have the missing room; empty if all have too little."""
         nodes, room = [], 0
         for each in self.nodes:
@@ -39,7 +39,7 @@ class ClosedDomain(NamedTuple):
 
 def closed_domains_of(state: State, group: Group, pod: Pod, now: int) -> list[ClosedDomain]:
     """`closed_domains` for the topology constraint of `group`. It counts the waiting Pods like `pod`."""
-    if group.topology_key is None or (nodes := suitability_for(state, pod, now)) is None:
+    if group.topology_key is None or (nodes := suitability_for_pod(state, pod, now)) is None:
         return []
     leaves = [state.members_of(leaf) for leaf in state.leaves_of(group.kind, group.key)]
     needed = sum(state.pods[key].spec.shape == pod.spec.shape for each in leaves for key in each.pending)
@@ -57,7 +57,7 @@ def closed_domains(nodes: Iterable[NodeRoom], needed: int) -> list[ClosedDomain]
     by_domain: dict[str, list[NodeRoom]] = {}
     for each in nodes:
         by_domain.setdefault(each.domain, []).append(each)
-    found = []
+    domains = []
     for name, every in by_domain.items():
         usable = [each for each in every if not each.is_closed]
         closed = [each for each in every if each.is_closed and each.if_empty]
@@ -65,18 +65,22 @@ def closed_domains(nodes: Iterable[NodeRoom], needed: int) -> list[ClosedDomain]
         domain = ClosedDomain(name, max(needed - sum(each.now for each in usable), 1), closed)
         size, whole_size = (sum(each.if_empty for each in some) for some in (usable, every))
         if domain.fits_if_opened or 0 < size < needed <= whole_size:
-            found.append(domain)
-    return sorted(found, key=lambda each: (not each.fits_if_opened, each.missing, each.name))
+            domains.append(domain)
+    return sorted(domains, key=lambda each: (not each.fits_if_opened, each.missing, each.name))
 
 
-def closed_clauses(domain: ClosedDomain, key: str | None, tolerations: Sequence[Toleration]) -> list[Phrase]:
-    """`in rack r1, n3 has the taint …`. Without a topology `key`, all nodes are one domain."""
-    first, *more = clauses((_obstacle(each.node, tolerations) for each in domain.nodes), most=2)
+def closed_node_clauses(
+    domain: ClosedDomain, key: str | None, tolerations: Sequence[Toleration]
+) -> list[Phrase]:
+    """Return clauses like `in rack r1, n3 has the taint …`. Without `key`, all nodes are one domain."""
+    first, *more = near_node_clauses(
+        (_closed_node_obstacle(each.node, tolerations) for each in domain.nodes), most=2
+    )
     return [(f"in {kind_of_domain(key)} {domain.name}, ", *first) if key else first, *more]
 
 
-def _obstacle(node: NodeFacts, tolerations: Sequence[Toleration]) -> NearNode:
-    """A taint says more than a cordon. Kueue skips an unready node despite tolerations."""
+def _closed_node_obstacle(node: NodeFacts, tolerations: Sequence[Toleration]) -> NearNode:
+    """Return why `node` is closed; a taint before a cordon. Kueue skips unready nodes despite tolerations."""
     if trait := taints_in_the_way(node, tolerations):
         return NearNode(node.name, CauseKind.TAINTS, trait)
     if node.unschedulable:

@@ -33,16 +33,16 @@ from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import evaluable_claimant
 from ganger.why.explaining.analysis import ClaimObstacle, RootCause
 
-_COMPARED = 128
+_MAX_COMPARED_NODES = 128
 """No more nodes with matching devices are compared to find the one which lacks least."""
 
-_MOST_REASONS = 2
-_MOST_CLAUSES = 3
+_MAX_REASONS = 2
+_MAX_CLAUSES = 3
 
 
-def device_obstacles(state: State, found: ShapeFinding, now: int) -> list[ClaimObstacle]:
-    """What is in the way for the first Pod of `found` that still waits; empty if devices are not."""
-    pods = (state.pods[key] for key in found.pods if key in state.pods)
+def device_obstacles(state: State, shape: ShapeFinding, now: int) -> list[ClaimObstacle]:
+    """Return the device obstacles of the first Pod of `shape` that still waits; empty if it has none."""
+    pods = (state.pods[key] for key in shape.pods if key in state.pods)
     pod = next((pod for pod in pods if state.entity_of(pod) is not None), None)
     if pod is None or (entity := state.entity_of(pod)) is None:
         return []
@@ -51,7 +51,7 @@ def device_obstacles(state: State, found: ShapeFinding, now: int) -> list[ClaimO
         return []
     if unusable := list(_unusable_device_claims(state, pod)):
         return unusable
-    turn = refused_turn(state, entity, now, found.pods)
+    turn = refused_turn(state, entity, now, shape.pods)
     if turn is None or turn.usage.claims is None:
         return []
     cycle = turn.usage.claims.cycle_of(DynamicResources.name)
@@ -71,13 +71,13 @@ class _DeviceRefusal:
 
     def obstacles(self) -> Iterator[ClaimObstacle]:
         if self._evaluation.failed:
-            yield from self._first_error()
-        elif self._evaluation.prefilter is None and (refused := self._refused()):
-            yield from self._allocated_elsewhere(refused)
-            yield from self._unallocatable(refused)
-            yield from islice(self._refused_by_other_filters(), _MOST_REASONS)
+            yield from self._explain_first_error()
+        elif self._evaluation.prefilter is None and (refused := self._refused_nodes()):
+            yield from self._explain_allocated_claims(refused)
+            yield from self._explain_closest_node(refused)
+            yield from islice(self._explain_other_filters(), _MAX_REASONS)
 
-    def _refused(self) -> list[NodeFacts]:
+    def _refused_nodes(self) -> list[NodeFacts]:
         """The nodes which the plugin has refused. If it saw none: all nodes, if it would refuse them all."""
         for verdict in self._evaluation.verdicts:
             if verdict.filter == DynamicResources.name and verdict.refused.any():
@@ -86,10 +86,10 @@ class _DeviceRefusal:
         nowhere = demand is not None and all(self._cycle.filter(demand, node).reasons for node in self._nodes)
         return list(self._nodes) if nowhere else []
 
-    def _causes(self, nodes: list[NodeFacts]) -> Iterator[tuple[str, Unallocatable]]:
+    def _causes_by_node(self, nodes: list[NodeFacts]) -> Iterator[tuple[str, Unallocatable]]:
         return ((node.name, cause) for node in nodes if (cause := self._cycle.why_not(self._pod, node)))
 
-    def _first_error(self) -> Iterator[ClaimObstacle]:
+    def _explain_first_error(self) -> Iterator[ClaimObstacle]:
         reached = compress(self._nodes, evaluate(self._turn.usage, self._turn.shape.without_claims).feasible)
         demand = self._cycle.pre_filter(self._pod)
         node = next((one for one in reached if demand and self._cycle.filter(demand, one).error), None)
@@ -101,16 +101,16 @@ class _DeviceRefusal:
             return
         (found,) = cause.alternatives
         failures = (
-            f"for device {device.id.name} on {node.name}, {_selector_result(device, why)}"
+            f"for device {device.id.name} on {node.name}, {_describe_selector_result(device, why)}"
             for device, why in found.obstacles
             if isinstance(why, NotSelected) and why.error and why.error in cause.error
         )
         text = next(failures, f"on {node.name}, {cause.error}")
-        yield _about_claim(
+        yield _claim_obstacle(
             self._state, cause.claim, f"(request {found.request.name}) stops the attempt: {text}"
         )
 
-    def _allocated_elsewhere(self, refused: list[NodeFacts]) -> Iterator[ClaimObstacle]:
+    def _explain_allocated_claims(self, refused: list[NodeFacts]) -> Iterator[ClaimObstacle]:
         for claim, _, _ in used_claims(self._pod, self._cycle.claims):
             if all(map(claim.is_available_on, refused)):
                 continue
@@ -119,41 +119,41 @@ class _DeviceRefusal:
             where = f"only {named(compressed(nodes))}" if nodes else "no node"
             is_stored = self._state.devices.claims[claim.key].allocation is not None
             how = "is already allocated" if is_stored else "is shared with a member which was placed first"
-            yield _about_claim(self._state, claim.key, f"{how}, and {where} can use its devices")
+            yield _claim_obstacle(self._state, claim.key, f"{how}, and {where} can use its devices")
 
-    def _unallocatable(self, refused: list[NodeFacts]) -> Iterator[ClaimObstacle]:
-        if (closest := self._closest(refused)) is None:
+    def _explain_closest_node(self, refused: list[NodeFacts]) -> Iterator[ClaimObstacle]:
+        if (closest := self._closest_node(refused)) is None:
             return
         node, cause = closest
         for found in cause.alternatives:
-            text = f"(request {found.request.name}) {_needs_and_has(found, node)}"
-            yield _about_claim(self._state, cause.claim, text)
-            yield from _devices_in_use(self._state, self._cycle, self._turn.pod, found, node)
-            yield from map(ClaimObstacle, _unsuitable_devices(found, node))
+            text = f"(request {found.request.name}) {_describe_shortfall(found, node)}"
+            yield _claim_obstacle(self._state, cause.claim, text)
+            yield from _explain_devices_in_use(self._state, self._cycle, self._turn.pod, found, node)
+            yield from map(ClaimObstacle, _describe_unusable_devices(found, node))
         for pools, flaw in ((cause.incomplete_pools, "incomplete"), (cause.invalid_pools, "invalid")):
             for pool in pools:
                 yield ClaimObstacle(
                     f"the ResourceSlices of pool {pool} are {flaw}, so its devices do not count"
                 )
 
-    def _closest(self, refused: list[NodeFacts]) -> tuple[str, Unallocatable] | None:
-        """The node which lacks least. Of equals, one on which other Pods hold devices."""
+    def _closest_node(self, refused: list[NodeFacts]) -> tuple[str, Unallocatable] | None:
+        """The node which lacks least. Of equals, one on which other Pods use devices."""
         causes, with_devices = [], 0
-        for node, cause in self._causes(refused):
+        for node, cause in self._causes_by_node(refused):
             causes.append((node, cause))
-            with_devices += any(map(_matching, cause.alternatives))
-            if with_devices == _COMPARED:
+            with_devices += any(map(_count_matching_devices, cause.alternatives))
+            if with_devices == _MAX_COMPARED_NODES:
                 break
-        return max(causes, key=lambda each: self._closeness(each[1]), default=None)
+        return max(causes, key=lambda each: self._closeness_sort_key(each[1]), default=None)
 
-    def _closeness(self, cause: Unallocatable) -> tuple[int, ...]:
+    def _closeness_sort_key(self, cause: Unallocatable) -> tuple[int, ...]:
         holders = self._state.devices.usage.holders
         return max(
             (
                 cause.served,
-                _matching(found) >= (found.request.count or 1),
+                _count_matching_devices(found) >= (found.request.count or 1),
                 len(found.usable),
-                _matching(found),
+                _count_matching_devices(found),
                 any(holders(device.id) for device, _ in found.obstacles),
                 len(cause.incomplete_pools + cause.invalid_pools),
                 len(found.obstacles),
@@ -161,7 +161,7 @@ class _DeviceRefusal:
             for found in cause.alternatives
         )
 
-    def _refused_by_other_filters(self) -> Iterator[ClaimObstacle]:
+    def _explain_other_filters(self) -> Iterator[ClaimObstacle]:
         """The nodes which have the devices, with what is in the way there. Later filters come first."""
         demand = self._cycle.pre_filter(self._pod)
         assert demand is not None, "the plugin has refused nodes"
@@ -179,36 +179,38 @@ class _DeviceRefusal:
             yield ClaimObstacle(f"{named(compressed(sorted(names)))} {has} {text}", (f"Node/{min(names)}",))
 
 
-# Which Pods hold the devices that a request could use.
+# The Pods that use the devices that a request could use.
 
 
-def _devices_in_use(
+def _explain_devices_in_use(
     state: State, cycle: DeviceCycle, pod: Pod, found: UnservedRequest, node: str
 ) -> Iterator[ClaimObstacle]:
-    """What has the devices of `node`: other Pods, members which were placed in `cycle`, or `pod` itself."""
-    held: list[list[str]] = []
+    """Describe who uses the devices of `node`: other Pods, members placed in `cycle`, or `pod` itself."""
+    in_use: list[list[str]] = []
     members = own = 0
     for device, why in found.obstacles:
         claims = [holder.claim for holder in state.devices.usage.holders(device.id)]
         if claims and isinstance(why, DeviceInUse | CapacityShort):
-            held.append(claims)
+            in_use.append(claims)
         elif isinstance(why, DeviceInUse):
             taken = any(key in cycle.claims and cycle.claims[key].allocation for key in why.claims)
             members, own = members + taken, own + (not taken)
-    if held:
-        keys = sorted({key for claims in held for key in claims})
-        yield from _held(state, pod, keys, f"{so_many(len(held), 'device')} on {node}")
+    if in_use:
+        keys = sorted({key for claims in in_use for key in claims})
+        yield from _explain_device_users(state, pod, keys, f"{so_many(len(in_use), 'device')} on {node}")
     for count, users in ((members, "other members"), (own, "its other requests")):
         if count:
             yield ClaimObstacle(f"{users} need {so_many(count, 'device')} on {node}")
 
 
-def _held(state: State, pod: Pod, claims: Iterable[str], devices: str) -> Iterator[ClaimObstacle]:
+def _explain_device_users(
+    state: State, pod: Pod, claims: Iterable[str], devices: str
+) -> Iterator[ClaimObstacle]:
     priorities: dict[str, int | None] = {}
     for key in claims:
         users: dict[str, int | None] = {
             user.subject: user.spec.priority if isinstance(user, Pod) else user.priority
-            for user in _consumers(state, state.devices.claims[key])
+            for user in _claim_consumers(state, state.devices.claims[key])
         }
         priorities.update(users or {f"ResourceClaim/{key}": None})
     verb = number_of(len(priorities), "uses", "use")
@@ -218,7 +220,7 @@ def _held(state: State, pod: Pod, claims: Iterable[str], devices: str) -> Iterat
         yield ClaimObstacle((Listed.of(*lower), have, ", but Kubernetes does not evict Pods for devices"))
 
 
-def _consumers(state: State, claim: ResourceClaimFacts) -> Iterator[Pod | Group]:
+def _claim_consumers(state: State, claim: ResourceClaimFacts) -> Iterator[Pod | Group]:
     for consumer in claim.reserved_for:
         key = f"{claim.key.partition('/')[0]}/{consumer.name}"
         if consumer.resource == POD.plural and key in state.pods:
@@ -230,23 +232,23 @@ def _consumers(state: State, claim: ResourceClaimFacts) -> Iterator[Pod | Group]
 # What a request finds among the devices of one node, as clauses of a sentence.
 
 
-def _matching(found: UnservedRequest) -> int:
-    """How many devices of the node the selectors accept, free or not."""
+def _count_matching_devices(found: UnservedRequest) -> int:
+    """Count the devices of the node that the selectors accept, free or not."""
     return len(found.usable) + sum(not isinstance(why, kinds.NotSelected) for _, why in found.obstacles)
 
 
-def _needs_and_has(found: UnservedRequest, node: str) -> str:
-    request, count = found.request, _matching(found)
+def _describe_shortfall(found: UnservedRequest, node: str) -> str:
+    request, count = found.request, _count_matching_devices(found)
     asked = "all matching devices" if request.count is None else so_many(request.count, "device")
     needs = f"needs {asked} of DeviceClass {request.device_class}"
     if not count:
         return f"{needs}, and {node} has no matching device"
-    only_held = all(isinstance(why, kinds.NotSelected | kinds.DeviceInUse) for _, why in found.obstacles)
-    return f"{needs}, and {node} has {len(found.usable)} of {count} {'free' if only_held else 'usable'}"
+    only_in_use = all(isinstance(why, kinds.NotSelected | kinds.DeviceInUse) for _, why in found.obstacles)
+    return f"{needs}, and {node} has {len(found.usable)} of {count} {'free' if only_in_use else 'usable'}"
 
 
-def _unsuitable_devices(found: UnservedRequest, node: str) -> Iterator[str]:
-    """Why devices do not serve the request, apart from those which are in use.
+def _describe_unusable_devices(found: UnservedRequest, node: str) -> Iterator[str]:
+    """Describe why devices do not serve the request, apart from those which are in use.
 
     Devices of other classes are named only if the node has no others.
     """
@@ -257,18 +259,18 @@ def _unsuitable_devices(found: UnservedRequest, node: str) -> Iterator[str]:
     ]
     alike: dict[str, list[str]] = {}
     for device, why in of_class if of_class or found.usable else found.obstacles:
-        if text := _obstacle(device, why):
+        if text := _describe_device_obstacle(device, why):
             alike.setdefault(text, []).append(device.id.name)
-    for text, names in list(alike.items())[:_MOST_CLAUSES]:
+    for text, names in list(alike.items())[:_MAX_CLAUSES]:
         yield f"for {number_of(len(names), 'device', 'devices')} {named(names)} on {node}, {text}"
 
 
-def _obstacle(device: Device, why: kinds.DeviceObstacle) -> str | None:
+def _describe_device_obstacle(device: Device, why: kinds.DeviceObstacle) -> str | None:
     match why:
         case kinds.DeviceInUse():
             return None
         case kinds.NotSelected():
-            return _selector_result(device, why)
+            return _describe_selector_result(device, why)
         case kinds.CapacityShort():
             has = "missing" if why.free is None else f"{why.free} free"
             return f"capacity {why.capacity} is too small: {why.needed} needed, {has}"
@@ -286,7 +288,7 @@ def _obstacle(device: Device, why: kinds.DeviceObstacle) -> str | None:
             assert_never(unknown)
 
 
-def _selector_result(device: Device, why: kinds.NotSelected) -> str:
+def _describe_selector_result(device: Device, why: kinds.NotSelected) -> str:
     """The part of the selector which decides, and the values of `device` that it reads."""
     owner = f" of DeviceClass {why.device_class}" if why.device_class else ""
     try:
@@ -299,11 +301,11 @@ def _selector_result(device: Device, why: kinds.NotSelected) -> str:
     return f"{text}: {named(dict.fromkeys(map(str, mismatch.reads)))}" if mismatch.reads else text
 
 
-# ResourceClaims which keep a Pod off all nodes: they are missing, or their DeviceClass is.
+# ResourceClaims which exclude a Pod from all nodes: they are missing, or their DeviceClass is.
 
 
 def cause_of_claim_gate(state: State, entity: Entity) -> RootCause | None:
-    """The first Pod of `entity` with a missing claim; None unless that keeps `entity` out of the queue."""
+    """Explain which Pod's missing ResourceClaim gates `entity`; None if no claim gates it."""
     if entity.gate is None or entity.gate.plugin != DynamicResources.name:
         return None
     for pod in state.pending_of(entity):
@@ -328,14 +330,14 @@ def _missing_claims(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
     for entry in claimant.entries:
         if name := names.get(entry.name):
             if (claim := state.devices.claims.get(f"{pod.namespace}/{name}")) is None:
-                yield _absent(f"ResourceClaim {name}", pod)
+                yield _missing_object_obstacle(f"ResourceClaim {name}", pod)
             elif claim.deleting:
-                yield _about_claim(state, claim.key, "is being deleted")
+                yield _claim_obstacle(state, claim.key, "is being deleted")
         elif entry.name not in names and f"{pod.namespace}/{entry.template}" not in state.devices.templates:
-            yield _absent(f"ResourceClaimTemplate {entry.template}", pod)
+            yield _missing_object_obstacle(f"ResourceClaimTemplate {entry.template}", pod)
 
 
-def _absent(name: str, pod: Pod) -> ClaimObstacle:
+def _missing_object_obstacle(name: str, pod: Pod) -> ClaimObstacle:
     return ClaimObstacle(f"{name} does not exist in namespace {pod.namespace}", absent=(name,))
 
 
@@ -349,10 +351,10 @@ def _unusable_device_claims(state: State, pod: Pod) -> Iterator[ClaimObstacle]:
             if request.device_class not in state.devices.classes:
                 absent = f"DeviceClass {request.device_class}"
                 text = f"(request {request.name}) needs {absent}, which does not exist"
-                yield _about_claim(state, claim.key, text)._replace(absent=(absent,))
+                yield _claim_obstacle(state, claim.key, text)._replace(absent=(absent,))
 
 
-def _about_claim(state: State, key: str, text: str) -> ClaimObstacle:
+def _claim_obstacle(state: State, key: str, text: str) -> ClaimObstacle:
     """A sentence that begins with a claim. The one for extended resources exists only after a decision."""
     if key not in state.devices.claims:
         return ClaimObstacle(f"the claim for its extended resources {text}")

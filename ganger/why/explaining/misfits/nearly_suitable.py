@@ -39,9 +39,9 @@ from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 
-_ANY_NUMBER = 1_000_000
+_UNLIMITED = 1_000_000
 
-_MOST = 512
+_MAX_NODES = 512
 """No more nodes are looked at one by one."""
 
 _PLURALS = {"is": "are", "has": "have", "lacks": "lack", "does": "do"}
@@ -63,7 +63,7 @@ class NearNode(NamedTuple):
 
     @property
     def effort(self) -> int:
-        """How much has to change, as a rank: the smallest first."""
+        """Return the rank of the change that the node needs; the smallest change is 0."""
         if self.kind is CauseKind.CORDONS:
             return 0
         if self.pods:
@@ -80,8 +80,8 @@ class FreeAmounts(NamedTuple):
     elsewhere: int
 
 
-class Suitability:
-    """How suitable each of N nodes is for `pod`, which waits in `state`. Arrays are of shape (N,).
+class NodeSuitability:
+    """The suitability of each of N nodes for `pod`, which waits in `state`. Arrays have shape (N,).
 
     Raises PluginError if a plugin of another package is enabled and cannot be used.
     """
@@ -104,7 +104,7 @@ class Suitability:
 
     @cached_property
     def refused_by(self) -> defaultdict[str, Mask]:
-        """The nodes that each filter rules out, whatever the others say. A cordon is not a taint as well."""
+        """The nodes that each filter rules out, regardless of the others. A cordon is not a taint as well."""
         usage, shape, found = self._usage, self._shape, defaultdict[str, Mask](lambda: self.allowed & False)
         for verdict in all_verdicts(usage, shape):
             found[verdict.filter] |= verdict.refused
@@ -113,15 +113,15 @@ class Suitability:
             tainted[row] = taints.obstacle(usage.columns.facts[row], shape) is not None
         return found
 
-    def gain_without(self, reason: NodeReason) -> int:
-        """How many more such Pods would fit if only the filter of `reason` were no longer in the way.
+    def gain_without_filter(self, reason: NodeReason) -> int:
+        """Count the further Pods that would fit if only the filter of `reason` were out of the way.
 
         For resources, that is on empty nodes. A selector is not in the way if it selects a node that is large
         enough. Nodes that `reason` counts beyond those in the State were closed by members of the group.
         """
         own, usage = self.refused_by[reason.filter], self._usage
         alone = sum(mask.astype(np.int64) for mask in self.refused_by.values()) == own
-        free, empty = self._room(usage.free), self._room(usage.allocatable.__getitem__)
+        free, empty = self._pods_fitting(usage.free), self._pods_fitting(usage.allocatable.__getitem__)
         if reason.filter == NodeResourcesFit.name:
             is_one_each = self._shape.host_ports or topology_counts(usage, self._shape) is not None
             return int((empty - free)[alone & own if is_one_each else alone].sum())
@@ -129,9 +129,9 @@ class Suitability:
             return 0
         return int(free[alone & own].sum()) + max(reason.count - int(own.sum()), 0)
 
-    def _room(self, amounts: Callable[[int], Whole]) -> Whole:
-        """How many such Pods each node has resources for, if it has the `amounts` of a column."""
-        limits, columns = np.full(len(self._usage), _ANY_NUMBER), self._usage.columns.column
+    def _pods_fitting(self, amounts: Callable[[int], Whole]) -> Whole:
+        """Count the Pods that each node has resources for, if it has the `amounts` of a column."""
+        limits, columns = np.full(len(self._usage), _UNLIMITED), self._usage.columns.column
         resources = (
             (amounts(columns[name]), asked) if name in columns else (limits * 0, 1)
             for name, asked in {**self._asked, PODS: 1}.items()
@@ -140,12 +140,12 @@ class Suitability:
         return pods_that_fit_each(resources, limits)
 
     @cached_property
-    def _closed(self) -> Mask:
+    def _unusable_nodes(self) -> Mask:
         """The nodes that the Pod may not use, by their own facts or by a pod affinity."""
         return ~self.allowed | self.refused_by[InterPodAffinity.name]
 
     def free(self, resource: str) -> Whole:
-        """What is free of `resource` on each node."""
+        """Return the free amount of `resource` on each node."""
         column = self._usage.columns.column.get(resource)
         if column is None:
             return np.zeros(len(self._usage), dtype=np.int64)
@@ -155,51 +155,52 @@ class Suitability:
     @property
     def fits_elsewhere(self) -> bool:
         """Whether a node that the Pod may not use has enough free."""
-        return bool((self.places[self._closed] > 0).any())
+        return bool((self.pods_per_node[self._unusable_nodes] > 0).any())
 
     @cached_property
-    def places(self) -> Whole:
-        """How many such Pods each node has enough resources for."""
-        return self._usage.capacity(self._shape, slice(None), limit=_ANY_NUMBER)
+    def pods_per_node(self) -> Whole:
+        """Return how many such Pods each node has enough resources for."""
+        return self._usage.capacity(self._shape, slice(None), limit=_UNLIMITED)
 
     def lacks_pod_slots(self, count: int) -> bool:
         """Whether fewer than `count` such Pods fit, and more would fit with more Pod slots."""
         usage, slots = self._usage, self._usage.columns.column[PODS]
-        unlimited = self._room(lambda column: usage.free(column) + (_ANY_NUMBER if column == slots else 0))
-        return int(self.places[self.allowed].sum()) < min(count, int(unlimited[self.allowed].sum()))
+        unlimited = self._pods_fitting(
+            lambda column: usage.free(column) + (_UNLIMITED if column == slots else 0)
+        )
+        return int(self.pods_per_node[self.allowed].sum()) < min(count, int(unlimited[self.allowed].sum()))
 
-    def largest(self, resource: str) -> int:
+    def largest_allocatable(self, resource: str) -> int:
         """The most of `resource` that a node has which the Pod may use, free or not."""
         column = self._usage.columns.column.get(resource)
         return 0 if column is None else int(self._usage.allocatable[column][self.allowed].max(initial=0))
 
-    def left(self, found: ResourceFinding) -> FreeAmounts:
-        """What was free of a resource when no Pod like this one fitted any more, as `found` has it, without
-        what is free on nodes that the Pod may not use."""
+    def usable_free_amounts(self, found: ResourceFinding) -> FreeAmounts:
+        """Return the free amounts in `found`, without those on nodes that the Pod may not use."""
         free = self.free(found.name)
-        elsewhere = free[self._closed].tolist()
+        elsewhere = free[self._unusable_nodes].tolist()
         in_cluster, best = int(found.free_in_cluster), int(found.free_on_best_node)
         if not any(elsewhere):
             return FreeAmounts(best, in_cluster, 0)
         if best <= max(elsewhere):
-            left = np.maximum(free - self.places * int(found.asked), 0)[~self._closed].tolist()
+            left = np.maximum(free - self.pods_per_node * int(found.asked), 0)[~self._unusable_nodes].tolist()
             best = min(best, max(left, default=0))
         return FreeAmounts(best, max(in_cluster - sum(elsewhere), best), sum(elsewhere))
 
     @cached_property
-    def scarce(self) -> str | None:
+    def scarcest_resource(self) -> str | None:
         """The requested resource of which most nodes have too little: of those that are nearly suitable, else
         of all that the Pod may use. Of equals a GPU or the like. None if the Pod requests nothing."""
-        lacking = [each.resource for each in self.near]
+        lacking = [each.resource for each in self.near_nodes]
 
-        def order(name: str) -> tuple[int, int, tuple[int, str]]:
+        def scarcity_key(name: str) -> tuple[int, int, tuple[int, str]]:
             short = self.allowed & (self.free(name) < self._asked[name])
             return -lacking.count(name), -int(np.count_nonzero(short)), scarce_first(name)
 
-        return min(self._asked, key=order, default=None)
+        return min(self._asked, key=scarcity_key, default=None)
 
     @cached_property
-    def near(self) -> tuple[NearNode, ...]:
+    def near_nodes(self) -> tuple[NearNode, ...]:
         """The nearly suitable nodes, those first on which the smallest change is enough."""
         found = [*self._refused_by_one_filter(), *self._short_of_one_resource()]
         return tuple(
@@ -207,9 +208,9 @@ class Suitability:
         )
 
     def room_around_closed_nodes(self, key: str) -> Iterator[NodeRoom]:
-        """The nodes of each domain of `key` in which only a taint or a cordon keeps the Pod off some node."""
+        """The nodes of each domain of `key` in which only a taint or a cordon excludes some node."""
         usage = self._usage
-        if_empty, domains = self._room(usage.allocatable.__getitem__), usage.columns.domains(key)
+        if_empty, domains = self._pods_fitting(usage.allocatable.__getitem__), usage.columns.domains(key)
         suitable = (if_empty > 0) & (domains.of != NO_DOMAIN)
         closed = np.zeros_like(suitable)
         for verdict in eligibility(usage, self._shape).verdicts:
@@ -218,10 +219,10 @@ class Suitability:
             else:
                 suitable &= ~verdict.refused
         for row in np.flatnonzero(suitable & np.isin(domains.of, domains.of[suitable & closed])).tolist():
-            node, now = usage.columns.facts[row], int(self.places[row])
+            node, now = usage.columns.facts[row], int(self.pods_per_node[row])
             yield NodeRoom(node, node.labels[key], now, int(if_empty[row]), bool(closed[row]))
 
-    def reserved_by(self) -> list[Pod]:
+    def blocking_nominated_pods(self) -> list[Pod]:
         """The nominated Pods on those nodes which would have more room for the Pod without them."""
         state, entity = self._state, self._state.entity_of(self._pod)
         if entity is None or not state.nominated:
@@ -241,7 +242,7 @@ class Suitability:
 
     def _refused_by_one_filter(self) -> Iterator[NearNode]:
         filters = [each for each in NODE_FILTERS if self._usage.profile.filters_by(each.name)]
-        for row in np.flatnonzero(~self.allowed & (self.places > 0))[:_MOST].tolist():
+        for row in np.flatnonzero(~self.allowed & (self.pods_per_node > 0))[:_MAX_NODES].tolist():
             node = self._usage.columns.facts[row]
             said = [(each.cause, found) for each in filters if (found := each.obstacle(node, self._shape))]
             if len(said) == 1:
@@ -255,12 +256,14 @@ class Suitability:
         lacking = sum((free[name] < asked).astype(np.int64) for name, asked in self._asked.items())
         for name, asked in self._asked.items():
             close = (free[name] < asked) & (free[name] * 2 >= asked)
-            for row in np.flatnonzero(self.allowed & (lacking == 1) & close)[:_MOST].tolist():
-                yield self._short(self._usage.columns.facts[row], name, int(free[name][row]), asked)
+            for row in np.flatnonzero(self.allowed & (lacking == 1) & close)[:_MAX_NODES].tolist():
+                yield self._resource_near_node(
+                    self._usage.columns.facts[row], name, int(free[name][row]), asked
+                )
 
-    def _short(self, node: NodeFacts, resource: str, free: int, asked: int) -> NearNode:
+    def _resource_near_node(self, node: NodeFacts, resource: str, free: int, asked: int) -> NearNode:
         whole = int(node.allocatable.get(resource, 0))
-        pods = self._users(node.name, resource)
+        pods = self._resource_users(node.name, resource)
         if whole < asked or not pods:
             has, _ = readable_pair(resource, free, asked)
             return NearNode(
@@ -273,12 +276,12 @@ class Suitability:
         trait = NodeTrait("has", f"{has} of {of} {resource} free")
         return NearNode(node.name, CauseKind.RESOURCES, trait, resource, pods, use)
 
-    def _users(self, node: str, resource: str) -> tuple[Pod, ...]:
-        users = [pod for pod in self._on_nodes.get(node, ()) if pod.spec.shape.requested(resource)]
+    def _resource_users(self, node: str, resource: str) -> tuple[Pod, ...]:
+        users = [pod for pod in self._pods_by_node.get(node, ()) if pod.spec.shape.requested(resource)]
         return tuple(sorted(users, key=lambda pod: (-pod.spec.shape.requested(resource), pod.key)))
 
     @cached_property
-    def _on_nodes(self) -> dict[str, list[Pod]]:
+    def _pods_by_node(self) -> dict[str, list[Pod]]:
         found: dict[str, list[Pod]] = {}
         for pod in self._state.pods.values():
             if pod.node is not None and not pod.terminal:
@@ -286,42 +289,44 @@ class Suitability:
         return found
 
 
-def suitability(state: State, shape: ShapeFinding, now: int) -> Suitability | None:
-    """How suitable the nodes of `state` are for the Pods of `shape`.
+def suitability_for_shape(state: State, shape: ShapeFinding, now: int) -> NodeSuitability | None:
+    """Return the suitability of the nodes for the Pods of `shape`.
 
     None if none of these waits any more, or if they were tried on other nodes: in one topology domain, or
     before nodes came or went.
     """
     if shape.total != len(state.node_records):
         return None
-    return suitability_for(state, waiting_pod(state, shape), now)
+    return suitability_for_pod(state, first_waiting_pod(state, shape), now)
 
 
-def waiting_pod(state: State, shape: ShapeFinding) -> Pod | None:
+def first_waiting_pod(state: State, shape: ShapeFinding) -> Pod | None:
     """The first Pod of `shape` that still waits."""
     waiting = (state.pods[key] for key in shape.pods if key in state.pods)
     return next((pod for pod in waiting if pod.node is None and not pod.terminal), None)
 
 
-def suitability_for(state: State, pod: Pod | None, now: int) -> Suitability | None:
-    """None without a Pod, or if a plugin of another package cannot be used."""
+def suitability_for_pod(state: State, pod: Pod | None, now: int) -> NodeSuitability | None:
+    """Return the nodes' suitability for `pod`; None without a Pod, or if an added plugin is unusable."""
     try:
-        return None if pod is None else Suitability(state, pod, now)
+        return None if pod is None else NodeSuitability(state, pod, now)
     except PluginError:
         return None
 
 
-def clauses(near: Iterable[NearNode], *, most: int = 4) -> list[Phrase]:
-    """What is in the way on nearly suitable nodes: `n[1-3] are cordoned`. Of many, the first ones."""
+def near_node_clauses(near: Iterable[NearNode], *, most: int = 4) -> list[Phrase]:
+    """Describe the first `most` obstacles on nearly suitable nodes: `n[1-3] are cordoned`."""
     alike: dict[tuple[NodeTrait, Phrase], list[str]] = {}
     for each in near:
         alike.setdefault((each.trait, each.use), []).append(each.node)
-    said = [(_clause(sorted(nodes), trait), *use) for (trait, use), nodes in list(alike.items())[:most]]
+    said = [
+        (_describe_nodes(sorted(nodes), trait), *use) for (trait, use), nodes in list(alike.items())[:most]
+    ]
     if left := sum(map(len, list(alike.values())[most:])):
         said.append((f"{left} more {number_of(left, 'node is', 'nodes are')} nearly suitable",))
     return said
 
 
-def _clause(nodes: Sequence[str], trait: NodeTrait) -> str:
+def _describe_nodes(nodes: Sequence[str], trait: NodeTrait) -> str:
     verb, rest = trait
     return f"{named(compressed(nodes))} {verb if len(nodes) == 1 else _PLURALS[verb]} {rest}"

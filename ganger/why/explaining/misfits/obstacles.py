@@ -1,4 +1,4 @@
-"""Names the taints, labels and Pods that keep a Pod off nodes. Kubernetes' text has only the kind of rule.
+"""Names the taints, labels and Pods that exclude nodes. Kubernetes' text has only the kind of rule.
 
 Each filter plugin has its own sentences.
 """
@@ -15,16 +15,16 @@ from ganger.why.explaining.misfits.devices import device_obstacles
 from ganger.why.explaining.misfits.volumes import volume_obstacles
 
 
-def obstacles(state: State, found: ShapeFinding, now: int) -> tuple[Phrase, ...]:
+def describe_obstacles(state: State, found: ShapeFinding, now: int) -> tuple[Phrase, ...]:
     """A sentence for each rule that ruled out nodes for Pods of one shape, with the current rules and
     nodes."""
     filters = dict.fromkeys(reason.filter for reason in found.nodes)
-    of_filters = (sentence for name in filters for sentence in of_filter(state, found, name))
+    of_filters = (sentence for name in filters for sentence in filter_sentences(state, found, name))
     of_claims = (*volume_obstacles(state, found, now), *device_obstacles(state, found, now))
     return (*of_filters, *(phrase(each.text) for each in of_claims))
 
 
-def of_filter(state: State, found: ShapeFinding, name: str) -> tuple[Phrase, ...]:
+def filter_sentences(state: State, found: ShapeFinding, name: str) -> tuple[Phrase, ...]:
     """The sentences of the filter `name`; none if its reasons are complete, as those for resources."""
     plugin = filter_named(name)
     pod = next((state.pods[key] for key in found.pods if key in state.pods), None)

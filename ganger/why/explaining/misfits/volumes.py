@@ -49,7 +49,7 @@ from ganger.domain.volumes.supply import (
 )
 from ganger.domain.volumes.topology import in_zones, reaches, zones_of
 from ganger.why.explaining.analysis import ClaimObstacle
-from ganger.why.explaining.misfits.nearly_suitable import Suitability
+from ganger.why.explaining.misfits.nearly_suitable import NodeSuitability
 
 _PLACES = {"zone": "in zone", "region": "in region", "hostname": "on node"}
 """By the end of the key of a label, since drivers have keys of their own."""
@@ -84,7 +84,7 @@ class PodWithVolumes(NamedTuple):
         ]
 
 
-def about(claim: VolumeClaimFacts, text: str, *more: str) -> ClaimObstacle:
+def claim_obstacle(claim: VolumeClaimFacts, text: str, *more: str) -> ClaimObstacle:
     """A sentence that begins with `claim` and goes on with `text`."""
     return ClaimObstacle(f"PersistentVolumeClaim {claim.name} {text}", (_subject_of(claim), *more))
 
@@ -93,55 +93,55 @@ def _subject_of(claim: VolumeClaimFacts) -> str:
     return f"PersistentVolumeClaim/{claim.key}"
 
 
-def volume_obstacles(state: State, found: ShapeFinding, now: int) -> list[ClaimObstacle]:
-    """What is in the way for the first Pod of `found` that still waits, the most important first.
+def volume_obstacles(state: State, shape: ShapeFinding, now: int) -> list[ClaimObstacle]:
+    """Return the volume obstacles of the first waiting Pod of `shape`, the most important first.
 
     Empty if no volume plugin has refused it. These plugins see only nodes that have room for the Pod.
     """
-    pods = (state.pods[key] for key in found.pods if key in state.pods)
+    pods = (state.pods[key] for key in shape.pods if key in state.pods)
     pod = next((pod for pod in pods if pod.node is None and not pod.terminal), None)
     if pod is None or (needs := evaluable_claimant(state, pod).volumes) is None:
         return []
     waiting = PodWithVolumes(state, pod, needs, now)
-    if not found.nodes:
-        return list(_unusable_claims(waiting))
-    said = [each for reason in found.nodes for each in _on_example_node(waiting, reason)]
-    if any(reason.reason in (OUT_OF_REACH, OTHER_ZONE, NO_VOLUME) for reason in found.nodes):
-        said += _out_of_reach(waiting)
+    if not shape.nodes:
+        return list(_explain_unusable_claims(waiting))
+    said = [each for reason in shape.nodes for each in _obstacles_on_example_node(waiting, reason)]
+    if any(reason.reason in (OUT_OF_REACH, OTHER_ZONE, NO_VOLUME) for reason in shape.nodes):
+        said += _explain_volume_topology(waiting)
     return list(dict.fromkeys(said))
 
 
-def _on_example_node(waiting: PodWithVolumes, reason: NodeReason) -> Iterable[ClaimObstacle]:
+def _obstacles_on_example_node(waiting: PodWithVolumes, reason: NodeReason) -> Iterable[ClaimObstacle]:
     node = next((name for name in reason.examples if name in waiting.state.nodes), None)
     if node is None:
         return ()
     if reason.reason == CLAIM_IN_USE:
-        return _claims_in_use(waiting)
+        return _explain_claims_in_use(waiting)
     if reason.reason == DISK_IN_USE:
-        return _disks_in_use(waiting, node)
+        return _explain_disk_conflicts(waiting, node)
     if reason.reason in (NO_VOLUME, NO_STORAGE):
-        return _unserved_claims(waiting, waiting.state.nodes.facts(node))
-    return _limits_reached(waiting, node) if reason.filter == NodeVolumeLimits.name else ()
+        return _explain_unserved_claims(waiting, waiting.state.nodes.facts(node))
+    return _explain_attach_limits(waiting, node) if reason.filter == NodeVolumeLimits.name else ()
 
 
 # Which other Pods use what the volumes of a Pod need: a claim, a disk, or the attachments of a node.
 
 
-def _claims_in_use(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
+def _explain_claims_in_use(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
     state = waiting.state
     for claim in (each for each in waiting.claims if each.is_for_one_pod):
         if users := state.claims.cluster.users.get(claim.key):
             user = state.pods[min(users)]
-            yield about(
+            yield claim_obstacle(
                 claim, f"is ReadWriteOncePod, and Pod {user.key} on {user.node} uses it", user.subject
             )
             if waiting.pod.group is not None and user.spec.priority < waiting.pod.spec.priority:
                 yield ClaimObstacle("Kubernetes does not evict a Pod to free such a claim for a group")
         elif members := waiting.members_using(claim):
-            yield about(claim, f"is ReadWriteOncePod, but {len(members) + 1} members use it")
+            yield claim_obstacle(claim, f"is ReadWriteOncePod, but {len(members) + 1} members use it")
 
 
-def _disks_in_use(waiting: PodWithVolumes, node: str) -> Iterator[ClaimObstacle]:
+def _explain_disk_conflicts(waiting: PodWithVolumes, node: str) -> Iterator[ClaimObstacle]:
     there = waiting.state.claims.cluster.pods_on.get(node, {})
     members = {each.key: each.spec.volumes for each in waiting.other_members() if each.spec.volumes}
     if conflicts := disk_conflicts(waiting.needs.disks, there) or disk_conflicts(
@@ -154,12 +154,12 @@ def _disks_in_use(waiting: PodWithVolumes, node: str) -> Iterator[ClaimObstacle]
         )
 
 
-def _limits_reached(waiting: PodWithVolumes, node: str) -> Iterator[ClaimObstacle]:
+def _explain_attach_limits(waiting: PodWithVolumes, node: str) -> Iterator[ClaimObstacle]:
     objects, subjects = waiting.state.volumes, (f"CSINode/{node}",)
     own = attached(objects, {waiting.pod.key: waiting.needs})
     for volume, claim in own.items():
         if lacks_driver(objects, node, volume.driver):
-            yield about(
+            yield claim_obstacle(
                 objects.claims[claim], f"needs the CSI driver {volume.driver}, which {node} lacks", *subjects
             )
             return
@@ -196,10 +196,12 @@ class _VolumePlace(NamedTuple):
     objects: tuple[str, ...]
 
 
-def _out_of_reach(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
+def _explain_volume_topology(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
     """A sentence about the claims which allow only some nodes, if it has such claims."""
     columns = waiting.state.nodes.for_cycle().columns
-    found = (place for claim in waiting.claims for place in _places(waiting.state.volumes, claim, columns))
+    found = (
+        place for claim in waiting.claims for place in _volume_places(waiting.state.volumes, claim, columns)
+    )
     places = sorted((place for place in found if not place.nodes.all()), key=lambda place: place.nodes.sum())
     if not places:
         return
@@ -209,11 +211,13 @@ def _out_of_reach(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
             text = f"no node reaches all its volumes: {first.text}, {other.text}"
             yield ClaimObstacle(text, first.objects + other.objects)
             return
-    there = _obstacle_there(waiting, columns, nodes)
+    there = _obstacle_at_volume(waiting, columns, nodes)
     yield there._replace(text=phrase(first.text, there.text), objects=first.objects + there.objects)
 
 
-def _places(objects: VolumeObjects, claim: VolumeClaimFacts, columns: NodeColumns) -> Iterator[_VolumePlace]:
+def _volume_places(
+    objects: VolumeObjects, claim: VolumeClaimFacts, columns: NodeColumns
+) -> Iterator[_VolumePlace]:
     own, storage_class = f"PersistentVolumeClaim {claim.name}", objects.class_of(claim)
     if (volume := objects.volume_of(claim)) is not None:
         text, subjects = (
@@ -222,11 +226,13 @@ def _places(objects: VolumeObjects, claim: VolumeClaimFacts, columns: NodeColumn
         )
         if volume.affinity is not None:
             yield _VolumePlace(
-                reaching_all([volume.affinity], columns), f"{text} {_where(volume.affinity)}", subjects
+                reaching_all([volume.affinity], columns),
+                f"{text} {_describe_location(volume.affinity)}",
+                subjects,
             )
         for zone in zones_of(volume):
             nodes = np.array([in_zones([zone], node.labels) for node in columns.facts], dtype=np.bool_)
-            yield _VolumePlace(nodes, f"{text} {_where([Term((zone,), ())])}", subjects)
+            yield _VolumePlace(nodes, f"{text} {_describe_location([Term((zone,), ())])}", subjects)
     elif (node := claim.selected_node) is not None:
         text = f"the annotation {SELECTED_NODE} of {own} allows only node {node}"
         yield _VolumePlace(columns.mask([node]), text, (_subject_of(claim),))
@@ -234,7 +240,10 @@ def _places(objects: VolumeObjects, claim: VolumeClaimFacts, columns: NodeColumn
         affinities = [each.affinity for each in available_volumes(objects, claim.request)]
         affinities += [storage_class.allowed_topologies] if storage_class.provisions else []
         if terms := [term for affinity in affinities for term in affinity or ()]:
-            text = f"{own} can get a volume of StorageClass {storage_class.name} only {_where(terms)}"
+            text = (
+                f"{own} can get a volume of StorageClass "
+                f"{storage_class.name} only {_describe_location(terms)}"
+            )
             yield _VolumePlace(
                 reaching_any(affinities, columns),
                 text,
@@ -242,7 +251,7 @@ def _places(objects: VolumeObjects, claim: VolumeClaimFacts, columns: NodeColumn
             )
 
 
-def _where(terms: Sequence[Term]) -> str:
+def _describe_location(terms: Sequence[Term]) -> str:
     """`in zone a`, `on node n1`, or the terms as they are."""
     required = [each for term in terms for each in term.labels]
     if (
@@ -256,12 +265,12 @@ def _where(terms: Sequence[Term]) -> str:
     return f"on nodes with {named(dict.fromkeys(map(term_text, terms)))}"
 
 
-def _obstacle_there(waiting: PodWithVolumes, columns: NodeColumns, nodes: Mask) -> ClaimObstacle:
-    """The end of the sentence: what keeps the Pod off `nodes`. Empty if they have room for it."""
+def _obstacle_at_volume(waiting: PodWithVolumes, columns: NodeColumns, nodes: Mask) -> ClaimObstacle:
+    """Return the end of the sentence: what excludes the Pod from `nodes`. Empty if they have room."""
     if not nodes.any():
         return ClaimObstacle(", and the cluster has no such node")
     try:
-        suitable = Suitability(waiting.state, waiting.pod, waiting.now)
+        suitable = NodeSuitability(waiting.state, waiting.pod, waiting.now)
     except PluginError:  # a log can be read without the plugins that decided
         return ClaimObstacle("")
     shape, allowed = waiting.pod.spec.shape, nodes & suitable.allowed
@@ -272,17 +281,17 @@ def _obstacle_there(waiting: PodWithVolumes, columns: NodeColumns, nodes: Mask) 
         )
         start = "but" if nodes.sum() == 1 else "where it may use no node:"
         return ClaimObstacle(f", {start} {node.name} {said}", (f"Node/{node.name}",))
-    return _shortage(waiting, suitable, nodes)
+    return _shortage_at_volume(waiting, suitable, nodes)
 
 
-def _shortage(waiting: PodWithVolumes, suitable: Suitability, nodes: Mask) -> ClaimObstacle:
+def _shortage_at_volume(waiting: PodWithVolumes, suitable: NodeSuitability, nodes: Mask) -> ClaimObstacle:
     allowed, pod = nodes & suitable.allowed, waiting.pod
     no_node = "no node" if (allowed == nodes).all() else "no node that it may use"
     for resource, asked in sorted(pod.spec.shape.requests, key=lambda request: scarce_first(request[0])):
         if suitable.free(resource)[allowed].max() < int(asked):
             wanted = readable(resource, asked)
             return ClaimObstacle(f", where {no_node} has {wanted} {resource} free", resource=resource)
-    room = int(suitable.places[allowed].sum())
+    room = int(suitable.pods_per_node[allowed].sum())
     if not room:
         return ClaimObstacle(f", where {no_node} has room for all that it requests")
     if room <= len(waiting.other_members()):
@@ -293,7 +302,7 @@ def _shortage(waiting: PodWithVolumes, suitable: Suitability, nodes: Mask) -> Cl
 # Why a claim cannot be used, or gets no volume.
 
 
-def _unusable_claims(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
+def _explain_unusable_claims(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
     """The claims for which the Pod is refused before any node is looked at."""
     objects, pod = waiting.state.volumes, waiting.pod
     for use in waiting.needs.claims:
@@ -308,40 +317,40 @@ def _unusable_claims(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
             absent = () if use.ephemeral else (name,)
             yield ClaimObstacle(f"{name} {missing}", (f"PersistentVolumeClaim/{key}",), absent=absent)
         elif claim.phase == "Lost" or (claim.is_bound and objects.volume_of(claim) is None):
-            yield about(claim, f"has lost its volume {claim.volume}")
+            yield claim_obstacle(claim, f"has lost its volume {claim.volume}")
         elif claim.deleting:
-            yield about(claim, "is being deleted")
+            yield claim_obstacle(claim, "is being deleted")
         elif use.ephemeral and claim.owner_uid != pod.uid:
-            yield about(
+            yield claim_obstacle(
                 claim, f"has the name for its ephemeral volume {use.name}, but was not created for this Pod"
             )
         elif not claim.is_bound and not objects.is_delayed(claim):
-            yield about(claim, f"is not bound: {_why_unbound(objects, claim)}")
+            yield claim_obstacle(claim, f"is not bound: {_unbound_reason(objects, claim)}")
 
 
-def binding_of(state: State, claim: VolumeClaimFacts) -> str:
-    """Whether `claim` is bound, or why not. The text follows its name."""
+def describe_claim_binding(state: State, claim: VolumeClaimFacts) -> str:
+    """Describe whether `claim` is bound, or why not. The text follows its name."""
     if claim.is_bound:
         return f"{'has lost its' if claim.phase == 'Lost' else 'is bound to'} volume {claim.volume}"
     if state.volumes.is_delayed(claim) and claim.selected_node is None:
         return "is not bound: it waits until a node is chosen for a Pod which uses it"
     if state.observed is not None and never_read_kinds(state, STORAGE_CLASS, PERSISTENT_VOLUME):
         return "is not bound"
-    return f"is not bound: {_why_unbound(state.volumes, claim)}"
+    return f"is not bound: {_unbound_reason(state.volumes, claim)}"
 
 
-def _why_unbound(objects: VolumeObjects, claim: VolumeClaimFacts) -> str:
+def _unbound_reason(objects: VolumeObjects, claim: VolumeClaimFacts) -> str:
     if claim.volume is not None:
-        return f"its volume {claim.volume} {_state_of(objects.volume_of(claim), claim)}"
+        return f"its volume {claim.volume} {_describe_volume_state(objects.volume_of(claim), claim)}"
     storage_class = objects.class_of(claim)
     if storage_class is None and claim.request.storage_class:
         return f"its StorageClass {claim.request.storage_class} does not exist"
     if storage_class is not None and storage_class.provisions:
         return f"{storage_class.provisioner} (StorageClass {storage_class.name}) has created no volume"
-    return _no_match(objects, claim)
+    return _describe_volume_mismatch(objects, claim)
 
 
-def _state_of(volume: VolumeFacts | None, claim: VolumeClaimFacts) -> str:
+def _describe_volume_state(volume: VolumeFacts | None, claim: VolumeClaimFacts) -> str:
     if volume is None:
         return "does not exist"
     if volume.phase in ("Released", "Failed"):
@@ -351,10 +360,10 @@ def _state_of(volume: VolumeFacts | None, claim: VolumeClaimFacts) -> str:
     return flaw_of(volume, claim.request) or "waits for the PV controller"
 
 
-def _no_match(objects: VolumeObjects, claim: VolumeClaimFacts) -> str:
-    """What is wrong with each volume of the class of `claim`, those without a claim first.
+def _describe_volume_mismatch(objects: VolumeObjects, claim: VolumeClaimFacts) -> str:
+    """Describe what is wrong with each volume of the class of `claim`, those without a claim first.
 
-    Those of other namespaces are only counted, since the name of a volume often tells of its claim.
+    Those of other namespaces are only counted, since the name of a volume often reveals its claim.
     """
     name = claim.request.storage_class
     start = f"StorageClass {name} creates no volumes" if name else "it has no StorageClass"
@@ -362,34 +371,38 @@ def _no_match(objects: VolumeObjects, claim: VolumeClaimFacts) -> str:
     volumes.sort(key=lambda volume: (volume.claim is not None, volume.name))
     namespace = claim.key.partition("/")[0]
     near = [each for each in volumes if each.claim is None or each.claim.startswith(f"{namespace}/")]
-    flaws = [named(f"{volume.name} {_state_of(volume, claim)}" for volume in near)] if near else []
+    flaws = (
+        [named(f"{volume.name} {_describe_volume_state(volume, claim)}" for volume in near)] if near else []
+    )
     if others := len(volumes) - len(near):
         flaws.append(f"other namespaces have claimed {so_many(others, 'volume')}")
     return f"{start}, and no volume matches" + (f" ({'; '.join(flaws)})" if flaws else "")
 
 
-def _unserved_claims(waiting: PodWithVolumes, node: NodeFacts) -> Iterator[ClaimObstacle]:
-    """Why a claim that waits for its first consumer gets no volume on `node`, unless they are elsewhere."""
+def _explain_unserved_claims(waiting: PodWithVolumes, node: NodeFacts) -> Iterator[ClaimObstacle]:
+    """Explain why a WaitForFirstConsumer claim gets no volume on `node`, unless its volumes are elsewhere."""
     objects = waiting.state.volumes
     claims = sorted(
         filter(objects.is_delayed, waiting.claims), key=lambda one: serving_order(delayed_claim(objects, one))
     )
     found = supply(objects, [delayed_claim(objects, claim) for claim in claims], node)
     if not isinstance(found, UnservedClaim):
-        yield from _taken_by_members(waiting, claims)
+        yield from _explain_member_conflicts(waiting, claims)
         return
     claim = claims[found.number]
     if found.lack is VolumeLack.CAPACITY:
-        yield about(claim, _too_little_storage(objects, claim, node))
+        yield claim_obstacle(claim, _describe_storage_shortage(objects, claim, node))
     elif found.lack is VolumeLack.PROVISIONER:
         free = available_volumes(objects, claim.request)
         if not free:
-            yield about(claim, f"gets no volume: {_no_match(objects, claim)}")
+            yield claim_obstacle(claim, f"gets no volume: {_describe_volume_mismatch(objects, claim)}")
         elif any(reaches(volume.affinity, node.labels) for volume in free):
-            yield about(claim, f"gets no volume on {node.name}: other claims of the Pod take all that match")
+            yield claim_obstacle(
+                claim, f"gets no volume on {node.name}: other claims of the Pod take all that match"
+            )
 
 
-def _too_little_storage(objects: VolumeObjects, claim: VolumeClaimFacts, node: NodeFacts) -> str:
+def _describe_storage_shortage(objects: VolumeObjects, claim: VolumeClaimFacts, node: NodeFacts) -> str:
     name = claim.request.storage_class
     sizes = [each.largest_volume for each in capacities_on(objects, name, node)]
     asked, largest = readable_pair(MEMORY, claim.request.size, max(sizes, default=0))
@@ -397,16 +410,18 @@ def _too_little_storage(objects: VolumeObjects, claim: VolumeClaimFacts, node: N
     return f"requests {asked}, but StorageClass {name} {has} on {node.name}"
 
 
-def _taken_by_members(waiting: PodWithVolumes, claims: Sequence[VolumeClaimFacts]) -> Iterator[ClaimObstacle]:
-    """The Pod alone would get its volumes. So what was chosen for earlier members is in the way."""
+def _explain_member_conflicts(
+    waiting: PodWithVolumes, claims: Sequence[VolumeClaimFacts]
+) -> Iterator[ClaimObstacle]:
+    """Explain how earlier members take the volumes that the Pod alone would get."""
     for claim in claims if waiting.other_members() else ():
         free = available_volumes(waiting.state.volumes, claim.request)
         if sharing := waiting.members_using(claim):
             place = "reach the volume" if free else "fit on the node"
-            yield about(
+            yield claim_obstacle(
                 claim,
                 f"has no volume yet, so all {len(sharing) + 1} members with it must {place} of the first one",
             )
         elif free:
             there = f"{so_many(len(free), 'free volume')} ({named(volume.name for volume in free)})"
-            yield about(claim, f"matches only {there}, which other members need, too")
+            yield claim_obstacle(claim, f"matches only {there}, which other members need, too")

@@ -18,7 +18,7 @@ from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 
 
-class Need(NamedTuple):
+class PlacementNeed(NamedTuple):
     """At least `needed` of `members`, or of a composite's `children`, must fit.
 
     With `key`, all must be on nodes with the same value of that label; `running` are the members on nodes.
@@ -26,28 +26,29 @@ class Need(NamedTuple):
 
     needed: int
     members: tuple[Member, ...] = ()
-    children: "tuple[Need, ...]" = ()
+    children: "tuple[PlacementNeed, ...]" = ()
     key: str | None = None
     running: tuple[RunningMember, ...] = ()
     is_leaf: bool = True
 
     @property
-    def waiting(self) -> Counter[PodShape]:
-        """How many of the members have each shape."""
+    def shape_counts(self) -> Counter[PodShape]:
         return Counter(shape for _, shape in self.members)
 
-    def without_claims(self) -> "Need":
-        """The same if volumes and devices were no limit. What is impossible then is impossible with them."""
+    def without_claims(self) -> "PlacementNeed":
+        """Return the need without volumes and devices. If that is impossible, so is the real one."""
         members = tuple((pod, shape.without_claims) for pod, shape in self.members)
-        return self._replace(members=members, children=tuple(map(Need.without_claims, self.children)))
+        return self._replace(
+            members=members, children=tuple(map(PlacementNeed.without_claims, self.children))
+        )
 
-    def each(self) -> "Iterator[Need]":
-        """The need, and all needs below it."""
+    def walk(self) -> "Iterator[PlacementNeed]":
+        """Yield this need, and all needs below it."""
         yield self
         for child in self.children:
-            yield from child.each()
+            yield from child.walk()
 
-    def places(self, usage: NodeUsage, within: Rows) -> list[Rows]:
+    def candidate_node_sets(self, usage: NodeUsage, within: Rows) -> list[Rows]:
         """The sets of nodes to choose from, each with nodes of `within` only.
 
         Raises UndeterminedDomain if the running members allow none.
@@ -59,21 +60,21 @@ class Need(NamedTuple):
         return [np.intersect1d(domains.rows_of(number), within) for number in numbers]
 
 
-def need_of(state: State, entity: Entity) -> Need:
-    """What must fit for `entity`, whose tree has a root."""
+def placement_need_of(state: State, entity: Entity) -> PlacementNeed:
+    """Return what must fit for `entity`, whose tree has a root."""
     if entity.is_pod:
-        return Need(1, tuple(pods_with_shapes(state, pods_to_try(state, entity))))
+        return PlacementNeed(1, tuple(pods_with_shapes(state, pods_to_try(state, entity))))
     root = group_to_try_for(state, entity)
-    need = _need(root)
+    need = _need_of_group(root)
     return need._replace(needed=max(need.needed, 1)) if root.is_leaf else need
 
 
-def _need(branch: GroupToTry) -> Need:
+def _need_of_group(branch: GroupToTry) -> PlacementNeed:
     group = branch.group
-    return Need(
+    return PlacementNeed(
         needed=max(group.min_count - branch.bound, 0),
         members=branch.members,
-        children=tuple(map(_need, branch.children)),
+        children=tuple(map(_need_of_group, branch.children)),
         key=group.topology_key,
         running=tuple(branch.all_running()) if group.topology_key is not None else (),
         is_leaf=branch.is_leaf,

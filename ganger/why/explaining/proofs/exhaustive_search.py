@@ -22,17 +22,17 @@ from ganger.domain.scheduling.pod_rules import pod_rules_apply
 from ganger.domain.scheduling.policies import group_to_try_for, policy_of
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.why.explaining.proofs.demand import Need, need_of
+from ganger.why.explaining.proofs.demand import PlacementNeed, placement_need_of
 
-_MOST_MEMBERS = 10
-_MOST_NODES = 256
-_MOST_STEPS = 1_000
+_MAX_MEMBERS = 10
+_MAX_NODES = 256
+_MAX_STEPS = 1_000
 """The most placements, complete or not, that are tried before the search is given up."""
 
-_MOST_PLANS = 64
+_MAX_PLANS = 64
 
 
-class Searched(NamedTuple):
+class PlacementSearchResult(NamedTuple):
     """The result of a search: the node of each needed Pod, by key. It is empty if none was found in
     `steps`."""
 
@@ -40,37 +40,37 @@ class Searched(NamedTuple):
     found: tuple[tuple[str, str], ...] = ()
 
 
-def search(state: State, entity: Entity, now: int) -> Searched | None:
+def search_placements(state: State, entity: Entity, now: int) -> PlacementSearchResult | None:
     """Try all placements that could start `entity` now; None if there are too many.
 
     It tries every node, but not every volume and device. So once a Pod with claims was placed, to find
     nothing proves nothing, and gives None, too.
     """
     own = pods_to_try(state, entity)
-    need = need_of(state, entity)
+    need = placement_need_of(state, entity)
     usage = policy_of(state).node_usage_for(entity, own, now)
     rules = pod_rules_apply(state, own)
-    if len(usage) > _MOST_NODES or (rules and any(part.key or not part.is_leaf for part in need.each())):
+    if len(usage) > _MAX_NODES or (rules and any(part.key or not part.is_leaf for part in need.walk())):
         return None
     try:
-        plans = list(islice(_plans(need, usage, np.arange(len(usage))), _MOST_PLANS + 1))
+        plans = list(islice(_placement_plans(need, usage, np.arange(len(usage))), _MAX_PLANS + 1))
     except UndeterminedDomain:
         return None
     steps = 0
     for plan in plans:
-        if steps > _MOST_STEPS or len(plans) > _MOST_PLANS or _size(plan) > _MOST_MEMBERS:
+        if steps > _MAX_STEPS or len(plans) > _MAX_PLANS or _pods_in_plan(plan) > _MAX_MEMBERS:
             return None
-        tried = _Search(usage, plan, in_order=not rules, steps=_MOST_STEPS - steps)
+        tried = _PlacementSearch(usage, plan, in_order=not rules, steps=_MAX_STEPS - steps)
         placed = tried.run()
         steps += tried.steps
         if placed is not None:
-            return Searched(steps, placed)
+            return PlacementSearchResult(steps, placed)
         if tried.exhausted:
             return None
-    return None if steps and usage.claims is not None else Searched(steps)
+    return None if steps and usage.claims is not None else PlacementSearchResult(steps)
 
 
-def missed(state: State, entity: Entity, searched: Searched, now: int) -> bool:
+def scheduler_would_miss(state: State, entity: Entity, searched: PlacementSearchResult, now: int) -> bool:
     """Whether the scheduler would not find what `searched` has found, if it tried `entity` now."""
     if entity.is_pod or not searched.found:
         return False
@@ -80,43 +80,46 @@ def missed(state: State, entity: Entity, searched: Searched, now: int) -> bool:
 
 
 class _Demand(NamedTuple):
-    """`count` members of a PodGroup must be on `rows`."""
+    """`needed` members of a PodGroup must be on `rows`."""
 
     needed: int
-    need: Need
+    need: PlacementNeed
     rows: Rows
 
 
 _Plan = tuple[_Demand, ...]
 
 
-def _plans(need: Need, usage: NodeUsage, rows: Rows) -> Iterator[_Plan]:
+def _placement_plans(need: PlacementNeed, usage: NodeUsage, rows: Rows) -> Iterator[_Plan]:
     """Every minimal choice of groups, with every choice of domains for them."""
-    for plan in _choices(need, usage, rows):
-        if _size(plan):
+    for plan in _group_and_domain_choices(need, usage, rows):
+        if _pods_in_plan(plan):
             yield plan
         else:  # a group that has its minimum starts with one more Pod
             for number, demand in enumerate(plan):
                 yield (*plan[:number], demand._replace(needed=1), *plan[number + 1 :])
 
 
-def _choices(need: Need, usage: NodeUsage, rows: Rows) -> Iterator[_Plan]:
-    for inner in need.places(usage, rows):
+def _group_and_domain_choices(need: PlacementNeed, usage: NodeUsage, rows: Rows) -> Iterator[_Plan]:
+    for inner in need.candidate_node_sets(usage, rows):
         if need.is_leaf:
             if len(need.members) >= need.needed:
                 yield (_Demand(need.needed, need, inner),)
             continue
         for children in combinations(need.children, need.needed):
-            below = [list(islice(_choices(child, usage, inner), _MOST_PLANS + 1)) for child in children]
+            below = [
+                list(islice(_group_and_domain_choices(child, usage, inner), _MAX_PLANS + 1))
+                for child in children
+            ]
             for chosen in product(*below):
                 yield tuple(demand for plan in chosen for demand in plan)
 
 
-def _size(plan: _Plan) -> int:
+def _pods_in_plan(plan: _Plan) -> int:
     return sum(demand.needed for demand in plan)
 
 
-class _Search:
+class _PlacementSearch:
     """A search through the placements of one plan in `usage`, which is restored afterwards.
 
     `in_order`: the order of members makes no difference, so only one is tried.
@@ -129,7 +132,7 @@ class _Search:
         self._plan = plan
         self._in_order = in_order
         self._most = steps
-        self._left = [dict(demand.need.waiting) for demand in plan]
+        self._left = [dict(demand.need.shape_counts) for demand in plan]
         self._missing = [demand.needed for demand in plan]
         self._placed: list[tuple[int, PodShape, int]] = []
         self._seen: set[tuple[tuple[int, int, int], ...]] = set()
@@ -142,13 +145,13 @@ class _Search:
 
         None if there is no such placement, or if the search is `exhausted` before that is known.
         """
-        found = self._extend()
-        placement = self._by_pod() if found else None
+        found = self._place_remaining()
+        placement = self._node_by_pod() if found else None
         for _, shape, row in reversed(self._placed):
             self._usage.forget(row, shape)
         return placement
 
-    def _extend(self) -> bool:
+    def _place_remaining(self) -> bool:
         """Place the other members. If this fails, those placed here are removed again."""
         open_ = [index for index, missing in enumerate(self._missing) if missing]
         if not open_:
@@ -158,13 +161,13 @@ class _Search:
                 if left:
                     allowed = feasible(self._usage, shape)
                     for row in self._plan[index].rows[allowed[self._plan[index].rows]].tolist():
-                        if self._try(index, shape, row):
+                        if self._try_node(index, shape, row):
                             return True
                         if self.exhausted:
                             return False
         return False
 
-    def _try(self, index: int, shape: PodShape, row: int) -> bool:
+    def _try_node(self, index: int, shape: PodShape, row: int) -> bool:
         self._placed.append((index, shape, row))
         key = tuple(sorted((at, self._numbers[at][each], on) for at, each, on in self._placed))
         if key in self._seen or self.steps >= self._most:
@@ -176,7 +179,7 @@ class _Search:
         self._usage.assume(row, shape)
         self._left[index][shape] -= 1
         self._missing[index] -= 1
-        if self._extend():
+        if self._place_remaining():
             return True
         self._missing[index] += 1
         self._left[index][shape] += 1
@@ -184,13 +187,13 @@ class _Search:
         self._placed.pop()
         return False
 
-    def _by_pod(self) -> tuple[tuple[str, str], ...]:
-        pods = [_by_shape(demand.need) for demand in self._plan]
+    def _node_by_pod(self) -> tuple[tuple[str, str], ...]:
+        pods = [_pod_keys_by_shape(demand.need) for demand in self._plan]
         names = self._usage.names
         return tuple((pods[index][shape].pop(0), names[row]) for index, shape, row in self._placed)
 
 
-def _by_shape(need: Need) -> dict[PodShape, list[str]]:
+def _pod_keys_by_shape(need: PlacementNeed) -> dict[PodShape, list[str]]:
     """The keys of the members of each shape, in their order."""
     found: dict[PodShape, list[str]] = {}
     for pod, shape in need.members:

@@ -1,4 +1,4 @@
-"""Whether a refused entity could be placed at all, as far as that can be shown."""
+"""Determines whether a refused entity could be placed at all, as far as that can be shown."""
 
 from typing import NamedTuple
 
@@ -8,15 +8,19 @@ from ganger.domain.state.gpu.minimum import followers_complete_minimum, irreplac
 from ganger.domain.state.objects import Group
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.why.explaining.proofs.exhaustive_search import Searched, missed, search
-from ganger.why.explaining.proofs.infeasibility import infeasible
+from ganger.why.explaining.proofs.exhaustive_search import (
+    PlacementSearchResult,
+    scheduler_would_miss,
+    search_placements,
+)
+from ganger.why.explaining.proofs.infeasibility import infeasibility_reason
 
 INFEASIBLE = "infeasible"
 NOT_FOUND = "notFound"
 
 
 class Feasibility(NamedTuple):
-    """`infeasible`, shown by the argument `by`, or `notFound`: a placement may exist.
+    """`infeasibility_reason`, shown by the argument `by`, or `notFound`: a placement may exist.
 
     `missed` is a placement that exists and that the scheduler does not find.
     """
@@ -26,35 +30,35 @@ class Feasibility(NamedTuple):
     missed: tuple[PodPlacement, ...] = ()
 
 
-def feasibility(state: State, entity: Entity, now: int) -> Feasibility:
-    """What can be shown for `entity` in the current cluster, without moving running Pods.
+def check_feasibility(state: State, entity: Entity, now: int) -> Feasibility:
+    """Try to show that `entity` can or cannot be placed now, without moving running Pods.
 
-    That is nothing if a plugin of another package is enabled and cannot be used.
+    Nothing is shown if a plugin of another package is enabled and cannot be used.
     """
     try:
-        return _feasibility(state, entity, now)
+        return _prove_or_search(state, entity, now)
     except PluginError:
         return Feasibility(NOT_FOUND)
 
 
-def _feasibility(state: State, entity: Entity, now: int) -> Feasibility:
+def _prove_or_search(state: State, entity: Entity, now: int) -> Feasibility:
     if (root := state.group_of(entity.name)) is not None and followers_complete_minimum(state, root):
         return Feasibility(NOT_FOUND)  # the proofs know only Pods that exist
-    argument = infeasible(state, entity, now)
+    argument = infeasibility_reason(state, entity, now)
     if argument is not None:
         return Feasibility(INFEASIBLE, argument)
-    searched = search(state, entity, now)
+    searched = search_placements(state, entity, now)
     if searched is None:
         return Feasibility(NOT_FOUND)
     if not searched.found:
-        return Feasibility(INFEASIBLE, _exhausted(searched.steps))
-    if not missed(state, entity, searched, now) or _lacks_needed(state, root, searched):
+        return Feasibility(INFEASIBLE, _describe_exhausted_search(searched.steps))
+    if not scheduler_would_miss(state, entity, searched, now) or _omits_needed_member(state, root, searched):
         return Feasibility(NOT_FOUND)
     spots = (PodPlacement(pod=key.rpartition("/")[2], node=node) for key, node in searched.found)
     return Feasibility(NOT_FOUND, missed=tuple(spots))
 
 
-def _lacks_needed(state: State, root: Group | None, searched: Searched) -> bool:
+def _omits_needed_member(state: State, root: Group | None, searched: PlacementSearchResult) -> bool:
     """Whether the placement leaves out a member that the policy `gpu` counts toward the minimum."""
     if state.policy is None or root is None:
         return False
@@ -65,7 +69,7 @@ def _lacks_needed(state: State, root: Group | None, searched: Searched) -> bool:
     return not needed.issubset(key for key, _ in searched.found)
 
 
-def _exhausted(steps: int) -> str:
+def _describe_exhausted_search(steps: int) -> str:
     if not steps:
         return "none of its Pods fit"
     if steps == 1:

@@ -23,13 +23,13 @@ from ganger.domain.scheduling.gpu.reservations import reservations_for_others
 from ganger.domain.scheduling.placements import UndeterminedDomain
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.why.explaining.proofs.demand import Need, need_of
+from ganger.why.explaining.proofs.demand import PlacementNeed, placement_need_of
 
 
-def infeasible(state: State, entity: Entity, now: int) -> str | None:
-    """Why no placement can start `entity` now; None if that cannot be shown."""
-    need = need_of(state, entity).without_claims()
-    if (lacking := _too_few(need)) is not None:
+def infeasibility_reason(state: State, entity: Entity, now: int) -> str | None:
+    """Return why no placement can start `entity` now; None if that cannot be shown."""
+    need = placement_need_of(state, entity).without_claims()
+    if (lacking := _too_few_members_reason(need)) is not None:
         return lacking
     usage = state.nodes.for_cycle(state.profile_for(state.pending_of(entity)))
     if not len(usage):
@@ -39,42 +39,47 @@ def infeasible(state: State, entity: Entity, now: int) -> str | None:
     )
     scarce = None
     if usage.profile.checks_resources:
-        scarce = _resource_sums(usage, need, _who_asks(need, alone=entity.is_pod))
+        scarce = _resource_sum_reason(usage, need, _requester_text(need, alone=entity.is_pod))
     if scarce is not None:
         return scarce
     try:
-        return _node_counts(usage, need, np.arange(len(usage)))
+        return _node_capacity_reason(usage, need, np.arange(len(usage)))
     except UndeterminedDomain:
         return None
 
 
-def _too_few(need: Need) -> str | None:
-    """Whether there are fewer Pods or groups to try than needed."""
+def _too_few_members_reason(need: PlacementNeed) -> str | None:
+    """Return a reason if there are fewer Pods or groups to try than needed."""
     if need.is_leaf:
         if len(need.members) >= need.needed:
             return None
-        return f"{_count(need.needed, 'more member')} needed, {len(need.members)} can be tried"
-    possible = sum(_too_few(child) is None for child in need.children)
+        return (
+            f"{_format_count_with_verb(need.needed, 'more member')} needed, {len(need.members)} can be tried"
+        )
+    possible = sum(_too_few_members_reason(child) is None for child in need.children)
     if possible >= need.needed:
         return None
-    return f"{_count(need.needed, 'group')} needed, {possible} have enough members that can be tried"
+    return (
+        f"{_format_count_with_verb(need.needed, 'group')} needed, "
+        f"{possible} have enough members that can be tried"
+    )
 
 
 # The sum of requests
 
 
-def _resource_sums(usage: NodeUsage, need: Need, who: str) -> str | None:
-    """Whether even the smallest Pods that are enough request more of a resource than there is."""
+def _resource_sum_reason(usage: NodeUsage, need: PlacementNeed, who: str) -> str | None:
+    """Return a reason if even the smallest sufficient Pods request more of a resource than there is."""
     scarce = None
-    shapes = {shape for part in need.each() for shape in part.waiting}
+    shapes = {shape for part in need.walk() for shape in part.shape_counts}
     asked_for = {PODS} | {resource for shape in shapes for resource, _ in shape.requests}
     asked_for -= {resource for shape in shapes for resource in shape.from_devices}
     for resource in sorted(asked_for, key=scarce_first):
-        asked = _least(need, resource)
+        asked = _min_total_request(need, resource)
         if asked is None:
             continue
         column = usage.columns.column.get(resource)
-        has, free = (0, 0) if column is None else _sums(usage, column)
+        has, free = (0, 0) if column is None else _total_and_free(usage, column)
         if asked > has:
             want, there = readable_pair(resource, asked, has)
             return f"{who} {want} {resource}, the whole cluster has {there}"
@@ -84,23 +89,27 @@ def _resource_sums(usage: NodeUsage, need: Need, who: str) -> str | None:
     return scarce
 
 
-def _sums(usage: NodeUsage, column: int) -> tuple[int, int]:
+def _total_and_free(usage: NodeUsage, column: int) -> tuple[int, int]:
     """The total and the free amount of a resource on all nodes."""
     has, free = usage.allocatable[column].tolist(), usage.free(column).tolist()
     return sum(has), sum(max(amount, 0) for amount in free)
 
 
-def _least(need: Need, resource: str) -> int | None:
+def _min_total_request(need: PlacementNeed, resource: str) -> int | None:
     """The smallest amount of `resource` that can meet `need`; None if it has too few members."""
     if need.is_leaf:
         return (
-            None if len(need.members) < need.needed else _least_together(resource, need.waiting, need.needed)
+            None
+            if len(need.members) < need.needed
+            else _sum_smallest_requests(resource, need.shape_counts, need.needed)
         )
-    amounts = sorted(amount for child in need.children if (amount := _least(child, resource)) is not None)
+    amounts = sorted(
+        amount for child in need.children if (amount := _min_total_request(child, resource)) is not None
+    )
     return None if len(amounts) < need.needed else sum(amounts[: need.needed])
 
 
-def _least_together(resource: str, waiting: Counter[PodShape], needed: int) -> int:
+def _sum_smallest_requests(resource: str, waiting: Counter[PodShape], needed: int) -> int:
     """The sum of the `needed` smallest requests for `resource`."""
     if resource == PODS:
         return needed
@@ -115,33 +124,37 @@ def _least_together(resource: str, waiting: Counter[PodShape], needed: int) -> i
 # What fits on each node
 
 
-def _node_counts(usage: NodeUsage, need: Need, rows: Rows) -> str | None:
-    """Whether the nodes have space for too few Pods, if each shape is counted as if it were alone."""
-    places = need.places(usage, rows)
+def _node_capacity_reason(usage: NodeUsage, need: PlacementNeed, rows: Rows) -> str | None:
+    """Return a reason if too few Pods fit on `rows`, even with each shape counted alone."""
+    places = need.candidate_node_sets(usage, rows)
     if not places:
         is_empty = "" in usage.columns.labels(str(need.key)).values
         return f"no node has {'a value for ' if is_empty else ''}the label {need.key}"
     if not need.is_leaf:
-        return _group_counts(usage, need, places)
-    most, bound = max(((_possible(usage, need, each), each) for each in places), key=lambda found: found[0])
+        return _group_capacity_reason(usage, need, places)
+    most, bound = max(
+        ((_max_members_fitting(usage, need, each), each) for each in places), key=lambda found: found[0]
+    )
     if most >= need.needed:
         return None
     if need.needed == 1 and need.key is None:
         if len(usage) == 1:
             return "it does not fit on the only node"
         return f"it does not fit on any of the {len(usage)} nodes"
-    alone = "" if len(need.waiting) == 1 else ", even if each kind of Pod is counted alone"
-    return f"{_capacity_for(most, need, 'member')}{_apart(usage, need, bound)}{alone}"
+    alone = "" if len(need.shape_counts) == 1 else ", even if each kind of Pod is counted alone"
+    return f"{_describe_max_fit(most, need, 'member')}{_anti_affinity_clause(usage, need, bound)}{alone}"
 
 
-def _group_counts(usage: NodeUsage, need: Need, places: list[Rows]) -> str | None:
-    most = max(sum(_node_counts(usage, child, each) is None for child in need.children) for each in places)
+def _group_capacity_reason(usage: NodeUsage, need: PlacementNeed, places: list[Rows]) -> str | None:
+    most = max(
+        sum(_node_capacity_reason(usage, child, each) is None for child in need.children) for each in places
+    )
     if most >= need.needed:
         return None
-    return f"{_capacity_for(most, need, 'group')}, even if each group is counted alone"
+    return f"{_describe_max_fit(most, need, 'group')}, even if each group is counted alone"
 
 
-def _capacity_for(most: int, need: Need, what: str) -> str:
+def _describe_max_fit(most: int, need: PlacementNeed, what: str) -> str:
     """The sentence that only `most` of what `need` needs fit, in the cluster or in one topology domain."""
     where = "" if need.key is None else f" in one {need.key}"
     if need.needed == 1:
@@ -150,33 +163,39 @@ def _capacity_for(most: int, need: Need, what: str) -> str:
     return f"{text} of the {need.needed} {what}s needed {'fit' if most > 1 else 'fits'}{where}"
 
 
-def _possible(usage: NodeUsage, need: Need, rows: Rows) -> int:
+def _max_members_fitting(usage: NodeUsage, need: PlacementNeed, rows: Rows) -> int:
     """An upper limit for the members that fit on `rows`."""
-    return sum(min(count, *_bounds(usage, shape, rows, count)) for shape, count in need.waiting.items())
+    return sum(
+        min(count, *_fit_upper_bounds(usage, shape, rows, count))
+        for shape, count in need.shape_counts.items()
+    )
 
 
-def _apart(usage: NodeUsage, need: Need, rows: Rows) -> str:
+def _anti_affinity_clause(usage: NodeUsage, need: PlacementNeed, rows: Rows) -> str:
     """The label that allows only one member for each value, if that is why too few fit."""
-    alone = sum(min(count, next(_bounds(usage, shape, rows, count))) for shape, count in need.waiting.items())
-    keys = {term for shape in need.waiting for term in _own_terms(usage, shape)}
+    alone = sum(
+        min(count, next(_fit_upper_bounds(usage, shape, rows, count)))
+        for shape, count in need.shape_counts.items()
+    )
+    keys = {term for shape in need.shape_counts for term in _self_anti_affinity_keys(usage, shape)}
     return f" (only one for each {min(keys)})" if keys and alone >= need.needed else ""
 
 
-def _bounds(usage: NodeUsage, shape: PodShape, rows: Rows, count: int) -> Iterator[int]:
+def _fit_upper_bounds(usage: NodeUsage, shape: PodShape, rows: Rows, count: int) -> Iterator[int]:
     """Upper limits for the Pods of `shape`, of `count`, that fit on `rows`.
 
     The first one is by free resources, the others by labels that allow only one Pod for each value.
     """
-    able = rows[(eligibility(usage, shape).allowed & _not_avoided(usage, shape))[rows]]
+    able = rows[(eligibility(usage, shape).allowed & _anti_affinity_mask(usage, shape))[rows]]
     fits = usage.capacity(shape, able, count)
     yield int(fits.sum())
-    for key in _own_terms(usage, shape):
+    for key in _self_anti_affinity_keys(usage, shape):
         codes = usage.columns.labels(key).codes[able]
         in_one = len(set(codes[(codes >= 0) & (fits > 0)].tolist()))
         yield in_one + int(fits[codes < 0].sum())
 
 
-def _not_avoided(usage: NodeUsage, shape: PodShape) -> Mask:
+def _anti_affinity_mask(usage: NodeUsage, shape: PodShape) -> Mask:
     """The nodes that are not ruled out for `shape` by anti-affinity. With more Pods, there can only be
     fewer."""
     mask = np.ones(len(usage), dtype=np.bool_)
@@ -186,7 +205,7 @@ def _not_avoided(usage: NodeUsage, shape: PodShape) -> Mask:
     return mask
 
 
-def _own_terms(usage: NodeUsage, shape: PodShape) -> list[str]:
+def _self_anti_affinity_keys(usage: NodeUsage, shape: PodShape) -> list[str]:
     """The labels that allow only one Pod of `shape` for each value, because of its own anti-affinity."""
     if shape.peer is None or shape.peer.terms is None or not usage.profile.checks_pod_affinity:
         return []
@@ -196,7 +215,7 @@ def _own_terms(usage: NodeUsage, shape: PodShape) -> list[str]:
     ]
 
 
-def _who_asks(need: Need, *, alone: bool) -> str:
+def _requester_text(need: PlacementNeed, *, alone: bool) -> str:
     if alone:
         return "it requests"
     what = "member" if need.is_leaf else "group"
@@ -206,5 +225,5 @@ def _who_asks(need: Need, *, alone: bool) -> str:
     return f"the {need.needed} {what}s needed request{least}"
 
 
-def _count(number: int, what: str) -> str:
+def _format_count_with_verb(number: int, what: str) -> str:
     return f"{so_many(number, what)} {number_of(number, 'is', 'are')}"

@@ -36,8 +36,8 @@ def kueue_finding(
     *,
     is_used_by_others: bool | None = False,
 ) -> Finding:
-    """It `agrees` if Kueue refuses it, too, and both or neither blame the quota."""
-    said = queued.said
+    """Build a finding that `agrees` if Kueue refuses the job too, and both or neither blame the quota."""
+    said = queued.kueue_message
     is_same = said is not None and ("insufficient" in said.message) == (code == Code.QUEUE_QUOTA_EXCEEDED)
     return Finding(
         code=code,

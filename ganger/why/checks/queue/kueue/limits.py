@@ -18,55 +18,78 @@ from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.why.checks.awaited.examined import MOST_EXAMINED, examined
-from ganger.why.checks.awaited.standstill import examines_others
+from ganger.why.checks.awaited.blocking_jobs import MAX_EXAMINED_JOBS, with_quota_user_analysis
+from ganger.why.checks.awaited.stalled_jobs import should_examine_other_jobs
 from ganger.why.checks.check import Check
-from ganger.why.checks.queue.kueue.changes import other_queues, raising, regrouped, resource_groups
 from ganger.why.checks.queue.kueue.finding import kueue_finding
-from ganger.why.checks.queue.kueue.more_quota import above_threshold, quota_remedies, shortages
+from ganger.why.checks.queue.kueue.more_quota import (
+    above_priority_threshold,
+    kueue_quota_remedies,
+    lacking_resources,
+)
+from ganger.why.checks.queue.kueue.remedies import (
+    other_queue_remedies,
+    raise_quota_remedy,
+    resource_groups,
+    resource_groups_remedy,
+)
 
-_NAMED_HOLDERS: Final = 3
-_OUT: Final = {
+_MAX_NAMED_USERS: Final = 3
+_EXCLUSION_TEXTS: Final = {
     "nodeSelector": "its nodeLabels contradict the nodeSelector of the Pods",
     "nodeAffinity": "its nodeLabels contradict the node affinity of the Pods",
     "topology": "its topologyName does not suit the topology that the Pods ask for",
 }
-_UNWANTED: Final = ("nodeSelector", "nodeAffinity")
-"""The job itself rules these flavors out. They are told last, since a short answer cuts the last clauses."""
+_EXCLUDED_BY_JOB: Final = ("nodeSelector", "nodeAffinity")
+"""The ways in which the job itself rules a flavor out. They come last: a short answer cuts the end."""
 
 
 class QueueLimitsCheck(Check):
-    """No flavor of its queue has the quota: which limit binds, which jobs use it, and why they keep it."""
+    """No flavor of the queue has the quota: which limit binds, who uses it, and why none is preempted."""
 
     codes = (Code.QUEUE_QUOTA_EXCEEDED, Code.QUEUE_NO_FLAVOR)
 
     def run(self, case: Case) -> Iterator[Finding]:
         if (queued := queued_workload(case)) is None or (queue := queued.queue) is None:
             return
-        found = queued.admission
-        if found.outcome != "waits" or found.stops or found.uncovered or found.no_topology:
+        admission = queued.admission
+        if admission.outcome != "waits" or admission.stops or admission.uncovered or admission.no_topology:
             return
         failed = queued.failed_grades
-        if (found.ahead or found.blocked_by) and not failed:
+        if (admission.ahead or admission.blocked_by) and not failed:
             return
         clauses: list[Phrase] = []
         may_serve = any(each.can_serve for each in failed)  # then it does not matter why the others are out
-        for grade in sorted(failed, key=lambda each: each.out in _UNWANTED or (may_serve and bool(each.out))):
-            clauses += _of_flavor(queued, queue, grade, is_only=len(failed) == 1)
-        rules = [*found.protected, *(p for each in failed for r in shortages(each) for p in r.protected)]
+        for grade in sorted(
+            failed, key=lambda each: each.out in _EXCLUDED_BY_JOB or (may_serve and bool(each.out))
+        ):
+            clauses += _flavor_clauses(queued, queue, grade, is_only=len(failed) == 1)
+        rules = [
+            *admission.protected,
+            *(p for each in failed for r in lacking_resources(each) for p in r.protected),
+        ]
         # The rule that decides stands before the users of the quota: a short answer cuts the last clauses.
-        deciding = (each for each in rules if each.rule != "reclaimWithinCohort" or _has_lent(queued, queue))
-        place = 1 if sum(map(bool, map(shortages, failed))) == 1 else len(clauses)
-        clauses[place:place] = filter(None, (_shared_why_kept(queued, queue, each) for each in deciding))
-        clauses[:0] = _earlier_pod_sets(queued, failed)
-        remedies = list(quota_remedies(queued, queue, rules)) if queued.wants_remedies else []
+        deciding = (
+            each
+            for each in rules
+            if each.rule != "reclaimWithinCohort" or _has_lent_needed_quota(queued, queue)
+        )
+        place = 1 if sum(map(bool, map(lacking_resources, failed))) == 1 else len(clauses)
+        clauses[place:place] = filter(
+            None, (_cached_no_preemption_clause(queued, queue, each) for each in deciding)
+        )
+        clauses[:0] = _earlier_pod_set_clauses(queued, failed)
+        remedies = list(kueue_quota_remedies(queued, queue, rules)) if queued.wants_remedies else []
         if borrowed := _borrowing_that_forbids_reclaim(queued, queue, rules):
-            clauses[:0] = _why_no_reclaim(queued, queue, borrowed)
+            clauses[:0] = _no_reclaim_clauses(queued, queue, borrowed)
             if queued.wants_remedies:
                 remedies.insert(
-                    0, replace(raising(queued, queue.node, "nominalQuota", borrowed), is_exact_repair=True)
+                    0,
+                    replace(
+                        raise_quota_remedy(queued, queue.node, "nominalQuota", borrowed), is_exact_repair=True
+                    ),
                 )
-        short_flavors = list(filter(None, map(shortages, failed)))
+        short_flavors = list(filter(None, map(lacking_resources, failed)))
         found_short = kueue_finding(
             queued,
             Code.QUEUE_QUOTA_EXCEEDED if short_flavors else Code.QUEUE_NO_FLAVOR,
@@ -82,9 +105,9 @@ class QueueLimitsCheck(Check):
         yield _with_quota_users(queued, queue, replace(found_short, never=never))
 
 
-def _has_lent(queued: QueuedWorkload, queue: ClusterQueue) -> bool:
+def _has_lent_needed_quota(queued: QueuedWorkload, queue: ClusterQueue) -> bool:
     """Return True if some of what the job lacks is within the nominalQuota of its own queue."""
-    tree, lacking = queued.tree, (each for grade in queued.failed_grades for each in shortages(grade))
+    tree, lacking = queued.tree, (each for grade in queued.failed_grades for each in lacking_resources(grade))
     return any(
         tree.used(queue.node, each.pair) + each.request <= tree.nominal(queue.node, each.pair)
         for each in lacking
@@ -107,12 +130,12 @@ def _borrowing_that_forbids_reclaim(
             pair: tree.used(queue.node, pair) + request - tree.nominal(queue.node, pair)
             for pair, request in sorted((each.pair, each.request) for each in asked)
         }
-        if any(beyond[each.pair] <= 0 for each in shortages(failed)):
+        if any(beyond[each.pair] <= 0 for each in lacking_resources(failed)):
             return {pair: amount for pair, amount in beyond.items() if amount > 0}
     return {}
 
 
-def _why_no_reclaim(
+def _no_reclaim_clauses(
     queued: QueuedWorkload, queue: ClusterQueue, borrowed: dict[Pair, int]
 ) -> Iterator[Phrase]:
     yield (
@@ -129,7 +152,7 @@ def _why_no_reclaim(
         yield (f"{needs}, and the nominalQuota is {readable(name, nominal)}{in_use}",)
 
 
-def _earlier_pod_sets(queued: QueuedWorkload, failed: Sequence[FlavorGrade]) -> Iterator[Phrase]:
+def _earlier_pod_set_clauses(queued: QueuedWorkload, failed: Sequence[FlavorGrade]) -> Iterator[Phrase]:
     for each in queued.admission.grades if failed else ():
         if each.pod_set == failed[0].pod_set:
             return
@@ -138,37 +161,37 @@ def _earlier_pod_sets(queued: QueuedWorkload, failed: Sequence[FlavorGrade]) -> 
             yield (f"{first}, then comes pod set {failed[0].pod_set}",)
 
 
-def _of_flavor(
+def _flavor_clauses(
     queued: QueuedWorkload, queue: ClusterQueue, grade: FlavorGrade, *, is_only: bool
 ) -> Iterator[Phrase]:
     if grade.taint is not None:
         yield (f"flavor {grade.flavor} has the taint {grade.taint.key}, which the Pods do not tolerate",)
     elif grade.out is not None:
-        yield (f"flavor {grade.flavor} is out: {_OUT[grade.out]}",)
+        yield (f"flavor {grade.flavor} is out: {_EXCLUSION_TEXTS[grade.out]}",)
     elif grade.grade is Grade.FITS:
         yield (f"it could borrow in flavor {grade.flavor}, but the preference is {queue.preference}",)
-    short = sorted(shortages(grade), key=lambda each: scarce_first(each.pair.resource))
+    short = sorted(lacking_resources(grade), key=lambda each: scarce_first(each.pair.resource))
     lead = "" if is_only else f"in flavor {grade.flavor}, "
     for each in short:
-        yield (lead + _figures(queued, queue, each),)
+        yield (lead + _describe_quota_shortage(queued, queue, each),)
     for each in short[:1]:
         unit = f" {each.pair.resource}" if len(short) > 1 else ""  # the clause before is of another resource
-        yield from _limit(queued, queue, each, unit)
+        yield from _binding_limit_clauses(queued, queue, each, unit)
         if each.request <= each.most:
-            yield from _shared_holders(queued, queue, each, unit)
-        yield from _too_few_nodes(queued, each, unit)
+            yield from _cached_quota_user_clauses(queued, queue, each, unit)
+        yield from _too_few_nodes_clauses(queued, each, unit)
 
 
-def _too_few_nodes(queued: QueuedWorkload, short: ResourceGrade, unit: str) -> Iterator[Phrase]:
-    """More quota is not enough if the flavor has nodes, and all of them together are too small."""
+def _too_few_nodes_clauses(queued: QueuedWorkload, short: ResourceGrade, unit: str) -> Iterator[Phrase]:
+    """Yield a clause if the flavor has nodes, and all together are too small. More quota cannot help."""
     flavor, resource = short.pair
-    amounts = (int(node.allocatable.get(resource, 0)) for node in queued.queues.nodes_of(flavor))
-    has = queued.case.once_for_all(lambda _: sum(amounts), (_too_few_nodes, short.pair))
+    amounts = (int(node.allocatable.get(resource, 0)) for node in queued.queues.nodes_of_flavor(flavor))
+    has = queued.case.cached_for_all_jobs(lambda _: sum(amounts), (_too_few_nodes_clauses, short.pair))
     if 0 < has < short.request:
         yield (f"the nodes of flavor {flavor} have only {readable(resource, has)}{unit} in all",)
 
 
-def _figures(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> str:
+def _describe_quota_shortage(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> str:
     resource = short.pair.resource
     needs = f"it needs {readable(resource, short.request)} {resource}"
     nominal = queued.tree.nominal(queue.node, short.pair)
@@ -189,7 +212,9 @@ def _figures(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) 
     return f"{needs}; ClusterQueue {queue.name} {has}"
 
 
-def _limit(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade, unit: str) -> Iterator[Phrase]:
+def _binding_limit_clauses(
+    queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade, unit: str
+) -> Iterator[Phrase]:
     limit, pair, tree = short.limit, short.pair, queued.tree
     if limit is None:
         return
@@ -200,20 +225,29 @@ def _limit(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade, un
         used = readable(pair.resource, tree.used(limit.node, pair))
         yield (f"{name} shares {amount}, of which {used} are in use",)
         keepers = [each for each in tree.queues(limit.node) if each != queue.node and tree.kept(each, pair)]
-        for each in keepers[:_NAMED_HOLDERS]:
+        for each in keepers[:_MAX_NAMED_USERS]:
             kept = readable(pair.resource, tree.kept(each, pair))
             yield (f"the lendingLimit of ClusterQueue {each.name} keeps {kept}{unit}",)
 
 
-def _shared_holders(
+def _cached_quota_user_clauses(
     queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade, unit: str
 ) -> tuple[Phrase, ...]:
-    """They do not depend on how much the job asks for."""
-    alike = _holders, queue.name, short.pair, short.limit and short.limit.node, unit, queued.own_holders
-    return queued.case.once_for_all(lambda _: tuple(_holders(queued, queue, short, unit)), alike)
+    """Return the clauses on the quota's users, cached for all jobs: they do not depend on the request."""
+    alike = (
+        _quota_user_clauses,
+        queue.name,
+        short.pair,
+        short.limit and short.limit.node,
+        unit,
+        queued.own_reserved_workloads,
+    )
+    return queued.case.cached_for_all_jobs(
+        lambda _: tuple(_quota_user_clauses(queued, queue, short, unit)), alike
+    )
 
 
-def _holders(
+def _quota_user_clauses(
     queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade, unit: str
 ) -> Iterator[Phrase]:
     pair, tree = short.pair, queued.tree
@@ -223,12 +257,12 @@ def _holders(
     borrowers = sorted(
         (each for each in others if tree.borrowed(each, pair)), key=lambda q: -tree.borrowed(q, pair)
     )
-    for each in borrowers[:_NAMED_HOLDERS]:
+    for each in borrowers[:_MAX_NAMED_USERS]:
         borrowed = readable(pair.resource, tree.borrowed(each, pair))
         yield (f"ClusterQueue {each.name} has borrowed {borrowed}{unit}",)
-    holders = queued.holders(short)
-    users = [_holding(queued, holder, pair, unit) for holder in holders[:_NAMED_HOLDERS]]
-    if rest := holders[_NAMED_HOLDERS:]:
+    workloads = queued.other_quota_users(short)
+    users = [_describe_quota_user(queued, holder, pair, unit) for holder in workloads[:_MAX_NAMED_USERS]]
+    if rest := workloads[_MAX_NAMED_USERS:]:
         amount = readable(
             pair.resource, sum(each.reservation.usage[pair] for each in rest if each.reservation)
         )
@@ -237,43 +271,46 @@ def _holders(
         yield joined(users, "; ")
 
 
-def _holding(queued: QueuedWorkload, holder: KueueWorkload, pair: Pair, unit: str) -> Phrase:
-    held = holder.reservation
-    assert held is not None
-    text = f" uses {readable(pair.resource, held.usage[pair])}{unit}"
-    text += for_so_long(held.since_us, queued.case.now)
-    pods = [pod for pod in queued.queues.pods_of(holder.key) if not pod.terminal]
-    if holder.evicted:
+def _describe_quota_user(queued: QueuedWorkload, user: KueueWorkload, pair: Pair, unit: str) -> Phrase:
+    quota = user.reservation
+    assert quota is not None
+    text = f" uses {readable(pair.resource, quota.usage[pair])}{unit}"
+    text += for_so_long(quota.since_us, queued.case.now)
+    pods = [pod for pod in queued.queues.pods_of(user.key) if not pod.terminal]
+    if user.evicted:
         text += ", and is being evicted"
-    elif pending := [name for name, state in holder.checks.items() if state != "Ready"]:
+    elif pending := [name for name, state in user.checks.items() if state != "Ready"]:
         text += f", and waits for AdmissionCheck {pending[0]}"
     elif pods and not any(pod.phase == "Running" for pod in pods):
         text += ", but none of its Pods runs"
-    return queued.job_of(holder.key), text
+    return queued.job_of(user.key), text
 
 
-def _shared_why_kept(queued: QueuedWorkload, queue: ClusterQueue, kept: Protected) -> Phrase:
-    alike = _why_kept, queue.name, queued.workload.priority, kept
-    return queued.case.once_for_all(lambda _: _why_kept(queued, queue, kept), alike)
+def _cached_no_preemption_clause(queued: QueuedWorkload, queue: ClusterQueue, protected: Protected) -> Phrase:
+    alike = _no_preemption_clause, queue.name, queued.workload.priority, protected
+    return queued.case.cached_for_all_jobs(lambda _: _no_preemption_clause(queued, queue, protected), alike)
 
 
-def _why_kept(queued: QueuedWorkload, queue: ClusterQueue, kept: Protected) -> Phrase:
-    """Why it may not preempt these; nothing if no policy would let it."""
-    own, workloads = queued.workload.priority, queued.objects.workloads
-    match kept.rule:
-        case "withinClusterQueue" if any(workloads[key].priority < own for key in kept.workloads):
+def _no_preemption_clause(queued: QueuedWorkload, queue: ClusterQueue, protected: Protected) -> Phrase:
+    """Describe why the job may not preempt the `protected` Workloads; empty if no policy would let it."""
+    priority, workloads = queued.workload.priority, queued.objects.workloads
+    match protected.rule:
+        case "withinClusterQueue" if any(workloads[key].priority < priority for key in protected.workloads):
             return ("it may not preempt jobs of lower priority: withinClusterQueue is Never",)
         case "reclaimWithinCohort":
             return ("it may not take back what others have borrowed: reclaimWithinCohort is Never",)
         case "priority":
-            is_own = kept.cluster_queue == queue.name
+            is_own = protected.cluster_queue == queue.name
             rule = (
                 f"withinClusterQueue is {queue.within_cluster_queue}"
                 if is_own
                 else f"reclaimWithinCohort is {queue.reclaim_within_cohort}"
             )
-            return (f"{rule}, and its priority {own} is not above that of ", *queued.few_jobs(kept.workloads))
-        case "mustBorrow" if above := above_threshold(queued, queue, kept):
+            return (
+                f"{rule}, and its priority {priority} is not above that of ",
+                *queued.describe_first_jobs(protected.workloads),
+            )
+        case "mustBorrow" if above := above_priority_threshold(queued, queue, protected):
             return (
                 "it must borrow, so it may preempt only up to the ",
                 f"maxPriorityThreshold {queue.max_priority_threshold}, but ",
@@ -285,9 +322,13 @@ def _why_kept(queued: QueuedWorkload, queue: ClusterQueue, kept: Protected) -> P
                 f"it may not preempt in order to borrow: borrowWithinCohort is {queue.borrow_within_cohort}",
             )
         case "stopped":
-            return (f"the jobs of ClusterQueue {kept.cluster_queue} cannot be preempted: it is not active",)
+            return (
+                f"the jobs of ClusterQueue {protected.cluster_queue} cannot be preempted: it is not active",
+            )
         case "fairShare":
-            return (f"by fair sharing, the share of ClusterQueue {kept.cluster_queue} protects its jobs",)
+            return (
+                f"by fair sharing, the share of ClusterQueue {protected.cluster_queue} protects its jobs",
+            )
         case "notEnough":
             return ("to preempt all that it may would not free enough",)
         case _:
@@ -307,8 +348,8 @@ class QueueCoverageCheck(Check):
         clauses: list[Phrase] = [
             (f"ClusterQueue {queue.name} has no {', '.join(names)} in its coveredResources",)
         ]
-        clauses += _defaults(case, names)
-        remedies = list(other_queues(queued))
+        clauses += _default_request_clauses(case, names)
+        remedies = list(other_queue_remedies(queued))
         if groups := resource_groups(queued, queue.node):
             groups[0]["coveredResources"] += names
             for flavor in groups[0]["flavors"]:
@@ -317,11 +358,11 @@ class QueueCoverageCheck(Check):
                 )
             amounts = " and ".join(f"{readable(name, amount)} {name}" for name, amount in needs.items())
             phrase = (f"give ClusterQueue {queue.name} a nominalQuota of {amounts}",)
-            remedies.append(regrouped("coverResource", phrase, queue.node, groups))
+            remedies.append(resource_groups_remedy("coverResource", phrase, queue.node, groups))
         yield kueue_finding(queued, "queue.resourceNotCovered", clauses, remedies)
 
 
-def _defaults(case: Case, names: tuple[str, ...]) -> Iterator[Phrase]:
+def _default_request_clauses(case: Case, names: tuple[str, ...]) -> Iterator[Phrase]:
     for manifest in case.objects(LIMIT_RANGE):
         limits = (manifest.get("spec") or {}).get("limits") or ()
         given = {
@@ -336,22 +377,22 @@ def _defaults(case: Case, names: tuple[str, ...]) -> Iterator[Phrase]:
 
 
 def _with_quota_users(queued: QueuedWorkload, queue: ClusterQueue, finding: Finding) -> Finding:
-    """`finding`, by which `queue` lacks quota, with the jobs that keep this quota in vain."""
-    if not (examines_others(queued.case) and finding.is_used_by_others):
+    """Return `finding`, by which `queue` lacks quota, with the jobs to wait for and the stalled ones."""
+    if not (should_examine_other_jobs(queued.case) and finding.is_used_by_others):
         return finding
-    tree, flavors = queued.tree, list(filter(None, map(shortages, queued.failed_grades)))
+    tree, flavors = queued.tree, list(filter(None, map(lacking_resources, queued.failed_grades)))
     lacking = [each for short in flavors for each in short]
-    holders = {holder.key: holder for each in lacking for holder in queued.holders(each)}
+    holders = {holder.key: holder for each in lacking for holder in queued.other_quota_users(each)}
     for each in lacking:  # a queue that does not borrow can lend more once its own jobs end
         for other in tree.queues(each.limit.node) if each.limit else ():
             holders |= {holder.key: holder for holder in tree.holders(other, each.pair)}
     jobs = {
-        key: queued.job_of(key) if index < MOST_EXAMINED else Ref.of(f"Workload/{key}")
+        key: queued.job_of(key) if index < MAX_EXAMINED_JOBS else Ref.of(f"Workload/{key}")
         for index, key in enumerate(holders)
         if key not in (queued.workload.key, queued.workload.replaces)
     }
 
-    def is_enough(ended: Collection[Ref]) -> bool:
+    def frees_enough_quota(ended: Collection[Ref]) -> bool:
         refs = set(ended)
         gone = [holders[key] for key, job in jobs.items() if job in refs]
         for holder in gone:
@@ -363,4 +404,6 @@ def _with_quota_users(queued: QueuedWorkload, queue: ClusterQueue, finding: Find
             tree.add(holder)
         return fits
 
-    return examined(queued.case, finding, list(dict.fromkeys(jobs.values())), is_enough)
+    return with_quota_user_analysis(
+        queued.case, finding, list(dict.fromkeys(jobs.values())), frees_enough_quota
+    )

@@ -1,4 +1,4 @@
-"""What may give a Workload its quota, the smallest change first. The runner tests each."""
+"""The remedies that may give a Workload its quota, the smallest change first. The runner tests each."""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -11,32 +11,35 @@ from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.workloads.read_kinds.kueue import RESOURCE_FLAVOR
 from ganger.domain.workloads.read_kinds.objects import object_of
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.why.checks.queue.kueue import changes
+from ganger.why.checks.queue.kueue import remedies
 
 
-def shortages(grade: FlavorGrade) -> list[ResourceGrade]:
+def lacking_resources(grade: FlavorGrade) -> list[ResourceGrade]:
     return [each for each in grade.resources if each.request > each.free]
 
 
-def quota_remedies(
+def kueue_quota_remedies(
     queued: QueuedWorkload, queue: ClusterQueue, rules: Sequence[Protected]
 ) -> Iterator[Remedy]:
     failed = queued.failed_grades
-    short = [each for grade in failed if (each := shortages(grade))]
-    yield from _other_flavor(queued, queue, failed)
+    short = [each for grade in failed if (each := lacking_resources(grade))]
+    yield from _other_flavor_remedies(queued, queue, failed)
     is_too_large = all(any(each.request > each.most for each in one) for one in short)
     for one in short:
-        yield from _raised(queued, queue, one, is_too_large=is_too_large)
-    yield from (changes.policy(queue.name, *each) for each in dict.fromkeys(_policies(queued, queue, rules)))
-    yield from changes.other_queues(queued)
+        yield from _raise_limit_remedies(queued, queue, one, is_too_large=is_too_large)
+    yield from (
+        remedies.queue_policy_remedy(queue.name, *each)
+        for each in dict.fromkeys(_preemption_policy_changes(queued, queue, rules))
+    )
+    yield from remedies.other_queue_remedies(queued)
     if any(each.rule == "priority" for each in rules):
         higher = (each for each in queued.priority_classes if each[1] > queued.workload.priority)
-        if enough := next((each for each in higher if queued.would_pass(priority=each[1])), None):
-            yield changes.with_priority_class(queued, *enough)
-    yield from _fewer_pods(queued, short)
+        if enough := next((each for each in higher if queued.would_get_quota(priority=each[1])), None):
+            yield remedies.priority_class_remedy(queued, *enough)
+    yield from _fewer_pods_remedies(queued, short)
 
 
-def _raised(
+def _raise_limit_remedies(
     queued: QueuedWorkload, queue: ClusterQueue, short: Sequence[ResourceGrade], *, is_too_large: bool
 ) -> Iterator[Remedy]:
     """Raise the borrowingLimit that binds, or else the quota of its queue.
@@ -48,7 +51,7 @@ def _raised(
     limits: dict[QuotaNode, dict[Pair, int]] = defaultdict(dict)
     for each in short:
         limit = tree.limit(queue.node, each.pair)
-        request = _request_of_job(queued, queue, each)
+        request = _total_request_of_job(queued, queue, each)
         if is_too_large and request <= each.most:
             continue
         lacking[each.pair] = (
@@ -58,9 +61,9 @@ def _raised(
             limits[limit.node][each.pair] = lacking[each.pair]
     for node, more in limits.items():
         if more == lacking:
-            yield changes.raising(queued, node, "borrowingLimit", more)
+            yield remedies.raise_quota_remedy(queued, node, "borrowingLimit", more)
     if lacking.keys() <= queue.quotas.keys():
-        yield changes.raising(queued, queue.node, "nominalQuota", lacking)
+        yield remedies.raise_quota_remedy(queued, queue.node, "nominalQuota", lacking)
 
 
 def _lacking_quota(tree: QuotaTree, queue: ClusterQueue, pair: Pair, request: int) -> int:
@@ -72,74 +75,80 @@ def _lacking_quota(tree: QuotaTree, queue: ClusterQueue, pair: Pair, request: in
     return request - free + max(0, beyond)
 
 
-def _request_of_job(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> int:
-    """With the Workloads of the same job, and with the later pod sets if they can get no other flavor."""
+def _total_request_of_job(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> int:
+    """Return the request with sibling Workloads, and with later pod sets that can get no other flavor."""
     resource, own = short.pair.resource, short.request
     if [pair for pair in queue.quotas if pair.resource == resource] == [short.pair]:
         fixed = (each for each in queued.workload.pod_sets if each.min_count is None)
         own = max(own, total_request(fixed, resource))
-    return own * (1 + len(queued.siblings))
+    return own * (1 + len(queued.waiting_siblings))
 
 
-def above_threshold(queued: QueuedWorkload, queue: ClusterQueue, kept: Protected) -> list[KueueWorkload]:
-    """Those of `kept` that only `maxPriorityThreshold` protects, the highest priority first."""
+def above_priority_threshold(
+    queued: QueuedWorkload, queue: ClusterQueue, protected: Protected
+) -> list[KueueWorkload]:
+    """Return the Workloads that only `maxPriorityThreshold` protects, the highest priority first."""
     threshold = queue.max_priority_threshold
-    if kept.rule != "mustBorrow" or threshold is None or queue.borrow_within_cohort == "Never":
+    if protected.rule != "mustBorrow" or threshold is None or queue.borrow_within_cohort == "Never":
         return []
-    holders = (queued.objects.workloads[key] for key in kept.workloads)
+    holders = (queued.objects.workloads[key] for key in protected.workloads)
     above = (each for each in holders if threshold < each.priority < queued.workload.priority)
     return sorted(above, key=lambda each: -each.priority)
 
 
-def _policies(
+def _preemption_policy_changes(
     queued: QueuedWorkload, queue: ClusterQueue, rules: Sequence[Protected]
 ) -> Iterator[tuple[str, str | int]]:
-    for kept in rules:
+    for protected in rules:
         lower = any(
-            queued.objects.workloads[key].priority < queued.workload.priority for key in kept.workloads
+            queued.objects.workloads[key].priority < queued.workload.priority for key in protected.workloads
         )
-        if kept.rule == "withinClusterQueue" and lower:
+        if protected.rule == "withinClusterQueue" and lower:
             yield "preemption.withinClusterQueue", "LowerPriority"
-        elif kept.rule in ("reclaimWithinCohort", "priority") and kept.cluster_queue != queue.name:
+        elif protected.rule in ("reclaimWithinCohort", "priority") and protected.cluster_queue != queue.name:
             if (wider := "LowerPriority" if lower else "Any") != queue.reclaim_within_cohort:
                 yield "preemption.reclaimWithinCohort", wider
-        elif above := above_threshold(queued, queue, kept):
+        elif above := above_priority_threshold(queued, queue, protected):
             yield "preemption.borrowWithinCohort.maxPriorityThreshold", above[0].priority
-        elif kept.rule == "mustBorrow" and lower and queue.reclaim_within_cohort != "Never":
+        elif protected.rule == "mustBorrow" and lower and queue.reclaim_within_cohort != "Never":
             yield "preemption.borrowWithinCohort.policy", "LowerPriority"
 
 
-def _other_flavor(
+def _other_flavor_remedies(
     queued: QueuedWorkload, queue: ClusterQueue, failed: Sequence[FlavorGrade]
 ) -> Iterator[Remedy]:
     """Changes by which Kueue would choose another flavor."""
     if any(each.grade is Grade.FITS for each in failed):
-        yield changes.policy(queue.name, "flavorFungibility.preference", "BorrowingOverPreemption")
+        yield remedies.queue_policy_remedy(
+            queue.name, "flavorFungibility.preference", "BorrowingOverPreemption"
+        )
     for each in failed:
         if (taint := each.taint) is not None and may_be_tolerated(taint):
             spec = (object_of(queued.case.state, RESOURCE_FLAVOR, each.flavor) or {}).get("spec") or {}
             tolerations = [*(spec.get("tolerations") or ()), {"key": taint.key, "operator": "Exists"}]
             phrase = (f"add a toleration for {taint.key} to ResourceFlavor {each.flavor}",)
-            yield changes.setting(
+            yield remedies.set_fields_remedy(
                 "tolerate", phrase, RESOURCE_FLAVOR, each.flavor, (("spec", "tolerations"), tolerations)
             )
     earlier = [each for each in queued.admission.grades if each.chosen and each not in failed]
     for taken in earlier[:1] if len(failed) > 1 else ():
-        groups = changes.resource_groups(queued, queue.node)
+        groups = remedies.resource_groups(queued, queue.node)
         for group in groups:
             group["flavors"].sort(key=lambda flavor, last=taken.flavor: flavor["name"] == last)
         phrase = (f"list flavor {taken.flavor} last in ClusterQueue {queue.name}",)
-        yield changes.regrouped("reorderFlavors", phrase, queue.node, groups)
+        yield remedies.resource_groups_remedy("reorderFlavors", phrase, queue.node, groups)
 
 
-def _fewer_pods(queued: QueuedWorkload, short: Sequence[Sequence[ResourceGrade]]) -> Iterator[Remedy]:
-    from ganger.why.case.job_edits import fewer_pods
+def _fewer_pods_remedies(
+    queued: QueuedWorkload, short: Sequence[Sequence[ResourceGrade]]
+) -> Iterator[Remedy]:
+    from ganger.why.case.job_edits import fewer_pods_remedy
 
-    if queued.top is None or len(sets := queued.workload.pod_sets) != 1 or not short:
+    if queued.top_level_part is None or len(sets := queued.workload.pod_sets) != 1 or not short:
         return
     count = sets[0].count
     most = max(min(count * each.most // each.request for each in one) for one in short)
     if most >= count:  # it is not too large for the whole quota, so only what is free now can be a reason
         most = max(min(count * each.free // each.request for each in one) for one in short)
-    if (remedy := fewer_pods(queued.case, by=count - most)) is not None:
+    if (remedy := fewer_pods_remedy(queued.case, by=count - most)) is not None:
         yield remedy

@@ -20,9 +20,9 @@ from ganger.why.case.kueue.stored import (
     stored_workload,
     worker_cluster,
 )
-from ganger.why.checks.awaited.standstill import orphan_of
+from ganger.why.checks.awaited.stalled_jobs import diagnose_orphan_workload
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.job_parts import top_facts
+from ganger.why.checks.common.job_parts import top_level_facts
 from ganger.why.checks.started import runs_elsewhere
 
 
@@ -32,7 +32,7 @@ class WorkloadElsewhereCheck(Check):
     codes = (Code.QUEUE_FINISHED, Code.QUEUE_SENT_ELSEWHERE)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        workload, top = stored_workload(case), top_facts(case)
+        workload, top = stored_workload(case), top_level_facts(case)
         if workload is None or case.job.pending or (top is not None and top.has_ended):
             return
         if has_finished(workload):
@@ -77,7 +77,7 @@ class LeftoverWorkloadCheck(Check):
             return
         stem = f"{case.ref.namespace}/{case.ref.kind.lower()}-{case.ref.name}"
         for workload in _workloads_by_stem(case.state).get(stem, ()):
-            if orphan := orphan_of(replace(case, ref=workload)):
+            if orphan := diagnose_orphan_workload(replace(case, ref=workload)):
                 steps = filter(None, (orphan.deletion, orphan.inquiry))
                 yield Finding(
                     code=self.codes[0],

@@ -1,4 +1,4 @@
-"""What stops a Workload before any figure of quota counts."""
+"""The causes that stop a Workload before any figure of quota counts."""
 
 from collections.abc import Iterator
 from typing import Final
@@ -29,8 +29,12 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 from ganger.why.checks.check import Check
-from ganger.why.checks.queue.kueue.changes import other_queues, setting, with_priority_class
 from ganger.why.checks.queue.kueue.finding import kueue_finding
+from ganger.why.checks.queue.kueue.remedies import (
+    other_queue_remedies,
+    priority_class_remedy,
+    set_fields_remedy,
+)
 
 _KINDS: Final = {each.kind.name: each for each in KUEUE_KINDS}
 
@@ -52,43 +56,45 @@ class QueueStopsCheck(Check):
             return
         for stop in queued.admission.stops:
             if stop.cannot_tell:
-                yield _cannot_tell(queued, stop)
+                yield _cannot_tell_finding(queued, stop)
             elif stop.cause != "finished":
-                yield _stopped(queued, stop)
+                yield _finding_for_stop(queued, stop)
 
 
-def _no_priority_class(queued: QueuedWorkload, name: str) -> Finding:
+def _missing_priority_finding(queued: QueuedWorkload, name: str) -> Finding:
     classes = queued.priority_classes
     return kueue_finding(
         queued,
         "queue.objectMissing",
         [(f"WorkloadPriorityClass {name} does not exist, so Kueue creates no Workload",)],
-        [with_priority_class(queued, *each) for each in classes[:2]]
+        [priority_class_remedy(queued, *each) for each in classes[:2]]
         or [Remedy(kind="createObject", phrase=(f"create {WORKLOAD_PRIORITY_CLASS.kind.name} {name}",))],
     )
 
 
-def _stopped(queued: QueuedWorkload, stop: QueueStop) -> Finding:
+def _finding_for_stop(queued: QueuedWorkload, stop: QueueStop) -> Finding:
     ref, own = Ref.of(f"{stop.kind}/{stop.name}"), queued.workload
     match stop.cause:
         case "deactivated":
             workload = Ref("Workload", own.namespace, own.name)
             phrase = ("set spec.active of ", workload, " to true")
-            remedy = setting("activate", phrase, KUEUE_WORKLOAD, own.key, (("spec", "active"), True))
+            remedy = set_fields_remedy(
+                "activate", phrase, KUEUE_WORKLOAD, own.key, (("spec", "active"), True)
+            )
             clause: Phrase = (Kueue().given_up(own.name, "Deactivated"),)
             return kueue_finding(queued, Code.QUEUE_DEACTIVATED, [clause], [remedy])
         case "keptOut":
-            return _kept_out(queued, stop)
+            return _not_enqueued_finding(queued, stop)
         case "backoff":
-            return kueue_finding(queued, "queue.backoff", list(_backoff(queued)), status=Effect.WAITS)
+            return kueue_finding(queued, "queue.backoff", list(_backoff_clauses(queued)), status=Effect.WAITS)
         case "checkRefused":
             if stop.value == "Retry" and queued.case.forked_at is not None:  # so no change counts as tested
-                return _cannot_tell(queued, replace(stop, cause="notModelled"))
+                return _cannot_tell_finding(queued, replace(stop, cause="notModelled"))
             status = Effect.WAITS if stop.value == "Retry" else None
             found = kueue_finding(
                 queued, Code.QUEUE_ADMISSION_CHECK, [(ref, f" says {stop.value}")], status=status
             )
-            said = queued.said_by_check(stop.name)
+            said = queued.admission_check_message(stop.name)
             return found if said is None else replace(found, said=said, agrees=None)
         case "checkInactive":
             return kueue_finding(
@@ -96,21 +102,21 @@ def _stopped(queued: QueuedWorkload, stop: QueueStop) -> Finding:
             )
         case "held":
             phrase = ("set stopPolicy of ", ref, " to None")
-            remedy = setting(
+            remedy = set_fields_remedy(
                 "resumeQueue", phrase, _KINDS[stop.kind], stop.name, (("spec", "stopPolicy"), "None")
             )
             clause = (ref, f" has stopPolicy {stop.value}")
-            return kueue_finding(queued, "queue.stopped", [clause], [remedy, *other_queues(queued)])
+            return kueue_finding(queued, "queue.stopped", [clause], [remedy, *other_queue_remedies(queued)])
         case "namespaceNotSelected":
-            return _not_selected(queued)
+            return _unselected_namespace_finding(queued)
         case _ if stop.kind == WORKLOAD_PRIORITY_CLASS.kind.name:
-            return _no_priority_class(queued, stop.name)
+            return _missing_priority_finding(queued, stop.name)
         case _:
-            return _missing(queued, ref)
+            return _missing_object_finding(queued, ref)
 
 
-def _kept_out(queued: QueuedWorkload, stop: QueueStop) -> Finding:
-    """Another program lifts each of these, so no command is offered."""
+def _not_enqueued_finding(queued: QueuedWorkload, stop: QueueStop) -> Finding:
+    """Return the finding for a Workload that another program gates. So no command is offered."""
     if stop.value == "OnHold":
         why, then = "its Workload is OnHold, as that of a StatefulSet with 0 replicas", "scale its job up"
     elif stop.field == "WaitingForReplacementPods":
@@ -123,7 +129,7 @@ def _kept_out(queued: QueuedWorkload, stop: QueueStop) -> Finding:
     return replace(found, is_used_by_others=None)
 
 
-def _backoff(queued: QueuedWorkload) -> Iterator[Phrase]:
+def _backoff_clauses(queued: QueuedWorkload) -> Iterator[Phrase]:
     status = (queued.manifest or {}).get("status") or {}
     evicted = queued.condition("Evicted")
     if evicted.get("reason") == "PodsReadyTimeout":
@@ -135,16 +141,16 @@ def _backoff(queued: QueuedWorkload) -> Iterator[Phrase]:
     )
 
 
-def _not_selected(queued: QueuedWorkload) -> Finding:
+def _unselected_namespace_finding(queued: QueuedWorkload) -> Finding:
     queue, namespace = queued.queue, queued.workload.namespace
     assert queue is not None
     path = ("spec", "namespaceSelector")
     if queue.namespace_selector is None:
         clause = f"ClusterQueue {queue.name} has no namespaceSelector, so it admits no namespace"
         phrase = f"let the namespaceSelector of ClusterQueue {queue.name} select all namespaces"
-        remedy = setting("selectNamespace", (phrase,), CLUSTER_QUEUE, queue.name, (path, {}))
+        remedy = set_fields_remedy("selectNamespace", (phrase,), CLUSTER_QUEUE, queue.name, (path, {}))
         return kueue_finding(
-            queued, "queue.namespaceNotSelected", [(clause,)], [remedy, *other_queues(queued)]
+            queued, "queue.namespaceNotSelected", [(clause,)], [remedy, *other_queue_remedies(queued)]
         )
     labels = {**queued.objects.namespaces.get(namespace, {}), NAME_LABEL: namespace}
     unmet = tuple(each for each in queue.namespace_selector if not selects((each,), labels))
@@ -161,11 +167,15 @@ def _not_selected(queued: QueuedWorkload) -> Finding:
         edit = kubectl("edit", "clusterqueue", queue.name)
         remedy = Remedy(kind="selectNamespace", phrase=(phrase,), commands=(edit,))
     else:
-        remedy = _labelling(namespace, {each.key: next(iter(each.values), "true") for each in unmet})
-    return kueue_finding(queued, "queue.namespaceNotSelected", clauses, [remedy, *other_queues(queued)])
+        remedy = _label_namespace_remedy(
+            namespace, {each.key: next(iter(each.values), "true") for each in unmet}
+        )
+    return kueue_finding(
+        queued, "queue.namespaceNotSelected", clauses, [remedy, *other_queue_remedies(queued)]
+    )
 
 
-def _labelling(namespace: str, labels: dict[str, str]) -> Remedy:
+def _label_namespace_remedy(namespace: str, labels: dict[str, str]) -> Remedy:
     def rewrite(manifest: Manifest) -> None:
         manifest["metadata"]["labels"] = {**(manifest["metadata"].get("labels") or {}), **labels}
 
@@ -178,7 +188,7 @@ def _labelling(namespace: str, labels: dict[str, str]) -> Remedy:
     )
 
 
-def _missing(queued: QueuedWorkload, ref: Ref) -> Finding:
+def _missing_object_finding(queued: QueuedWorkload, ref: Ref) -> Finding:
     clauses: list[Phrase] = [(ref, " does not exist")]
     create = Remedy(kind="createObject", phrase=("create ", ref))
     if ref.kind == "LocalQueue":
@@ -193,10 +203,10 @@ def _missing(queued: QueuedWorkload, ref: Ref) -> Finding:
         create = Remedy(
             kind=create.kind, phrase=create.phrase, edits=(PutObject(flavor),), subjects=(ref.subject,)
         )
-    return kueue_finding(queued, "queue.objectMissing", clauses, [*other_queues(queued), create])
+    return kueue_finding(queued, "queue.objectMissing", clauses, [*other_queue_remedies(queued), create])
 
 
-def _cannot_tell(queued: QueuedWorkload, stop: QueueStop) -> Finding:
+def _cannot_tell_finding(queued: QueuedWorkload, stop: QueueStop) -> Finding:
     ref = Ref.of(f"{stop.kind}/{stop.name}")
     why = {
         "unread": " was not read",
@@ -210,6 +220,6 @@ def _cannot_tell(queued: QueuedWorkload, stop: QueueStop) -> Finding:
         status=Effect.UNKNOWN,
         summary=("ganger cannot tell whether Kueue admits it",),
         clauses=((ref, why[stop.cause]) if stop.name else (f"{plural(stop.kind)} were not read",),),
-        said=queued.said,
+        said=queued.kueue_message,
         not_judged=(stop.field or stop.kind,),
     )

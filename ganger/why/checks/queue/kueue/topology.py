@@ -28,14 +28,14 @@ class QueueTopologyCheck(Check):
         found = queued.admission
         if found.outcome != "waits" or found.stops or found.uncovered:
             return
-        too_large = (_never_fits(queued, pods) for pods in queued.workload.pod_sets)
+        too_large = (_never_fits_finding(queued, pods) for pods in queued.workload.pod_sets)
         if never := next(filter(None, too_large), None):
             yield never
         elif found.no_topology:
-            yield _lacks_room(queued)
+            yield _no_domain_room_finding(queued)
 
 
-def _never_fits(queued: QueuedWorkload, pods: KueuePodSet) -> Finding | None:
+def _never_fits_finding(queued: QueuedWorkload, pods: KueuePodSet) -> Finding | None:
     """Return the finding that `pods` exceed each domain of each flavor. More quota would not help either."""
     level, groups = pods.required_topology, queued.queue.groups if queued.queue else ()
     if not (level or queued.admission.no_topology):
@@ -43,7 +43,7 @@ def _never_fits(queued: QueuedWorkload, pods: KueuePodSet) -> Finding | None:
     out = {each.flavor for each in queued.admission.grades if each.pod_set == pods.name and each.out}
     names = [name for each in groups if pods.requests.keys() & each.resources for name in each.flavors]
     rooms = {
-        name: _domains_if_empty(queued, pods, name)
+        name: _empty_domain_capacities(queued, pods, name)
         for name in names
         if name not in out and queued.objects.flavors[name].topology
     }
@@ -55,30 +55,30 @@ def _never_fits(queued: QueuedWorkload, pods: KueuePodSet) -> Finding | None:
         return None  # an autoscaler may add nodes once the job has quota
     if not level and out.union(rooms) != set(names):
         return None  # a flavor without a topology may take them
-    from ganger.why.case.job_edits import fewer_pods
-    from ganger.why.checks.queue.kueue.closed_nodes import about_closed_nodes
+    from ganger.why.case.job_edits import fewer_pods_remedy
+    from ganger.why.checks.queue.kueue.closed_nodes import explain_closed_nodes
 
     where = f"the largest {level}" if level else f"flavor {flavor}"
-    closed, remedies = about_closed_nodes(queued, pods, flavor)
+    closed, remedies = explain_closed_nodes(queued, pods, flavor)
     limit = f"{where} has room for at most {largest[flavor]} of {pods.count}, even without other Pods"
     if level and rooms[flavor].total() >= pods.count:
-        remedies.append(_preferring(queued, [pods]))
+        remedies.append(_prefer_topology_remedy(queued, [pods]))
     if len(queued.workload.pod_sets) == 1:
-        remedies += filter(None, [fewer_pods(queued.case, by=pods.count - largest[flavor])])
+        remedies += filter(None, [fewer_pods_remedy(queued.case, by=pods.count - largest[flavor])])
     if not remedies:
         larger = f"add nodes to flavor {flavor} that suit its Pods, or make the job smaller"
         remedies.append(Remedy(kind="nextStep", phrase=(larger,)))
-    clauses = [*_requirement(pods), (limit,), *closed]
+    clauses = [*_required_topology_clauses(pods), (limit,), *closed]
     return replace(kueue_finding(queued, Code.QUEUE_TOPOLOGY, clauses, remedies), never=True)
 
 
-def _domains_if_empty(queued: QueuedWorkload, pods: KueuePodSet, flavor: str) -> Counter[str]:
-    alike = _domains_if_empty, repr(pods), flavor
-    return queued.case.once_for_all(lambda _: queued.room.domains_if_empty(pods, flavor), alike)
+def _empty_domain_capacities(queued: QueuedWorkload, pods: KueuePodSet, flavor: str) -> Counter[str]:
+    alike = _empty_domain_capacities, repr(pods), flavor
+    return queued.case.cached_for_all_jobs(lambda _: queued.room.domains_if_empty(pods, flavor), alike)
 
 
-def _lacks_room(queued: QueuedWorkload) -> Finding:
-    from ganger.why.checks.queue.kueue.closed_nodes import about_closed_nodes
+def _no_domain_room_finding(queued: QueuedWorkload) -> Finding:
+    from ganger.why.checks.queue.kueue.closed_nodes import explain_closed_nodes
 
     sets = {each.name: each for each in queued.workload.pod_sets}
     clauses: list[Phrase] = []
@@ -92,30 +92,36 @@ def _lacks_room(queued: QueuedWorkload) -> Finding:
         if (room := domains.get(best, 0)) >= pods.count:
             continue
         where = f"{pods.required_topology}={best}" if pods.required_topology and best else f"flavor {flavor}"
-        closed, reopening = about_closed_nodes(queued, pods, flavor)
-        clauses += [*_requirement(pods), (f"there is room for at most {room} of {pods.count}, in {where}",)]
+        closed, reopening = explain_closed_nodes(queued, pods, flavor)
+        clauses += [
+            *_required_topology_clauses(pods),
+            (f"there is room for at most {room} of {pods.count}, in {where}",),
+        ]
         clauses += closed
         remedies += reopening
     clauses = clauses or [("its pod sets do not fit together into the topology of their flavors",)]
     if queued.wants_remedies and (required := [each for each in sets.values() if each.required_topology]):
-        remedies.append(_preferring(queued, required))
+        remedies.append(_prefer_topology_remedy(queued, required))
     return kueue_finding(queued, Code.QUEUE_TOPOLOGY, clauses, remedies, is_used_by_others=True)
 
 
-def _requirement(pods: KueuePodSet) -> Iterator[Phrase]:
+def _required_topology_clauses(pods: KueuePodSet) -> Iterator[Phrase]:
     if level := pods.required_topology:
         yield (f"pod set {pods.name} requires one {level} for its {so_many(pods.count, 'Pod')}",)
 
 
-def _preferring(queued: QueuedWorkload, sets: Sequence[KueuePodSet]) -> Remedy:
-    """Return the remedy to prefer the topology that `sets` require. It has edits if a template says that."""
-    from ganger.why.case.job_edits import in_templates
+def _prefer_topology_remedy(queued: QueuedWorkload, sets: Sequence[KueuePodSet]) -> Remedy:
+    """Return the remedy to prefer the topology that `sets` require.
 
-    def prefer(template: Manifest) -> None:
+    It has edits if a template requires it.
+    """
+    from ganger.why.case.job_edits import template_edits
+
+    def make_topology_preferred(template: Manifest) -> None:
         annotations = template["metadata"]["annotations"]
         annotations[PREFERRED_TOPOLOGY] = annotations.pop(REQUIRED_TOPOLOGY)
 
-    top, names = queued.top, {each.name for each in sets}
+    top, names = queued.top_level_part, {each.name for each in sets}
     paths = [
         role.path
         for role in (top.facts.roles if top and top.facts and not queued.case.job.pods else ())
@@ -126,7 +132,7 @@ def _preferring(queued: QueuedWorkload, sets: Sequence[KueuePodSet]) -> Remedy:
     return Remedy(
         kind="changeTemplate",
         phrase=("submit ", ref, f" with {PREFERRED_TOPOLOGY} instead of the required topology"),
-        edits=in_templates(top, paths, prefer) if top else (),
+        edits=template_edits(top, paths, make_topology_preferred) if top else (),
         subjects=(ref.subject,),
         before=REQUIRED_TOPOLOGY,
         after=PREFERRED_TOPOLOGY,

@@ -10,13 +10,13 @@ from ganger.domain.findings.phrase import Phrase, few_of
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
-from ganger.why.checks.awaited.ending_jobs import turn_comes
-from ganger.why.checks.awaited.examined import behind
+from ganger.why.checks.awaited.blocking_jobs import with_stalled_job_ahead
+from ganger.why.checks.awaited.ending_jobs import strict_fifo_blocker
 from ganger.why.checks.check import Check
-from ganger.why.checks.queue.kueue.changes import other_queues, policy
 from ganger.why.checks.queue.kueue.finding import kueue_finding
+from ganger.why.checks.queue.kueue.remedies import other_queue_remedies, queue_policy_remedy
 
-_NAMED = 3
+_MAX_NAMED_BLOCKERS = 3
 
 
 class QueueTurnCheck(Check):
@@ -31,25 +31,32 @@ class QueueTurnCheck(Check):
             or queued.admission.outcome != "waits"
         ):
             return
-        blocker, passes = turn_comes(queued)
+        blocker, passes = strict_fifo_blocker(queued)
         if (ahead := blocker or queued.admission.ahead) is not None:
             name = queued.queue.name
             clauses: list[Phrase] = [
                 (queued.job_of(ahead), f" is ahead of it in ClusterQueue {name}"),
                 ("the queueingStrategy is StrictFIFO, so no job passes one that waits",),
             ]
-            remedies = [policy(name, "queueingStrategy", "BestEffortFIFO"), *other_queues(queued)]
+            remedies = [
+                queue_policy_remedy(name, "queueingStrategy", "BestEffortFIFO"),
+                *other_queue_remedies(queued),
+            ]
             found = kueue_finding(
                 queued, Code.QUEUE_BEHIND_ANOTHER, clauses, remedies, is_used_by_others=passes
             )
-            yield behind(case, found, queued.job_of(ahead))
-        for key in queued.admission.blocked_by[:_NAMED]:
+            yield with_stalled_job_ahead(case, found, queued.job_of(ahead))
+        for key in queued.admission.blocked_by[:_MAX_NAMED_BLOCKERS]:
             head = queued.objects.workloads[key]
             name = queued.objects.local_queues[f"{head.namespace}/{head.queue}"].cluster_queue
             if queued.objects.cluster_queues[name].queueing_strategy != "StrictFIFO":
                 first = (queued.job_of(key), f" of ClusterQueue {name} comes first, and takes the quota")
                 yield kueue_finding(
-                    queued, Code.QUEUE_BEHIND_ANOTHER, [first], other_queues(queued), is_used_by_others=True
+                    queued,
+                    Code.QUEUE_BEHIND_ANOTHER,
+                    [first],
+                    other_queue_remedies(queued),
+                    is_used_by_others=True,
                 )
                 continue
             clauses = [
@@ -57,13 +64,13 @@ class QueueTurnCheck(Check):
                 (f"that waits at the head of ClusterQueue {name}, which is StrictFIFO",),
             ]
             remedies = [
-                policy(name, "queueingStrategy", "BestEffortFIFO"),
-                policy(name, "preemption.reclaimWithinCohort", "Any"),
+                queue_policy_remedy(name, "queueingStrategy", "BestEffortFIFO"),
+                queue_policy_remedy(name, "preemption.reclaimWithinCohort", "Any"),
             ]
             found = kueue_finding(
                 queued, Code.QUEUE_BORROWING_BLOCKED, clauses, remedies, is_used_by_others=True
             )
-            yield behind(case, found, queued.job_of(key))
+            yield with_stalled_job_ahead(case, found, queued.job_of(key))
 
 
 class QueueReservedCheck(Check):
@@ -83,29 +90,29 @@ class QueueReservedCheck(Check):
                 clauses.append(("Kueue has reserved its quota, and admits it when all checks are Ready",))
                 yield kueue_finding(queued, Code.QUEUE_ADMISSION_CHECK, clauses, status=Effect.WAITS)
         elif queued.admission.outcome in ("admitted", "preempts"):
-            yield _passes(queued)
+            yield _has_quota_finding(queued)
 
 
-def _passes(queued: QueuedWorkload) -> Finding:
-    found = queued.admission
-    flavors = ", ".join(sorted({name for each in found.flavors.values() for name in each.values()}))
+def _has_quota_finding(queued: QueuedWorkload) -> Finding:
+    admission = queued.admission
+    flavors = ", ".join(sorted({name for each in admission.flavors.values() for name in each.values()}))
     clauses: list[Phrase] = [
-        (f"ClusterQueue {found.cluster_queue} has quota for it" + (f" in {flavors}" if flavors else ""),)
+        (f"ClusterQueue {admission.cluster_queue} has quota for it" + (f" in {flavors}" if flavors else ""),)
     ]
-    if found.victims:
+    if admission.victims:
         clauses = [(*clauses[0], " once it has preempted ", *few_of((job,) for job in queued.victims))]
-    if (given := sum(found.counts.values())) < (
+    if (given := sum(admission.counts.values())) < (
         wanted := sum(each.count for each in queued.workload.pod_sets)
     ):
         clauses.append((f"it gets {given} of its {wanted} Pods",))
-    clauses += ((f"AdmissionCheck {name} must then become Ready",) for name in found.checks)
-    code = Code.QUEUE_PREEMPTS if found.victims else Code.QUEUE_HAS_QUOTA
-    if not queued.is_waiting:
+    clauses += ((f"AdmissionCheck {name} must then become Ready",) for name in admission.checks)
+    code = Code.QUEUE_PREEMPTS if admission.victims else Code.QUEUE_HAS_QUOTA
+    if not queued.exists_in_real_cluster:
         return replace(
             kueue_finding(queued, code, clauses, status=Effect.CLEARED), summary=("Kueue would admit it",)
         )
     waits = kueue_finding(queued, code, clauses, status=Effect.WAITS)
-    if not found.victims and queued.awaits_retry:
+    if not admission.victims and queued.awaits_retry:
         freed = ("that quota has just become free; Kueue's message is older",)
         retry = Remedy(kind=WAIT_FOR_RETRY, phrase=("wait some seconds, until Kueue tries it again",))
         return replace(waits, clauses=(*clauses, freed), remedies=(retry,))

@@ -22,24 +22,26 @@ from ganger.domain.state.gpu.job_records import PROPER_RUN_US, RETURN_US, return
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.why.case.case import Case
-from ganger.why.case.equal_jobs import first_equal
+from ganger.why.case.equal_jobs import first_equal_case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.free_room import FreeRoom, never_fits
-from ganger.why.checks.common.job_parts import going_parts
-from ganger.why.checks.scheduling.kept_off import (
-    UNLOGGED,
-    expected,
+from ganger.why.checks.common.job_parts import unfinished_parts
+from ganger.why.checks.scheduling.reserved_for_others import (
+    UNLOGGED_HOLDS_MESSAGE,
+    describe_expected_pods,
+    describe_reservation_end,
     has_unlogged_holds,
-    jobs_of,
+    job_of_waiting_entity,
+    jobs_owning_pods,
     refused_entity,
-    until,
-    waiting_job,
 )
 
-_LOST: Final = "it has lost Pods, and other gangs hold its old nodes, or these no longer take its Pods"
+_LOST_NODES_MESSAGE: Final = (
+    "it has lost Pods, and other gangs hold its old nodes, or these no longer take its Pods"
+)
 
 
-class OwnRoom(Check):
+class OwnReservation(Check):
     codes = (
         "scheduling.holdsNodes",
         Code.SCHEDULING_ROOM_KEPT,
@@ -51,64 +53,69 @@ class OwnRoom(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         state = case.state
-        if state.policy is None or (name := _entity_or_gang(case)) is None:
+        if state.policy is None or (name := _policy_job_name(case)) is None:
             return
         own = next((each for each in active_reservations(state, case.now) if name in each.entities), None)
         if own is None:
-            yield from _without_return(case, name)
-            yield from _holds_later(case)
+            yield from _kept_place_expired_findings(case, name)
+            yield from _no_hold_findings(case)
         elif own.purpose is ReservationPurpose.LONG_WAIT:
-            yield _holds(case, own)
+            yield _held_nodes_finding(case, own)
         elif not own.shares:
-            yield _finding(
-                Code.SCHEDULING_ROOM_KEPT, f"it goes first within its priority {until(own)}", (_LOST,)
+            yield _reservation_finding(
+                Code.SCHEDULING_ROOM_KEPT,
+                f"it goes first within its priority {describe_reservation_end(own)}",
+                (_LOST_NODES_MESSAGE,),
             )
         elif own.replaced_us is not None and case.now < own.replaced_us and case.job.missing:
-            yield _in_backoff(case, own, own.replaced_us)
+            yield _replacement_backoff_finding(case, own, own.replaced_us)
         else:
-            where = f"for {expected(own)} on {named(compressed(own.nodes))}, {until(own)}"
-            rules = [(facts.order.rule,) for _, facts in going_parts(case) if facts.order]
+            where = (
+                f"for {describe_expected_pods(own)} on {named(compressed(own.nodes))}, "
+                f"{describe_reservation_end(own)}"
+            )
+            rules = [(facts.order.rule,) for _, facts in unfinished_parts(case) if facts.order]
             why = rules[:1] if own.purpose is ReservationPurpose.FOLLOWERS else []
-            yield _finding(
+            yield _reservation_finding(
                 Code.SCHEDULING_ROOM_KEPT,
                 "capacity is reserved for it",
                 (where,),
                 *why,
-                *_left(case, _in_the_way(case, own)),
+                *_blocking_job_clauses(case, _blocking_pods_by_node(case, own)),
             )
 
 
-def _in_backoff(case: Case, own: Reservation, replaced_us: int) -> Finding:
+def _replacement_backoff_finding(case: Case, own: Reservation, replaced_us: int) -> Finding:
     # With a limit for each index, the backoff is for each index, too. The policy knows only its upper bound.
     per_index = any(
         "backoffLimitPerIndex" in (part.manifest or {}).get("spec", ()) for part in case.job.parts
     )
     when = f"{rfc3339(replaced_us)}, {'by when' if per_index else 'when'}"
     lost = f"it has lost {so_many(own.expected_pods, 'Pod')} on {named(compressed(own.nodes))}"
-    found = _finding(
+    found = _reservation_finding(
         Code.SCHEDULING_ROOM_KEPT,
         f"its nodes are kept until {when} the Job controller replaces its Pods",
         (f"{lost} since {rfc3339(own.since_us)}",),
-        (f"the reservation lasts {until(own)}",),
+        (f"the reservation lasts {describe_reservation_end(own)}",),
     )
     wait = Remedy(kind="wait", phrase=("wait for the backoff of the Job controller",))
     return replace(found, remedies=(wait,) if case.level else ())
 
 
-def _entity_or_gang(case: Case) -> str | None:
+def _policy_job_name(case: Case) -> str | None:
     """Return what the policy calls the job. A gang that has lost all its Pods may have only a record."""
     state, record = case.state, case.record
     if isinstance(record, Group):
         return state.forest.entity_name(record.key, record.kind)
     if record is not None and not record.terminal:
         return None if record.node is not None and case.ref.kind == "Pod" else state.entity_name(record)
-    from ganger.why.case.planned_pods import recorded_job
+    from ganger.why.case.planned_pods import gpu_policy_job_subject
 
-    return recorded_job(case)
+    return gpu_policy_job_subject(case)
 
 
-def _without_return(case: Case, name: str) -> Iterator[Finding]:
-    """Say so if a gang has used up the hour for which it keeps its place."""
+def _kept_place_expired_findings(case: Case, name: str) -> Iterator[Finding]:
+    """Yield a finding if a gang has used up the hour for which it keeps its place."""
     record = case.state.gpu.jobs.get(name)
     if record is None or record.owner == name or not record.lacking or record.whole_us is not None:
         return
@@ -116,20 +123,20 @@ def _without_return(case: Case, name: str) -> Iterator[Finding]:
         run = f"it has not run for {duration(PROPER_RUN_US)} since it lost Pods at {rfc3339(end - RETURN_US)}"
         kept = "its nodes" if record.is_disrupted else "its nodes and its wait"
         rule = f"without such a run, a gang keeps {kept} for {duration(RETURN_US)}"
-        yield _finding("scheduling.placeLost", "its nodes are no longer kept", (run,), (rule,))
+        yield _reservation_finding("scheduling.placeLost", "its nodes are no longer kept", (run,), (rule,))
 
 
-def _in_the_way(case: Case, own: Reservation) -> dict[str, list[Pod]]:
+def _blocking_pods_by_node(case: Case, own: Reservation) -> dict[str, list[Pod]]:
     """The Pods that must end first, for each of its nodes that does not have its room yet."""
     return {
         node: pods for node, pods in blocking_pods_by_node(case.state, own.entity, own.shares).items() if pods
     }
 
 
-def _left(case: Case, left: Mapping[str, list[Pod]]) -> Iterator[Phrase]:
-    """Which jobs are in the way, and by when they must have ended if all have deadlines."""
+def _blocking_job_clauses(case: Case, left: Mapping[str, list[Pod]]) -> Iterator[Phrase]:
+    """Yield clauses on the jobs in the way, and by when they end if all have deadlines."""
     pods = [pod for on_node in left.values() for pod in on_node]
-    if jobs := jobs_of(case, pods):
+    if jobs := jobs_owning_pods(case, pods):
         yield (
             Listed(tuple(jobs)),
             f" still {number_of(len(jobs), 'runs', 'run')} on {named(compressed(sorted(left)))}",
@@ -139,35 +146,41 @@ def _left(case: Case, left: Mapping[str, list[Pod]]) -> Iterator[Phrase]:
         yield (f"{whose} {rfc3339(end)}",)
 
 
-def _holds(case: Case, own: Reservation) -> Finding:
-    left, needed = _in_the_way(case, own), so_many(len(own.nodes), "node")
+def _held_nodes_finding(case: Case, own: Reservation) -> Finding:
+    left, needed = _blocking_pods_by_node(case, own), so_many(len(own.nodes), "node")
     since = [] if own.held_since_us is None else [(f"the reservation began at {rfc3339(own.held_since_us)}",)]
     if not left:
-        return _finding(
+        return _reservation_finding(
             "scheduling.holdsNodes", f"it has reserved {needed}", (named(compressed(own.nodes)),), *since
         )
     ready = len(own.nodes) - len(left)
     summary = f"it has reserved {needed}, " + (f"{ready} of them free" if ready else "still in use")
-    return _finding("scheduling.holdsNodes", summary, *_left(case, left), *since)
+    return _reservation_finding("scheduling.holdsNodes", summary, *_blocking_job_clauses(case, left), *since)
 
 
-def _holds_later(case: Case) -> Iterator[Finding]:
-    """Only why it holds no nodes depends on the age of a job. The rest is the same for equal jobs."""
-    first, unit = first_equal(case), case.unit
-    if (need := first.once(_need_for_hold)) is None or unit is None or (entity := unit.entity) is None:
+def _no_hold_findings(case: Case) -> Iterator[Finding]:
+    """Yield why the job holds no nodes. Only that depends on its age; equal jobs share the rest."""
+    first, unit = first_equal_case(case), case.unit
+    if (need := first.cached(_demand_for_hold)) is None or unit is None or (entity := unit.entity) is None:
         return
-    found = explain_no_hold(case.state, entity, case.now, like=need.entity)
-    if has_unlogged_holds(first) and (found is None or found.reason is not NoHoldReason.TOO_YOUNG):
-        yield _finding("scheduling.holdsLater", "cannot tell whether nodes are reserved for it", (UNLOGGED,))
-    elif found is not None:
-        clauses = list(_why_not(case, entity, found))
-        if found.reason is NoHoldReason.NEVER_FITS and (lasting := first.once(_lasting_jobs)):
+    no_hold = explain_no_hold(case.state, entity, case.now, like=need.entity)
+    if has_unlogged_holds(first) and (no_hold is None or no_hold.reason is not NoHoldReason.TOO_YOUNG):
+        yield _reservation_finding(
+            "scheduling.holdsLater",
+            "cannot tell whether nodes are reserved for it",
+            (UNLOGGED_HOLDS_MESSAGE,),
+        )
+    elif no_hold is not None:
+        clauses = list(_no_hold_clauses(case, entity, no_hold))
+        if no_hold.reason is NoHoldReason.NEVER_FITS and (
+            lasting := first.cached(_never_ending_blocker_jobs)
+        ):
             owners = few_of((each,) for each in lasting)
             clauses = [("it needs the capacity of Pods that do not end by themselves: ", *owners)]
-        yield _finding("scheduling.holdsLater", "no nodes are reserved for it", *clauses)
+        yield _reservation_finding("scheduling.holdsLater", "no nodes are reserved for it", *clauses)
 
 
-class _Need(NamedTuple):
+class _HoldDemand(NamedTuple):
     """A refused `entity` needs nodes for `needed` of its `pods`."""
 
     entity: Entity
@@ -175,8 +188,8 @@ class _Need(NamedTuple):
     needed: int
 
 
-def _need_for_hold(case: Case) -> _Need | None:
-    """None unless the job is a gang below its minimum, for which empty nodes would have room."""
+def _demand_for_hold(case: Case) -> _HoldDemand | None:
+    """Return what a hold must cover; None unless the job is below its minimum and fits empty nodes."""
     state, entity = case.state, refused_entity(case)
     if state.policy is None or state.policy.hold_after_us is None or entity is None:
         return None
@@ -185,53 +198,53 @@ def _need_for_hold(case: Case) -> _Need | None:
         return None
     pods = with_stand_ins(state, root, pods)
     needed = min(1 if root is None or root.kind != "PodGroup" else root.min_count, len(pods))
-    if FreeRoom(state, is_empty=True).places(pods) < needed:
+    if FreeRoom(state, is_empty=True).count_fitting_pods(pods) < needed:
         return None
     if root is not None and never_fits(state, list(state.pending_of(entity)), root):
         return None
-    return _Need(entity, pods, needed)
+    return _HoldDemand(entity, pods, needed)
 
 
-def _lasting_jobs(case: Case) -> list[Ref]:
-    need = case.once(_need_for_hold)
-    return [] if need is None else jobs_of(case, _lasting_pods(case, *need))
+def _never_ending_blocker_jobs(case: Case) -> list[Ref]:
+    need = case.cached(_demand_for_hold)
+    return [] if need is None else jobs_owning_pods(case, _never_ending_blocker_pods(case, *need))
 
 
-def _lasting_pods(case: Case, entity: Entity, pods: Sequence[Pod], needed: int) -> list[Pod]:
+def _never_ending_blocker_pods(case: Case, entity: Entity, pods: Sequence[Pod], needed: int) -> list[Pod]:
     """The Pods of others that are not expected to end, if they alone keep `needed` of `pods` from fitting."""
     state, room = case.state, FreeRoom(case.state, is_empty=True)
     forecast, lasting = Forecast(state, case.now, entity.name), []
     shapes = {pod.spec.shape: pod for pod in pods}
-    for node in sorted({node for pod in shapes.values() for node in room.nodes_for(pod)}):
+    for node in sorted({node for pod in shapes.values() for node in room.eligible_nodes(pod)}):
         ending = {each.pod.key for each in forecast.node_forecast(node).endings}
         staying = (state.pods[key] for key in sorted(state.pods_by_node.pods_on(node)) if key not in ending)
         lasting += [pod for pod in staying if state.entity_name(pod) != entity.name]
-    room.take(lasting)
+    room.subtract_pods(lasting)
     asked = {name for shape in shapes for name, _ in shape.requests}
-    lacking = {name for name in asked if room.places(pods, name) < needed}
+    lacking = {name for name in asked if room.count_fitting_pods(pods, name) < needed}
     return [pod for pod in lasting if any(name in lacking for name, _ in pod.spec.shape.requests)]
 
 
-def _why_not(case: Case, entity: Entity, found: NoHold) -> Iterator[Phrase]:
-    if found.holder is not None:
-        yield waiting_job(case, found.holder), " comes first, and needs the same nodes"
-    elif found.reason is NoHoldReason.TOO_LONG:
+def _no_hold_clauses(case: Case, entity: Entity, no_hold: NoHold) -> Iterator[Phrase]:
+    if no_hold.holder is not None:
+        yield job_of_waiting_entity(case, no_hold.holder), " comes first, and needs the same nodes"
+    elif no_hold.reason is NoHoldReason.TOO_LONG:
         waited = duration(case.now - entity.timestamp)
         yield (f"the jobs in its way are expected to run too long, compared with its wait of {waited}",)
-    elif found.reason is NoHoldReason.PASSED:
+    elif no_hold.reason is NoHoldReason.PASSED:
         holder = "it" if entity.name in case.state.gpu.setbacks.holds else "an equal gang"
         yield (f"jobs of a higher priority kept taking the nodes that {holder} had reserved",)
-    elif found.reason is NoHoldReason.NEVER_FITS:
+    elif no_hold.reason is NoHoldReason.NEVER_FITS:
         if len(set(map(case.state.shape_of, case.state.pending_of(entity)))) == 1:
             yield ("it would not fit if the other jobs ended",)
         else:  # Pods are placed one by one and never moved, which can miss a placement
             yield ("ganger would find no placement for it even if the other jobs ended",)
             yield ("its Pods differ, so a placement may exist",)
-    if found.until_us is not None:
-        yield (f"ganger can reserve nodes for it from {rfc3339(found.until_us)} at the earliest",)
+    if no_hold.until_us is not None:
+        yield (f"ganger can reserve nodes for it from {rfc3339(no_hold.until_us)} at the earliest",)
 
 
-def _finding(code: str, summary: str, *clauses: Phrase) -> Finding:
+def _reservation_finding(code: str, summary: str, *clauses: Phrase) -> Finding:
     return Finding(
         code=code,
         status=Effect.WAITS,

@@ -43,14 +43,14 @@ class RepeatedAttempt(NamedTuple):
         """The entity that was tried, as it was in the queue."""
         return self.state.queue.entities[self.attempt.entity]
 
-    def gives(self, batch: Sequence[Payload]) -> bool:
+    def reproduces(self, batch: Sequence[Payload]) -> bool:
         """Whether the rules of this program decide `batch`, the attempt and the events that follow it."""
         decision = decide(self.state, self.attempt.at)
         return decision is not None and with_scheduler_version(
             self.attempt.scheduler, decision.payloads
         ) == tuple(batch)
 
-    def turns(self) -> Iterator[TriedPod]:
+    def tried_pods(self) -> Iterator[TriedPod]:
         """All Pods in the order in which they were tried.
 
         Of Pods with the same shape that do not fit, only the first one of a PodGroup. Each item is valid
@@ -59,33 +59,33 @@ class RepeatedAttempt(NamedTuple):
         if self.attempt.outcome == "error":
             return iter(())
         if self.entity.is_pod:
-            return iter((self._turn_of_pod(),))
-        outcome, usage = self._outcome(), self._usage()
+            return iter((self._try_single_pod(),))
+        outcome, usage = self._outcome(), self._node_usage()
         placed = outcome.succeeded and outcome.placed
         return turns_placed(outcome, usage) if placed else turns_refused(outcome, usage, None)
 
-    def misfits(self) -> tuple[ShapeFinding, ...]:
+    def unfit_shapes(self) -> tuple[ShapeFinding, ...]:
         """The members of a tree that do not fit on any node, including those of groups that were given up."""
         return shape_findings(self._outcome())
 
     def starts_lean(self) -> bool:
         """Whether the tree would have started with `siblings: lean`."""
-        outcome = schedule_tree(group_to_try_for(self.state, self.entity), self._usage(), lean=True)
+        outcome = schedule_tree(group_to_try_for(self.state, self.entity), self._node_usage(), lean=True)
         return outcome.succeeded and outcome.lean
 
     def diagnosis(self) -> Diagnosis:
         """The reasons why a single Pod did not fit on any node."""
-        turn = self._turn_of_pod()
+        turn = self._try_single_pod()
         return diagnose_unschedulable(turn.usage, turn.shape)
 
     def single_pod(self) -> Pod:
         """The Pod of an attempt for a single Pod."""
         return self.state.pods[self.entity.key]
 
-    def _turn_of_pod(self) -> TriedPod:
+    def _try_single_pod(self) -> TriedPod:
         pod = self.single_pod()
         ((_, shape),) = pods_with_shapes(self.state, [pod])
-        usage = self._usage()
+        usage = self._node_usage()
         row = nominated_row(usage, pod, shape)
         if row is None:
             rows = place(usage, shape, 1)
@@ -97,20 +97,20 @@ class RepeatedAttempt(NamedTuple):
     def _outcome(self) -> GroupOutcome:
         """The result of each group."""
         lean = self.state.config.siblings == "lean"
-        return try_tree(group_to_try_for(self.state, self.entity), self._usage(), lean=lean)
+        return try_tree(group_to_try_for(self.state, self.entity), self._node_usage(), lean=lean)
 
-    def _usage(self) -> NodeUsage:
+    def _node_usage(self) -> NodeUsage:
         return policy_of(self.state).node_usage_for(
             self.entity, pods_to_try(self.state, self.entity), self.attempt.at
         )
 
 
-def tells_more(analysis: Analysis) -> bool:
+def is_worth_repeating(analysis: Analysis) -> bool:
     """Whether repeating the attempt adds something at level 1."""
-    return lean_could_help(analysis) or nothing_more_fits(analysis)
+    return lean_could_help(analysis) or only_extras_refused(analysis)
 
 
-def nothing_more_fits(analysis: Analysis) -> bool:
+def only_extras_refused(analysis: Analysis) -> bool:
     """Whether a tree was refused although all groups that it needs have their minimum.
 
     Then members beyond the minimum do not fit, and the log does not say why.
@@ -129,9 +129,9 @@ def lean_could_help(analysis: Analysis) -> bool:
         and analysis.attempt is not None
         and analysis.attempt.outcome in ("unschedulable", "waitingOnPreemption")
         and analysis.verdict in _REFUSED
-        and _has_extra(analysis.tree)
+        and _has_extra_members(analysis.tree)
     )
 
 
-def _has_extra(node: TreeNode) -> bool:
-    return any(child.created > child.min_count or _has_extra(child) for child in node.children)
+def _has_extra_members(node: TreeNode) -> bool:
+    return any(child.created > child.min_count or _has_extra_members(child) for child in node.children)

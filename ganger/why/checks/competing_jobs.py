@@ -1,4 +1,4 @@
-"""The line of a job: the other jobs that wait for the same quota or the same nodes."""
+"""The queue position of a job among the other jobs that wait for the same quota or the same nodes."""
 
 from collections.abc import Iterable, Iterator
 from itertools import compress
@@ -18,39 +18,44 @@ from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.ending_jobs import may_get_nodes
 from ganger.why.checks.common.free_room import FreeRoom
-from ganger.why.counterfactuals.rivals import single_pods, waiting_rivals
+from ganger.why.counterfactuals.rivals import single_pods_demand, waiting_rivals
 
 if TYPE_CHECKING:
     from ganger.why.case.kueue.queued_workload import QueuedWorkload
 
 
-class Line(NamedTuple):
+class CompetingJobs(NamedTuple):
     """The jobs `ahead` of a job, the first one first, and the jobs `behind` it."""
 
     ahead: tuple[Ref, ...] = ()
     behind: tuple[Ref, ...] = ()
 
     @classmethod
-    def of(cls, ahead: Iterable[Ref], behind: Iterable[Ref], own: Ref | None = None) -> "Line":
-        """Return the line in which each job stands once, at its first place, and `own` not at all."""
+    def without_duplicates(
+        cls, ahead: Iterable[Ref], behind: Iterable[Ref], own: Ref | None = None
+    ) -> "CompetingJobs":
+        """List each job once, at its first position, and leave out `own`."""
         first = dict.fromkeys(each for each in ahead if each != own)
         return cls(
             tuple(first), tuple(each for each in dict.fromkeys(behind) if each != own and each not in first)
         )
 
 
-def line_of(case: Case, cause: Finding) -> Line | None:
-    """Return the line for what the job lacks by `cause`; None if ganger does not know its order."""
+def competing_jobs_for(case: Case, cause: Finding) -> CompetingJobs | None:
+    """Return the jobs that compete for what the job lacks by `cause`; None if their order is unknown."""
     if cause.stage is Stage.SCHEDULING:
-        return case.once_for_all(
-            lambda _: _for_nodes(case, cause.resource), (_for_nodes, case.ref, cause.resource)
+        return case.cached_for_all_jobs(
+            lambda _: _competitors_for_nodes(case, cause.resource),
+            (_competitors_for_nodes, case.ref, cause.resource),
         )
     if (queued := queued_workload(case)) is not None and cause.stage is Stage.QUEUE:
-        return case.once_for_all(lambda _: _in_kueue(queued), (_in_kueue, case.ref))
-    return in_gang_queue(case) if cause.code == Code.QUEUE_OVER_LIMIT else None
+        return case.cached_for_all_jobs(
+            lambda _: _competitors_in_kueue(queued), (_competitors_in_kueue, case.ref)
+        )
+    return competitors_in_gang_queue(case) if cause.code == Code.QUEUE_OVER_LIMIT else None
 
 
-def own_job(case: Case) -> Ref:
+def job_in_question(case: Case) -> Ref:
     """Return the job that was asked about, or the job of the Pod or group that was asked about."""
     return case.ref if case.record is None else case.job_of(case.record)
 
@@ -61,51 +66,61 @@ def job_of_waiting(case: Case, waiting: Entity | Pod) -> Ref:
     return case.job_of(pod)
 
 
-def place_in_line(case: Case, waiting: Entity | Pod) -> tuple[Any, ...]:
+def scheduling_order_key(case: Case, waiting: Entity | Pod) -> tuple[Any, ...]:
     """Return the sort key for nodes: the order of the policy `gpu`, or else priority and age."""
     state = case.state
-    if isinstance(waiting, Pod):  # it is for another scheduler, so it stands in no line of the policy
+    if isinstance(waiting, Pod):  # it is for another scheduler, so it is in no queue of the policy
         return (
             (-waiting.spec.priority, waiting.created_us)
             if state.policy is None
             else (-waiting.spec.priority,)
         )
     if state.policy is not None:
-        return case.once_for_all(lambda _: order_at(state, case.now), order_at)(waiting)
+        return case.cached_for_all_jobs(lambda _: order_at(state, case.now), order_at)(waiting)
     return -waiting.priority, entity_waits_since(state, waiting), waiting.arrival
 
 
-def _for_nodes(case: Case, resource: str | None) -> Line | None:
+def _competitors_for_nodes(case: Case, resource: str | None) -> CompetingJobs | None:
     """Return the jobs that ask for `resource` on this job's nodes, but for the jobs that never fit."""
-    state, own = case.state, None if case.unit is None else case.unit.entity
-    if own is None:
-        return in_gang_queue(case) if state.read_objects else None
-    usage, empty, pods = state.nodes.for_cycle(), FreeRoom(state, is_empty=True), list(state.pending_of(own))
+    state, entity = case.state, None if case.unit is None else case.unit.entity
+    if entity is None:
+        return competitors_in_gang_queue(case) if state.read_objects else None
+    usage, empty, pods = (
+        state.nodes.for_cycle(),
+        FreeRoom(state, is_empty=True),
+        list(state.pending_of(entity)),
+    )
     asking = next((pod for pod in pods if resource and pod.spec.shape.requested(resource)), pods[0])
-    allowed, known = eligibility(usage, asking.spec.shape).allowed, dict[Demand, bool]()
+    allowed, competes_cache = eligibility(usage, asking.spec.shape).allowed, dict[Demand, bool]()
     own_nodes = FreeRoom(state, is_empty=True)
-    own_nodes.leave_out(compress(usage.names, ~allowed))
+    own_nodes.exclude_nodes(compress(usage.names, ~allowed))
 
-    def competes(waiting: Entity | Pod, demand: Demand) -> bool:
-        if demand not in known:
+    def competes_for_nodes(waiting: Entity | Pod, demand: Demand) -> bool:
+        if demand not in competes_cache:
             shapes = (shape for shape, _ in demand.counts if not resource or shape.requested(resource))
             if state.devices.classes:  # no count covers devices
-                known[demand] = any((eligibility(usage, shape).allowed & allowed).any() for shape in shapes)
+                competes_cache[demand] = any(
+                    (eligibility(usage, shape).allowed & allowed).any() for shape in shapes
+                )
             else:
-                shares_nodes = any(own_nodes.may_hold(single_pods(shape, 1, 0, "")) for shape in shapes)
-                known[demand] = shares_nodes and empty.may_hold(demand)
+                shares_nodes = any(
+                    own_nodes.may_fit_demand(single_pods_demand(shape, 1, 0, "")) for shape in shapes
+                )
+                competes_cache[demand] = shares_nodes and empty.may_fit_demand(demand)
         pod = waiting if isinstance(waiting, Pod) else next(state.pending_of(waiting))
-        return known[demand] and (bool(state.devices.classes) or may_get_nodes(case, demand, pod))
+        return competes_cache[demand] and (bool(state.devices.classes) or may_get_nodes(case, demand, pod))
 
     others = [
-        (place_in_line(case, each), each)
-        for each, demand in waiting_rivals(state, own)
-        if competes(each, demand)
+        (scheduling_order_key(case, each), each)
+        for each, demand in waiting_rivals(state, entity)
+        if competes_for_nodes(each, demand)
     ]
     others.sort(key=lambda each: each[0])
-    place = place_in_line(case, own)
+    place = scheduling_order_key(case, entity)
     ahead = (job_of_waiting(case, each) for at, each in others if at < place)
-    return Line.of(ahead, (job_of_waiting(case, each) for at, each in others if at >= place), own_job(case))
+    return CompetingJobs.without_duplicates(
+        ahead, (job_of_waiting(case, each) for at, each in others if at >= place), job_in_question(case)
+    )
 
 
 def scarcest_resource(queued: "QueuedWorkload") -> str | None:
@@ -117,8 +132,8 @@ def scarcest_resource(queued: "QueuedWorkload") -> str | None:
     return None if scarcest is None else scarcest.pair.resource
 
 
-def _in_kueue(queued: "QueuedWorkload") -> Line | None:
-    """With admission fair sharing, the order depends on past usage, which no object has."""
+def _competitors_in_kueue(queued: "QueuedWorkload") -> CompetingJobs | None:
+    """Return the competitors in the ClusterQueue; None with fair sharing, whose order needs past usage."""
     from ganger.domain.quota.objects import KueueWorkload, total_request
     from ganger.domain.quota.order import place_of
     from ganger.domain.quota.stops import queue_of, workload_stops
@@ -127,9 +142,9 @@ def _in_kueue(queued: "QueuedWorkload") -> Line | None:
     if queue is None or resource is None or queue.admission_mode != "NoAdmissionFairSharing":
         return None
     flavors = queued.usable_flavors(queued.workload)
-    own = {queued.workload.key, *(each.key for each in queued.siblings)}
+    own = {queued.workload.key, *(each.key for each in queued.waiting_siblings)}
 
-    def competes(other: KueueWorkload) -> bool:
+    def competes_for_quota(other: KueueWorkload) -> bool:
         if queue.queueing_strategy == "StrictFIFO":
             return True
         if not total_request(other.pod_sets, resource):
@@ -137,25 +152,27 @@ def _in_kueue(queued: "QueuedWorkload") -> Line | None:
         theirs = queued.usable_flavors(other)
         return theirs is None or bool(theirs & flavors if flavors else theirs)
 
-    def waiting() -> Iterator[KueueWorkload]:
+    def waiting_competitors() -> Iterator[KueueWorkload]:
         for each in objects.workloads.values():
             if each.reservation or each.finished or each.key in own or queue_of(objects, each) is not queue:
                 continue
-            if not any(workload_stops(objects, each)) and competes(each):
+            if not any(workload_stops(objects, each)) and competes_for_quota(each):
                 yield each
 
-    place, others = place_of(queued.workload), sorted(waiting(), key=place_of)
+    place, others = place_of(queued.workload), sorted(waiting_competitors(), key=place_of)
     ahead = [*queued.admission.blocked_by, *(each.key for each in others if place_of(each) < place)]
-    return Line.of(map(queued.job_of, ahead), (queued.job_of(each.key) for each in others))
+    return CompetingJobs.without_duplicates(
+        map(queued.job_of, ahead), (queued.job_of(each.key) for each in others)
+    )
 
 
-def in_gang_queue(case: Case, *, without_pods: bool = False) -> Line | None:
-    """Return the line in a Queue of Volcano or KAI; with `without_pods`, only the gangs without Pods."""
+def competitors_in_gang_queue(case: Case, *, without_pods: bool = False) -> CompetingJobs | None:
+    """Return the competitors in a Queue of Volcano or KAI; with `without_pods`, only those without Pods."""
     from ganger.why.checks.queue.kai import KaiQueueCheck
     from ganger.why.checks.queue.volcano import VolcanoQueueCheck
 
     checks = (KaiQueueCheck(), VolcanoQueueCheck())
-    read = next((each.gang_of(case) for each in checks if each.applies(case)), None)
+    read = next((each.read_queues_and_gang(case) for each in checks if each.applies(case)), None)
     if read is None:
         return None
     tree, gang = read
@@ -167,6 +184,6 @@ def in_gang_queue(case: Case, *, without_pods: bool = False) -> Line | None:
         or all(amount <= tree.cluster.get(name, 0) for name, amount in each.minimum.items())
     ]
     ahead = {each.uid for each in tree.ahead_of(gang, gang.queue)}
-    return Line.of(
+    return CompetingJobs.without_duplicates(
         (Ref.of(each.job) for each in waiting if each.uid in ahead), (Ref.of(each.job) for each in waiting)
     )

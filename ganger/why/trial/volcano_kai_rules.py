@@ -32,7 +32,7 @@ from ganger.why.trial.trial import Trial
 NO_SHARED_GPU: Final = "No shared GPU has room, so it needs a free one"
 
 
-def resolve_aliases(trial: Trial, group: Group) -> bool:
+def resolve_topology_aliases(trial: Trial, group: Group) -> bool:
     """Replace the aliases of KAI's levels by node labels. Returns whether its Topology is known."""
     state = trial.state
     root, spec = _root_and_spec(state, group, KAI_POD_GROUP)
@@ -52,11 +52,11 @@ def resolve_aliases(trial: Trial, group: Group) -> bool:
     }
     aliased = [each for each in groups.values() if each.topology_key in labels]
     if aliased:
-        trial.assume([_within(trial, each, labels[each.topology_key]) for each in aliased])
+        trial.assume([_topology_update_event(trial, each, labels[each.topology_key]) for each in aliased])
     return True
 
 
-def keep_in_hyper_node(trial: Trial, group: Group) -> bool:
+def constrain_to_hyper_node(trial: Trial, group: Group) -> bool:
     """Make Volcano's HyperNodes the domains of a gang that must be in one. Returns whether it did."""
     state = trial.state
     root, spec = _root_and_spec(state, group, VOLCANO_POD_GROUP)
@@ -71,24 +71,24 @@ def keep_in_hyper_node(trial: Trial, group: Group) -> bool:
         node = manifests[state.node_records[name].manifest]
         metadata = {**node["metadata"], "labels": {**node["metadata"].get("labels", {}), label: domain}}
         payloads.append(NodeUpdated(key=name, object=Raw(canonical_json({**node, "metadata": metadata}))))
-    trial.assume([*payloads, _within(trial, root, label)])
+    trial.assume([*payloads, _topology_update_event(trial, root, label)])
     return True
 
 
-def with_own_topology(trial: Trial, group: Group) -> tuple[str, ...]:
-    """Both of the above. Returns the names of what is judged then, as `notJudged` would have them."""
-    if resolve_aliases(trial, group):
+def apply_system_topology(trial: Trial, group: Group) -> tuple[str, ...]:
+    """Apply KAI's aliases or Volcano's HyperNodes. Return the `notJudged` names that are judged then."""
+    if resolve_topology_aliases(trial, group):
         return (Kai.topology_aliases,)
-    return (NETWORK_TOPOLOGY,) if keep_in_hyper_node(trial, group) else ()
+    return (NETWORK_TOPOLOGY,) if constrain_to_hyper_node(trial, group) else ()
 
 
-def narrow(trial: Trial, group: Group, pods: Sequence[Pod]) -> str:
+def apply_stricter_rules(trial: Trial, group: Group, pods: Sequence[Pod]) -> str:
     """Ask for more than the gang's minimum does, but for no more than its scheduler does. So a refusal on
     `trial` is certain. Returns the rule in words; nothing if there is none."""
-    return _only_minimum_of_tasks(trial, group) or _with_free_gpu(trial, pods)
+    return _require_task_minimums(trial, group) or _require_free_gpu(trial, pods)
 
 
-def _only_minimum_of_tasks(trial: Trial, group: Group) -> str:
+def _require_task_minimums(trial: Trial, group: Group) -> str:
     """Leave only the Pods that the tasks of a Volcano gang need, and need all of them."""
     state = trial.state
     tasks = _root_and_spec(state, group, VOLCANO_POD_GROUP)[1].get("minTaskMember", {})
@@ -105,24 +105,24 @@ def _only_minimum_of_tasks(trial: Trial, group: Group) -> str:
     if len(spare) == len(pending):
         return ""
     policy = {"gang": {"minCount": len(bound) + len(pending) - len(spare)}}
-    trial.assume([*spare, _changed(trial, group, schedulingPolicy=policy)])
+    trial.assume([*spare, _group_update_event(trial, group, schedulingPolicy=policy)])
     needs = ", ".join(f"{number} of {task}" for task, number in sorted(tasks.items()))
     return f"each task needs its own minimum (spec.minTaskMember): {needs}"
 
 
-def _with_free_gpu(trial: Trial, pods: Sequence[Pod]) -> str:
+def _require_free_gpu(trial: Trial, pods: Sequence[Pod]) -> str:
     """Let the first Pod that asks KAI for a part of a GPU request a whole one, if no shared GPU has room."""
     state, gpu = trial.state, GPUS[0]
-    asking = next(_sharing(trial, pods), None)
+    asking = next(_gpu_sharing_pods(trial, pods), None)
     if asking is None or not any(gpu in state.nodes.facts(name).allocatable for name in state.nodes.names()):
         return ""
     pod, manifest, annotation = asking
     taken = Counter[tuple[str | None, str]]()
-    for other, its, _ in _sharing(
+    for other, its, _ in _gpu_sharing_pods(
         trial, [each for each in state.pods.values() if each.node and not each.terminal]
     ):
-        taken[other.node, dict(other.labels).get(GROUP_LABEL, other.key)] += _part(its)
-    if any(each + _part(manifest) <= CARD for each in taken.values()):
+        taken[other.node, dict(other.labels).get(GROUP_LABEL, other.key)] += _gpu_fraction(its)
+    if any(each + _gpu_fraction(manifest) <= CARD for each in taken.values()):
         return ""
     first, *others = manifest["spec"]["containers"]
     resources = first.get("resources", {})
@@ -133,13 +133,13 @@ def _with_free_gpu(trial: Trial, pods: Sequence[Pod]) -> str:
     return f"{pod.name} asks for a part of a GPU ({share}). {NO_SHARED_GPU}"
 
 
-def _part(pod: Mapping[str, Any]) -> Gpus:
-    """What the manifest of a Pod asks for of each device; 0 if it asks for memory."""
+def _gpu_fraction(pod: Mapping[str, Any]) -> Gpus:
+    """Return the part of each GPU that a Pod manifest asks for; 0 if it asks for memory."""
     fraction = fraction_in(pod["metadata"].get("annotations"))
     return fraction.part if fraction else 0
 
 
-def _sharing(trial: Trial, pods: Sequence[Pod]) -> Iterator[tuple[Pod, Mapping[str, Any], str]]:
+def _gpu_sharing_pods(trial: Trial, pods: Sequence[Pod]) -> Iterator[tuple[Pod, Mapping[str, Any], str]]:
     """Those of `pods` that ask KAI for a part of a GPU, with their manifests and the annotation."""
     own = [pod for pod in pods if pod.spec.scheduler in Kai.schedulers]
     manifests = trial.manifests_at(pod.manifest for pod in own)
@@ -156,11 +156,11 @@ def _root_and_spec(state: State, group: Group, kind: ReadKind) -> tuple[Group, M
     return root, found.get("spec", {}) if found and found["metadata"]["uid"] == root.uid else {}
 
 
-def _within(trial: Trial, group: Group, label: str) -> Payload:
-    return _changed(trial, group, schedulingConstraints={"topology": [{"key": label}]})
+def _topology_update_event(trial: Trial, group: Group, label: str) -> Payload:
+    return _group_update_event(trial, group, schedulingConstraints={"topology": [{"key": label}]})
 
 
-def _changed(trial: Trial, group: Group, **spec: object) -> Payload:
+def _group_update_event(trial: Trial, group: Group, **spec: object) -> Payload:
     manifest = trial.manifest_at(group.manifest)
     body = Raw(canonical_json({**manifest, "spec": {**manifest["spec"], **spec}}))
     fields: dict[str, Any] = {"key": group.key, "object": body}

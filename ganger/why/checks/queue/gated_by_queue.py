@@ -1,4 +1,4 @@
-"""A gang that Kueue, Volcano or KAI keeps waiting, as far as their messages tell."""
+"""A gang that Kueue, Volcano or KAI gates, as far as their messages show."""
 
 from collections.abc import Iterator
 
@@ -13,17 +13,17 @@ from ganger.domain.workloads.foreign.missing_quota import missing_quota, quota_c
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import stored_workload
-from ganger.why.case.same_cause import causes_in
+from ganger.why.case.same_cause import causes_in_messages
 from ganger.why.case.scheduling_unit import SchedulingUnit
 from ganger.why.checks.check import Check
-from ganger.why.checks.queue.by_objects import (
-    borrowed_by_other_queues,
+from ganger.why.checks.queue.gang_queue_verdicts import (
+    borrowing_queue_clauses,
     is_blocked_by_gang_queue,
     passes_gang_queue,
 )
 
 
-class HeldByQueue(Check):
+class GatedByQueue(Check):
     codes = (
         Code.QUEUE_QUOTA_EXCEEDED,
         Code.QUEUE_DEACTIVATED,
@@ -34,39 +34,44 @@ class HeldByQueue(Check):
 
     def run(self, case: Case) -> Iterator[Finding]:
         unit = case.unit
-        if unit is None or unit.is_logged or is_blocked_by_gang_queue(case) or passes_gang_queue(case):
+        if (
+            unit is None
+            or unit.is_scheduled_by_ganger
+            or is_blocked_by_gang_queue(case)
+            or passes_gang_queue(case)
+        ):
             return
-        if (queued := queued_workload(case)) is not None and queued.explains_hold:
+        if (queued := queued_workload(case)) is not None and queued.is_explained_by_model:
             return
         if (
             unit.reported.blames_queue_or_cluster
             and unit.reported.system is not None
             and not unit.reported.admitted
         ):
-            yield _quota_or_cluster(unit, unit.reported.system)
-        elif unit.reported.holder is not None:
-            yield _held(case, unit, unit.reported.holder)
-        elif unit.entity is not None and unit.reported.system is not None and _blames_quota(unit):
-            yield _over_quota(unit, unit.reported.system)
+            yield _quota_or_capacity_finding(unit, unit.reported.system)
+        elif unit.reported.gating_system is not None:
+            yield _gated_finding(case, unit, unit.reported.gating_system)
+        elif unit.entity is not None and unit.reported.system is not None and _message_blames_quota(unit):
+            yield _over_quota_finding(unit, unit.reported.system)
 
 
-def _held(case: Case, unit: SchedulingUnit, system: Adapter) -> Finding:
+def _gated_finding(case: Case, unit: SchedulingUnit, system: Adapter) -> Finding:
     name, group, refusal = system.system, unit.group, unit.reported.last_refusal
     if unit.reported.admitted:
-        if (outside := _outside_of_slices(case, unit)) is not None:
+        if (outside := _partial_slice_finding(case, unit)) is not None:
             return outside
         released = f"it is admitted, but {name} has not released its Pods yet"
-        return _finding(unit, system, Code.QUEUE_NOT_RELEASED, released, Effect.WAITS)
+        return _queue_finding(unit, system, Code.QUEUE_NOT_RELEASED, released, Effect.WAITS)
     if (
         group is not None
         and refusal is not None
         and (to_do := system.given_up(group.name, refusal.words.reason))
     ):
-        return _finding(unit, system, Code.QUEUE_DEACTIVATED, to_do)
-    if _blames_quota(unit):
-        return _over_quota(unit, system)
+        return _queue_finding(unit, system, Code.QUEUE_DEACTIVATED, to_do)
+    if _message_blames_quota(unit):
+        return _over_quota_finding(unit, system)
     if unit.reported.waits_for_capacity:
-        found = _finding(
+        found = _queue_finding(
             unit,
             system,
             "queue.notAdmitted",
@@ -74,19 +79,21 @@ def _held(case: Case, unit: SchedulingUnit, system: Adapter) -> Finding:
             Effect.WAITS,
         )
         return replace(
-            found, clauses=(*found.clauses, *borrowed_by_other_queues(case)), is_used_by_others=True
+            found, clauses=(*found.clauses, *borrowing_queue_clauses(case)), is_used_by_others=True
         )
-    why = f"it goes on when {system.lets_go}" if _message(unit) else f"{name} has not said why"
-    if (quorum := unit.logged.quorum) is not None and 0 < quorum.created < quorum.min_count:
+    why = f"it goes on when {system.lets_go}" if _last_refusal_message(unit) else f"{name} has not said why"
+    if (quorum := unit.logged_analysis.quorum) is not None and 0 < quorum.created < quorum.min_count:
         why = f"{quorum.created} of {quorum.min_count} Pods exist, and {name} waits for all of them"
-        return replace(_finding(unit, system, "queue.notAdmitted", why), summary=("it has too few Pods",))
-    if unit.is_fork and system.schedules and not _message(unit):
-        return _finding(unit, system, Code.QUEUE_NOT_JUDGED, why, Effect.UNKNOWN)
-    return replace(_finding(unit, system, "queue.notAdmitted", why), is_used_by_others=None)
+        return replace(
+            _queue_finding(unit, system, "queue.notAdmitted", why), summary=("it has too few Pods",)
+        )
+    if unit.is_fork and system.schedules and not _last_refusal_message(unit):
+        return _queue_finding(unit, system, Code.QUEUE_NOT_JUDGED, why, Effect.UNKNOWN)
+    return replace(_queue_finding(unit, system, "queue.notAdmitted", why), is_used_by_others=None)
 
 
-def _outside_of_slices(case: Case, unit: SchedulingUnit) -> Finding | None:
-    """Kueue places whole slices only, so the remainder of a pod set keeps its gate.
+def _partial_slice_finding(case: Case, unit: SchedulingUnit) -> Finding | None:
+    """Return a finding if the remainder of a pod set stays gated, since Kueue places whole slices only.
 
     Source: Kueue, pkg/cache/scheduler/tas_flavor_snapshot.go (`count / sliceSize`).
     """
@@ -111,18 +118,18 @@ def _outside_of_slices(case: Case, unit: SchedulingUnit) -> Finding | None:
     return None
 
 
-def _message(unit: SchedulingUnit) -> str:
-    """No change on a copy of the cluster lifts it, since the queues are not read."""
+def _last_refusal_message(unit: SchedulingUnit) -> str:
+    """Return the logged refusal's message. No change on a copy lifts it, since the queues are not read."""
     return "" if unit.reported.last_refusal is None else unit.reported.last_refusal.words.message
 
 
-def _blames_quota(unit: SchedulingUnit) -> bool:
-    return CauseKind.QUOTA in causes_in([_message(unit)])
+def _message_blames_quota(unit: SchedulingUnit) -> bool:
+    return CauseKind.QUOTA in causes_in_messages([_last_refusal_message(unit)])
 
 
-def _quota_or_cluster(unit: SchedulingUnit, system: Adapter) -> Finding:
-    """The Queues do not explain Volcano's message. So no test shows whether a change lifts it."""
-    found = _over_quota(unit, system)
+def _quota_or_capacity_finding(unit: SchedulingUnit, system: Adapter) -> Finding:
+    """Return the finding for a message of Volcano that the Queues do not explain. No test can lift it."""
+    found = _over_quota_finding(unit, system)
     if unit.is_fork:
         return replace(found, code=Code.QUEUE_NOT_JUDGED, status=Effect.UNKNOWN)
     return replace(
@@ -130,11 +137,11 @@ def _quota_or_cluster(unit: SchedulingUnit, system: Adapter) -> Finding:
     )
 
 
-def _over_quota(unit: SchedulingUnit, system: Adapter) -> Finding:
-    found = _finding(
+def _over_quota_finding(unit: SchedulingUnit, system: Adapter) -> Finding:
+    found = _queue_finding(
         unit, system, Code.QUEUE_QUOTA_EXCEEDED, f"{system.system} says that its queue lacks quota"
     )
-    if not (lacking := missing_quota(_message(unit))):
+    if not (lacking := missing_quota(_last_refusal_message(unit))):
         return replace(found, is_used_by_others=True)
     return replace(
         found,
@@ -145,7 +152,7 @@ def _over_quota(unit: SchedulingUnit, system: Adapter) -> Finding:
     )
 
 
-def _finding(
+def _queue_finding(
     unit: SchedulingUnit, system: Adapter, code: str, why: str, status: Effect = Effect.BLOCKS
 ) -> Finding:
     return Finding(
@@ -153,5 +160,5 @@ def _finding(
         status=status,
         summary=(f"{system.system} keeps it waiting",),
         clauses=((why,),),
-        said=unit.reported.said,
+        said=unit.reported.refusal_quote,
     )

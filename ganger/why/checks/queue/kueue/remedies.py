@@ -25,19 +25,23 @@ from ganger.why.case.kueue.queued_workload import QueuedWorkload
 _MOST_ALTERNATIVES: Final = 2
 
 
-def setting(kind: str, phrase: Phrase, of: ReadKind, key: str, *fields: tuple[FieldPath, object]) -> Remedy:
-    """Set `fields` of an object. None removes one."""
+def set_fields_remedy(
+    kind: str, phrase: Phrase, of: ReadKind, key: str, *fields: tuple[FieldPath, object]
+) -> Remedy:
+    """Return a remedy that sets `fields` of an object. The value None removes a field."""
     ref = Ref.of(f"{of.kind.name}/{key}")
     return Remedy(
         kind=kind,
         phrase=phrase,
-        edits=tuple(ChangeObject(of.name, key, partial(_put, path, value)) for path, value in fields),
+        edits=tuple(
+            ChangeObject(of.name, key, partial(_set_nested_field, path, value)) for path, value in fields
+        ),
         subjects=(ref.subject,),
         commands=tuple(kubectl_set(ref, path, value, group=of.kind.group) for path, value in fields),
     )
 
 
-def _put(path: FieldPath, value: object, manifest: Manifest) -> None:
+def _set_nested_field(path: FieldPath, value: object, manifest: Manifest) -> None:
     parent: Any = manifest
     for step in path[:-1]:
         parent = parent[step] if isinstance(step, int) else parent.setdefault(step, {})
@@ -47,12 +51,12 @@ def _put(path: FieldPath, value: object, manifest: Manifest) -> None:
         parent[path[-1]] = value
 
 
-def policy(queue: str, field: str, value: str | int) -> Remedy:
-    """Set a field of a ClusterQueue, such as `preemption.withinClusterQueue`."""
+def queue_policy_remedy(queue: str, field: str, value: str | int) -> Remedy:
+    """Return a remedy that sets a field of a ClusterQueue, such as `preemption.withinClusterQueue`."""
     path = ("spec", *field.split("."))
     name = ".".join(path[-2:]) if path[-1] == "policy" else path[-1]
     phrase = (f"set {name} of ClusterQueue {queue} to {value}",)
-    return setting("changeQueuePolicy", phrase, CLUSTER_QUEUE, queue, (path, value))
+    return set_fields_remedy("changeQueuePolicy", phrase, CLUSTER_QUEUE, queue, (path, value))
 
 
 def resource_groups(queued: QueuedWorkload, node: QuotaNode) -> list[Manifest]:
@@ -61,15 +65,15 @@ def resource_groups(queued: QueuedWorkload, node: QuotaNode) -> list[Manifest]:
     return list((manifest.get("spec") or {}).get("resourceGroups") or ())
 
 
-def regrouped(kind: str, phrase: Phrase, node: QuotaNode, groups: list[Manifest]) -> Remedy:
-    return setting(kind, phrase, _kind_of(node), node.name, (("spec", "resourceGroups"), groups))
+def resource_groups_remedy(kind: str, phrase: Phrase, node: QuotaNode, groups: list[Manifest]) -> Remedy:
+    return set_fields_remedy(kind, phrase, _kind_of(node), node.name, (("spec", "resourceGroups"), groups))
 
 
 def _kind_of(node: QuotaNode) -> ReadKind:
     return COHORT if node.kind == COHORT.kind.name else CLUSTER_QUEUE
 
 
-def raising(queued: QueuedWorkload, node: QuotaNode, field: str, more: dict[Pair, int]) -> Remedy:
+def raise_quota_remedy(queued: QueuedWorkload, node: QuotaNode, field: str, more: dict[Pair, int]) -> Remedy:
     """Raise `field`, which is nominalQuota or borrowingLimit, by so much for each pair.
 
     It has one command: between two commands, Kueue would admit other jobs by half of the change.
@@ -91,15 +95,15 @@ def raising(queued: QueuedWorkload, node: QuotaNode, field: str, more: dict[Pair
         steps.setdefault(pair.flavor, []).append(step)
     amounts = ", ".join(f"in {flavor} {' and '.join(each)}" for flavor, each in steps.items())
     phrase = (f"raise {field} of {node.kind} {node.name} {amounts}",)
-    remedy = setting("raiseQuota", phrase, _kind_of(node), node.name, *fields)
+    remedy = set_fields_remedy("raiseQuota", phrase, _kind_of(node), node.name, *fields)
     if len(fields) == 1:
         return remedy
     command = kubectl_replace(Ref(node.kind, "", node.name), dict(fields), group=KUEUE_GROUP)
     return replace(remedy, commands=(command,))
 
 
-def other_queues(queued: QueuedWorkload) -> Iterator[Remedy]:
-    """The LocalQueues of its namespace that lead to another ClusterQueue."""
+def other_queue_remedies(queued: QueuedWorkload) -> Iterator[Remedy]:
+    """Yield remedies to submit the job to another LocalQueue of its namespace, where it would get quota."""
     own = queued.workload
     others = (
         each
@@ -108,27 +112,29 @@ def other_queues(queued: QueuedWorkload) -> Iterator[Remedy]:
     )
     offered = 0
     for local in others:
-        if offered < _MOST_ALTERNATIVES and queued.would_pass(queue=local.name):
+        if offered < _MOST_ALTERNATIVES and queued.would_get_quota(queue=local.name):
             offered += 1
             phrase = (f"submit it to LocalQueue {local.name}",)
-            yield _resubmitted(queued, "useQueue", phrase, {QUEUE_LABEL: local.name}, queueName=local.name)
+            yield _relabel_job_remedy(
+                queued, "useQueue", phrase, {QUEUE_LABEL: local.name}, queueName=local.name
+            )
 
 
-def with_priority_class(queued: QueuedWorkload, name: str, value: int) -> Remedy:
+def priority_class_remedy(queued: QueuedWorkload, name: str, value: int) -> Remedy:
     phrase = (f"submit it with WorkloadPriorityClass {name}",)
-    return _resubmitted(queued, "usePriorityClass", phrase, {PRIORITY_LABEL: name}, priority=value)
+    return _relabel_job_remedy(queued, "usePriorityClass", phrase, {PRIORITY_LABEL: name}, priority=value)
 
 
-def _resubmitted(
+def _relabel_job_remedy(
     queued: QueuedWorkload, kind: str, phrase: Phrase, labels: dict[str, str], **spec: object
 ) -> Remedy:
     """Change the `labels` of the job. Kueue then gives its Workload `spec`."""
-    key, top = queued.workload.key, queued.top
+    key, top = queued.workload.key, queued.top_level_part
     edits: list[Edit] = []
     if queued.manifest is not None:
         edits += (
-            ChangeObject(KUEUE_WORKLOAD.name, each.key, partial(_put, ("spec", field), value))
-            for each in (queued.workload, *queued.siblings)
+            ChangeObject(KUEUE_WORKLOAD.name, each.key, partial(_set_nested_field, ("spec", field), value))
+            for each in (queued.workload, *queued.waiting_siblings)
             for field, value in spec.items()
         )
     if top is None or top.declared is None:
@@ -142,7 +148,11 @@ def _resubmitted(
         return Remedy(kind=kind, phrase=(*phrase, ", after you delete it"), subjects=(top.ref.subject,))
     for label, value in labels.items():
         edits.append(
-            ChangeObject(top.declared.name, top.ref.key, partial(_put, ("metadata", "labels", label), value))
+            ChangeObject(
+                top.declared.name,
+                top.ref.key,
+                partial(_set_nested_field, ("metadata", "labels", label), value),
+            )
         )
     patch = labels_patch(top.manifest or {}, labels)
     return Remedy(

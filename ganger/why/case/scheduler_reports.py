@@ -26,14 +26,14 @@ from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.events import events_about
 from ganger.domain.workloads.reporters.binder import is_refused_binding
 from ganger.why.case.pending_pods import PendingPods
-from ganger.why.case.same_cause import causes_in
+from ganger.why.case.same_cause import causes_in_messages
 
 if TYPE_CHECKING:
     from ganger.domain.workloads.foreign.adapter import Adapter
 
 
-class Reported:
-    """Read from the conditions and Events about `unit`. In a simulated cluster, nothing is reported."""
+class SchedulerReports:
+    """The reports in the conditions and Events about `unit`. A simulated cluster has none."""
 
     def __init__(self, unit: PendingPods, manifests: HasManifests) -> None:
         self._manifests = manifests
@@ -41,7 +41,7 @@ class Reported:
 
     @cached_property
     def last_refusal(self) -> Refusal | None:
-        """What the log has. On a copy, it is about the cluster without the change."""
+        """Return the last refusal in the log. On a copy, it is about the cluster without the change."""
         return refusal_of(self.cluster, self.state, self.unit.record) if self.state.others_decide else None
 
     @property
@@ -54,27 +54,27 @@ class Reported:
 
     @cached_property
     def messages(self) -> list[str]:
-        """All that is said now of why it, or a member, does not start."""
+        """Return all current messages on why the unit, or a member, does not start."""
         return [] if self.refusal is None else messages_about(self.cluster, self.state, self.unit.record)
 
     @property
-    def names_held_room(self) -> bool:
+    def mentions_held_nodes(self) -> bool:
         """Whether `ganger schedule` has refused it while room was held for others."""
         return any(HELD_ROOM_MESSAGE in each for each in self.messages)
 
     @property
-    def names_avoided_nodes(self) -> bool:
+    def mentions_avoided_nodes(self) -> bool:
         """Whether `ganger schedule` has refused it while it avoided nodes."""
         return any(AVOIDED_NODES_MESSAGE in each for each in self.messages)
 
     @property
-    def names_refused_binding(self) -> bool:
+    def mentions_refused_binding(self) -> bool:
         """Whether `ganger schedule` has chosen nodes for it, and the API server refused a binding."""
         conditions = (pod.condition for pod in self.unit.pods if self.refusal is not None)
         return any(each is not None and is_refused_binding(each.message) for each in conditions)
 
     @cached_property
-    def paused_until(self) -> str | None:
+    def preemption_paused_until(self) -> str | None:
         """The end of the pause of its preemption, from a condition or else from an Event."""
         if not self.messages:
             return None
@@ -89,16 +89,16 @@ class Reported:
     @property
     def withholds_preemption(self) -> bool:
         """Whether `ganger schedule` has paused its preemption, or could not bind it after a preemption."""
-        cannot_bind = self.names_refused_binding or any(map(refusal_of_binding, self.messages))
-        return cannot_bind or self.paused_until is not None
+        cannot_bind = self.mentions_refused_binding or any(map(refusal_of_binding, self.messages))
+        return cannot_bind or self.preemption_paused_until is not None
 
     @property
-    def names_own_rule(self) -> bool:
-        """Whether `ganger schedule` keeps it waiting for a reason that only its store has."""
-        return self.names_held_room or self.names_avoided_nodes or self.withholds_preemption
+    def mentions_ganger_only_rule(self) -> bool:
+        """Return True if `ganger schedule` delays the unit for a reason that only its own store has."""
+        return self.mentions_held_nodes or self.mentions_avoided_nodes or self.withholds_preemption
 
     @property
-    def needs_certain_members(self) -> bool:
+    def needs_specific_members(self) -> bool:
         """Whether `ganger schedule` lacks members, or room for members, that no other member can replace."""
         return any(NEEDED_MEMBER in each or BELOW_TASK_MINIMUM.text in each for each in self.messages)
 
@@ -110,11 +110,11 @@ class Reported:
 
     @property
     def awaits_members(self) -> bool:
-        """Whether its scheduler says that it tries no Pod of the gang until more exist."""
+        """Return True if the scheduler reports that it tries no Pod of the gang until more exist."""
         return any(BELOW_MINIMUM.text in each for each in self.messages)
 
     @property
-    def said(self) -> Quoted | None:
+    def refusal_quote(self) -> Quoted | None:
         if self.refusal is None or not self.message:
             return None
         words = self.refusal.words
@@ -133,12 +133,12 @@ class Reported:
 
     @cached_property
     def admitted(self) -> bool | None:
-        """Whether its system has admitted the group; None if that does not say so."""
+        """Return whether the group's system has admitted it; None if the system does not report that."""
         return is_admitted(self.cluster, self.state, self.group)
 
     @cached_property
-    def holder(self) -> "Adapter | None":
-        """The system that does not let it have Pods yet, or does not let these be scheduled."""
+    def gating_system(self) -> "Adapter | None":
+        """Return the queueing system that blocks the creation or the scheduling of the Pods, if any."""
         if self.state.observed is None:
             return None
         from ganger.domain.workloads.foreign.registry import ADAPTERS
@@ -157,17 +157,17 @@ class Reported:
 
     @property
     def waits_for_capacity(self) -> bool:
-        """Whether a system keeps the gang waiting only because the cluster is full."""
-        if self.holder is None or self.group is None:
+        """Return True if a system gates the gang only because the cluster is full."""
+        if self.gating_system is None or self.group is None:
             return False
         messages = messages_about(self.cluster, self.state, self.group)
-        if self.holder.schedules:
-            return causes_in(messages) == {CauseKind.RESOURCES}
-        sign = self.holder.no_room
+        if self.gating_system.schedules:
+            return causes_in_messages(messages) == {CauseKind.RESOURCES}
+        sign = self.gating_system.no_room
         return (
             sign is not None
             and any(map(sign.search, messages))
-            and CauseKind.QUOTA not in causes_in(messages)
+            and CauseKind.QUOTA not in causes_in_messages(messages)
         )
 
     @property
@@ -187,15 +187,15 @@ class Reported:
         return left_to_extender(self.state, self.unit.pods, self.messages) if self.state.others_decide else ()
 
     @property
-    def has_own_gates(self) -> bool:
-        """Whether it is a Pod with scheduling gates, of which nothing else is said."""
+    def has_only_scheduling_gates(self) -> bool:
+        """Return True for a Pod with scheduling gates, about which nothing else is reported."""
         return (
             isinstance(self.unit.record, Pod) and bool(self.unit.record.spec.gates) and self.refusal is None
         )
 
     @cached_property
     def claim_gate(self) -> Gate | None:
-        """Why its scheduler leaves it without a message: a ResourceClaim is missing, and not only unread."""
+        """Return the gate for a missing (not just unread) ResourceClaim, which causes no message."""
         for pod in (
             self.unit.pods
             if self.refusal is None and self.unit.entity and self.unit.entity.gate is None
@@ -209,5 +209,5 @@ class Reported:
 
 @once_per_state
 def _groups_with_pods(state: State) -> set[str | None]:
-    """Pods that have ended count."""
+    """Return the keys of the groups that have Pods, including Pods that have ended."""
     return {pod.group for pod in state.pods.values()}

@@ -1,4 +1,4 @@
-"""A message that tells is the cause where ganger itself cannot tell."""
+"""Uses the message of a scheduler or a warning as the cause where ganger itself cannot tell."""
 
 from collections.abc import Sequence
 from hashlib import sha1
@@ -18,10 +18,10 @@ from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_scope import is_forbidden
 from ganger.why.case.case import Case
-from ganger.why.case.same_cause import causes_in
-from ganger.why.case.scheduling_unit import Standing
-from ganger.why.case.warnings import warnings_about
-from ganger.why.checks.scheduling.unplaced_pods import its_pods
+from ganger.why.case.same_cause import causes_in_messages
+from ganger.why.case.scheduling_unit import SchedulingState
+from ganger.why.case.warnings import current_warnings
+from ganger.why.checks.scheduling.unplaced_pods import pods_summary_phrase
 from ganger.why.checks.started import has_started
 
 _NEXT_STEPS: Final = {
@@ -33,29 +33,36 @@ _NEXT_STEPS: Final = {
     CauseKind.CORDONS: "ask your administrator why the nodes are cordoned",
 }
 """The first cause that a scheduler names gives the step. Most clusters have taints and cordons."""
-_FOR_POD_SLOTS: Final = "remove Pods that are not needed, or ask your administrator for more Pod slots"
+_POD_SLOTS_STEP: Final = "remove Pods that are not needed, or ask your administrator for more Pod slots"
 
 
-def with_told_cause(case: Case, findings: Sequence[Finding]) -> list[Finding]:
-    """`findings` for a reader. A trial cannot see a message end, so remedies are tested without this step."""
+def with_reported_cause(case: Case, findings: Sequence[Finding]) -> list[Finding]:
+    """Return `findings`, led by the cause that a component reports if ganger cannot tell.
+
+    A trial cannot see a message end, so remedies are tested without this step.
+    """
     if findings and findings[0].code == Code.CONTROLLER_NOT_RESUMED and not case.job.groups:
         return [_with_warning_of_workload(case, findings[0]), *findings[1:]]
-    doubt = _main_doubt(findings)
+    doubt = _main_unknown_finding(findings)
     if doubt is None or has_started(case, findings) is not False:
         return list(findings)
     others = [each for each in findings if each is not doubt]
-    if (told := _refusal(case, doubt) or (_warning(case, doubt) if doubt is findings[0] else None)) is None:
+    if (
+        reported := _refusal_finding(case, doubt)
+        or (_warning_finding(case, doubt) if doubt is findings[0] else None)
+    ) is None:
         return list(findings)
     if doubt.topic is Topic.NO_CAUSE:
-        return [told, *others]
+        return [reported, *others]
     if doubt.code == Code.SCHEDULING_NOT_JUDGED:
         doubt = replace(doubt, summary=("ganger cannot confirm this",))
-        if _is_guess(case) or is_forbidden(case.state, NODE):  # the note about missing rights says it
-            doubt = replace(doubt, repeats=(told.code,))
-    return [told, doubt, *others]
+        # The note about missing rights says it.
+        if _is_doubt_speculative(case) or is_forbidden(case.state, NODE):
+            doubt = replace(doubt, repeats=(reported.code,))
+    return [reported, doubt, *others]
 
 
-def _main_doubt(findings: Sequence[Finding]) -> Finding | None:
+def _main_unknown_finding(findings: Sequence[Finding]) -> Finding | None:
     """The headline if it is a doubt, or the doubt about a Pod for which a controller may wait."""
     for each in findings:
         is_unread = not {UNREAD_NODES, UNREAD_PODS}.isdisjoint(each.not_judged)
@@ -66,43 +73,49 @@ def _main_doubt(findings: Sequence[Finding]) -> Finding | None:
     return None
 
 
-def _refusal(case: Case, doubt: Finding) -> Finding | None:
-    """The words of its scheduler, unless they say nothing, or the cluster has changed since."""
+def _refusal_finding(case: Case, doubt: Finding) -> Finding | None:
+    """Return a finding that quotes the scheduler, unless its message is vague or out of date."""
     from ganger.domain.workloads.foreign.registry import is_vague
 
     unit, said = case.unit, doubt.said
-    if unit is None or said is None or said != unit.reported.said or is_vague(said.message):
+    if unit is None or said is None or said != unit.reported.refusal_quote or is_vague(said.message):
         return None
-    if unit.standing is Standing.FITS and unit.dry_run.refused_then:
+    if unit.standing is SchedulingState.FITS and unit.dry_run.refuses_at_refusal_time:
         return None
-    pods = its_pods(case, len(case.job.pending), "is refused", "are refused") if case.job.pending else ()
+    pods = (
+        pods_summary_phrase(case, len(case.job.pending), "is refused", "are refused")
+        if case.job.pending
+        else ()
+    )
     summary = (*pods, f" by {said.by}") if pods else (f"{said.by} refuses it",)
     reasons = known_reasons(said.message, unit.pods)
     says = f"says: {', '.join(reasons)}" if reasons else "gives the reason in its message"
-    return replace(_told(doubt.stage, summary, (f"{said.by} {says}",), _step_for(reasons)), said=said)
+    return replace(
+        _reported_finding(doubt.stage, summary, (f"{said.by} {says}",), _next_step_text(reasons)), said=said
+    )
 
 
-def _step_for(reasons: Sequence[str]) -> str:
-    """No smaller request helps on a node that lacks Pod slots."""
+def _next_step_text(reasons: Sequence[str]) -> str:
+    """Return advice for the scheduler's `reasons`. No smaller request helps where Pod slots lack."""
     others = [each for each in reasons if "Too many pods" not in each]
-    causes = causes_in(others)
+    causes = causes_in_messages(others)
     if len(others) < len(reasons) and CauseKind.RESOURCES not in causes:
-        return _FOR_POD_SLOTS
+        return _POD_SLOTS_STEP
     return next((step for cause, step in _NEXT_STEPS.items() if cause in causes), "")
 
 
-def _warning(case: Case, doubt: Finding) -> Finding | None:
+def _warning_finding(case: Case, doubt: Finding) -> Finding | None:
     from ganger.domain.workloads.foreign.registry import is_vague
 
-    for about, said, may_be_cause in case.once(warnings_about):
+    for about, said, may_be_cause in case.cached(current_warnings):
         if may_be_cause and said.message and not is_vague(said.message):
             summary = (about, " has a warning")
             clause = (about, f" has the warning {said.reason}, and has made no progress since")
-            return replace(_told(doubt.stage, summary, clause), said=said)
+            return replace(_reported_finding(doubt.stage, summary, clause), said=said)
     return None
 
 
-def _told(stage: Stage, summary: Phrase, clause: Phrase, step: str = "") -> Finding:
+def _reported_finding(stage: Stage, summary: Phrase, clause: Phrase, step: str = "") -> Finding:
     return Finding(
         code=f"{stage}.reported",
         status=Effect.BLOCKS,
@@ -113,16 +126,16 @@ def _told(stage: Stage, summary: Phrase, clause: Phrase, step: str = "") -> Find
     )
 
 
-def _is_guess(case: Case) -> bool:
+def _is_doubt_speculative(case: Case) -> bool:
     """Whether the doubt only lists what else may decide, and names nothing that a reader could supply."""
     unit = case.unit
-    if unit is None or unit.standing is not Standing.FITS:
+    if unit is None or unit.standing is not SchedulingState.FITS:
         return False
     return not (unit.reported.unjudged_reasons or unit.dry_run.unread_fields)
 
 
 def _with_warning_of_workload(case: Case, waiting: Finding) -> Finding:
-    """`waiting`, which says that the job waits for Kueue, with the newest Event of its Workload.
+    """Add the newest Event of the job's Workload to the finding that the job waits for Kueue.
 
     Kueue names a Workload by its job, and a hash of that job's kind, API group, name and uid.
     """
@@ -133,7 +146,7 @@ def _with_warning_of_workload(case: Case, waiting: Finding) -> Finding:
     identity = "\n".join((kind.name, kind.group, top.ref.name, top.uid)).encode()
     name = f"{kind.name.lower()}-{top.ref.name}-{sha1(identity, usedforsecurity=False).hexdigest()[:5]}"
     uid = _workload_uids(case.state).get(name)
-    if uid is None or not (said := case.said(uid)):
+    if uid is None or not (said := case.kube_events_about(uid)):
         return waiting
     ask = Remedy(kind="readWarning", phrase=("show Kueue's message to the administrator of the queue",))
     clause = ("its Workload was not read, but Kueue gave a reason in an Event",)

@@ -3,7 +3,7 @@
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.phrase import Phrase
 from ganger.why.case.case import Case
-from ganger.why.case.same_cause import causes_in
+from ganger.why.case.same_cause import causes_in_messages
 
 
 def is_blocked_by_gang_queue(case: Case) -> bool:
@@ -12,11 +12,11 @@ def is_blocked_by_gang_queue(case: Case) -> bool:
     from ganger.why.checks.queue.kai import KaiQueueCheck
     from ganger.why.checks.queue.volcano import VolcanoQueueCheck
 
-    return VolcanoQueueCheck().blocks(case) or KaiQueueCheck().blocks(case)
+    return VolcanoQueueCheck().blocks_job(case) or KaiQueueCheck().blocks_job(case)
 
 
 def passes_gang_queue(case: Case) -> bool:
-    """Whether, on a copy, the Queues let the job pass, and explained what their scheduler had said."""
+    """Return True if, on a copy, the Queues let the job pass, and had explained its scheduler's message."""
     before = case.original
     if before is None or not case.state.read_objects:
         return False
@@ -24,18 +24,18 @@ def passes_gang_queue(case: Case) -> bool:
     from ganger.why.checks.queue.volcano import VolcanoQueueCheck
 
     check = next((each for each in (KaiQueueCheck(), VolcanoQueueCheck()) if each.applies(case)), None)
-    if check is None or check.gang_of(case) is None or check.run(case):
+    if check is None or check.read_queues_and_gang(case) is None or check.run(case):
         return False
-    if before.unit is None:  # it is new, so its scheduler has said nothing
+    if before.unit is None:  # it is new, so its scheduler has reported nothing
         return True
-    blames_quota = CauseKind.QUOTA in causes_in(before.unit.reported.messages)
-    return check.blocks(before) or (isinstance(check, KaiQueueCheck) and not blames_quota)
+    blames_quota = CauseKind.QUOTA in causes_in_messages(before.unit.reported.messages)
+    return check.blocks_job(before) or (isinstance(check, KaiQueueCheck) and not blames_quota)
 
 
-def borrowed_by_other_queues(case: Case) -> tuple[Phrase, ...]:
+def borrowing_queue_clauses(case: Case) -> tuple[Phrase, ...]:
     """Clauses on the Queues of Volcano that have more than their share of what the job waits for."""
     if not case.state.read_objects:
         return ()
     from ganger.why.checks.queue.volcano import VolcanoQueueCheck
 
-    return tuple(VolcanoQueueCheck().borrowed(case))
+    return tuple(VolcanoQueueCheck().borrower_clauses(case))

@@ -17,28 +17,32 @@ from ganger.domain.state.objects import Group
 from ganger.domain.workloads.jobs.reader import Order, is_active
 from ganger.domain.workloads.read_kinds.published_policy import published_policy
 from ganger.why.case.case import Case
-from ganger.why.case.scheduling_unit import Standing
+from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.check import Check
-from ganger.why.checks.common.job_parts import going_parts
+from ganger.why.checks.common.job_parts import unfinished_parts
 
-_OF_GANGS: Final = ("minCount", "minAvailable", "minMember")
-"""What schedulers call the minimum of a gang in their messages."""
+_MINIMUM_WORDS: Final = ("minCount", "minAvailable", "minMember")
+"""The words for the minimum of a gang in the messages of schedulers."""
 
 
-class CircleCheck(Check):
+class CircularWaitCheck(Check):
     codes = (Code.CONTROLLER_CIRCLE,)
 
     def applies(self, case: Case) -> bool:
         return bool(case.job.missing and case.job.pending and case.job.groups)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        for part, facts in going_parts(case):
-            if facts.order and (short := _short_gang(case, facts.order)) and _is_held_for_members(case):
-                yield _circle(case, part.ref, facts.order, *short)
+        for part, facts in unfinished_parts(case):
+            if (
+                facts.order
+                and (short := _gang_needing_later_pods(case, facts.order))
+                and _scheduler_awaits_members(case)
+            ):
+                yield _circular_wait_finding(case, part.ref, facts.order, *short)
                 return
 
 
-def _short_gang(case: Case, order: Order) -> tuple[Group, int] | None:
+def _gang_needing_later_pods(case: Case, order: Order) -> tuple[Group, int] | None:
     """A gang that reaches its minimum only with Pods which are made later, and the members before those."""
     job = case.job
     later = sum(role.number for role in job.missing if role.name in order.later)
@@ -52,16 +56,16 @@ def _short_gang(case: Case, order: Order) -> tuple[Group, int] | None:
     return None
 
 
-def _is_held_for_members(case: Case) -> bool:
-    """A group alone does not show that: the default scheduler ignores those of other systems."""
+def _scheduler_awaits_members(case: Case) -> bool:
+    """Return True if the scheduler waits for more members. The default one ignores third-party groups."""
     unit = case.unit
     if unit is None or unit.reported.refuses_leaders or any(pod.spec.gates for pod in unit.pods):
         return False
-    is_said = any(word in message for message in unit.reported.messages for word in _OF_GANGS)
-    return is_said or unit.standing is Standing.GATED
+    is_said = any(word in message for message in unit.reported.messages for word in _MINIMUM_WORDS)
+    return is_said or unit.standing is SchedulingState.GATED
 
 
-def _circle(case: Case, ordered: Ref, order: Order, gang: Group, first: int) -> Finding:
+def _circular_wait_finding(case: Case, ordered: Ref, order: Order, gang: Group, first: int) -> Finding:
     remedies = []
     published = (published_policy(case.state, pod.spec.scheduler) for pod in case.job.pending[:1])
     is_gpu = case.state.policy is not None or any(each and each.is_gpu for each in published)
@@ -86,6 +90,6 @@ def _circle(case: Case, ordered: Ref, order: Order, gang: Group, first: int) -> 
             (f"the scheduler binds no Pod of the gang until {gang.min_count} exist",),
             (f"but {order.rule}",),
         ),
-        said=None if case.unit is None else case.unit.reported.said,
+        said=None if case.unit is None else case.unit.reported.refusal_quote,
         remedies=tuple(remedies),
     )

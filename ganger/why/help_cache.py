@@ -1,4 +1,4 @@
-"""What would help, the same every time: the search has a number of tries, and its result is kept."""
+"""Caches what would help. The search has a fixed number of tries, so its result is the same every time."""
 
 import time
 from collections.abc import Callable, Hashable, Iterator, Sequence
@@ -16,42 +16,42 @@ from ganger.why.answer.explanation import Explanation, HelpfulChange
 from ganger.why.bounded_store import BoundedStore
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import SearchBudget
-from ganger.why.question import until, why
-from ganger.why.remedies.proving import Remedied
+from ganger.why.question import search_budget, why
+from ganger.why.remedies.proving import RemedyResults
 from ganger.worker.cluster import Cluster
 
-MOST_KEPT: Final = 32
+MAX_CACHED: Final = 32
 
-LONGEST_S: Final = 50.0
-"""Protects a server from tries that are very slow. What ends for this reason is not kept."""
+SEARCH_TIMEOUT_S: Final = 50.0
+"""Protects a server from tries that are very slow. A search that times out is not cached."""
 
 T = TypeVar("T")
 
 
-def served_budget(deadline: float | None, unwanted: Callable[[], bool]) -> SearchBudget | None:
-    """As `until`, but a number of tries also ends after LONGEST_S."""
-    end = time.monotonic() + LONGEST_S
-    return until(deadline, lambda: time.monotonic() >= end or unwanted())
+def server_search_budget(deadline: float | None, unwanted: Callable[[], bool]) -> SearchBudget | None:
+    """Return a budget that ends at `deadline`, when `unwanted`, or after `SEARCH_TIMEOUT_S`."""
+    end = time.monotonic() + SEARCH_TIMEOUT_S
+    return search_budget(deadline, lambda: time.monotonic() >= end or unwanted())
 
 
-class KeptAnswers(Generic[T]):
-    """The MOST_KEPT answers that were used last. Threads can share it."""
+class SearchResultCache(Generic[T]):
+    """An LRU cache of `MAX_CACHED` answers. Threads can share it."""
 
     def __init__(self) -> None:
-        self._answers: BoundedStore[T] = BoundedStore(MOST_KEPT)
+        self._answers: BoundedStore[T] = BoundedStore(MAX_CACHED)
 
     def get(
         self, key: Hashable | None, find: Callable[[Callable[[], bool]], T], unwanted: Callable[[], bool]
     ) -> T:
-        """The answer that is kept for `key`, or else that of `find`. Nothing is kept for the key None.
+        """Return the cached answer for `key`, or else that of `find`. The key None is never cached.
 
-        `find` gets a function that tells it to stop: after LONGEST_S, or when the answer is `unwanted`. Such
-        an answer is not kept.
+        `find` gets a function that makes it stop: after `SEARCH_TIMEOUT_S`, or when the answer is `unwanted`.
+        Such an answer is not cached.
         """
-        if (known := self._answers.get(key)) is not None:
-            self._answers.put(key, known)
-            return known
-        end = time.monotonic() + LONGEST_S
+        if (cached := self._answers.get(key)) is not None:
+            self._answers.put(key, cached)
+            return cached
+        end = time.monotonic() + SEARCH_TIMEOUT_S
 
         def stop() -> bool:
             return time.monotonic() >= end or unwanted()
@@ -77,12 +77,12 @@ class FoundHelp(NamedTuple):
     remedies: list[Remedy]
 
 
-class KeptHelp:
-    """Explains the objects of `cluster`, and keeps what would have helped them at past moments."""
+class HelpCache:
+    """Explains the objects of `cluster`, and caches what would have helped them at past moments."""
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
-        self._kept: KeptAnswers[Remedied] = KeptAnswers()
+        self._kept: SearchResultCache[RemedyResults] = SearchResultCache()
 
     def why(
         self,
@@ -94,42 +94,42 @@ class KeptHelp:
         """The explanation with what would help. The search ends if it is `unwanted`. Raises as `why`."""
         kind, key, at = question
         position, now = at or (None, None)
-        keeper = _OneSearch(self._kept, at, unwanted)
+        keeper = _CachedSearch(self._kept, at, unwanted)
         explanation = why(
             self.cluster, kind, key, position=position, now=now, level=level, budget=keeper, sees=sees
         )
         return FoundHelp(explanation, keeper.remedies)
 
 
-class _OneSearch:
+class _CachedSearch:
     """The HelpKeeper of one question. Afterwards, it has the `remedies` of the answer."""
 
     def __init__(
-        self, answers: KeptAnswers[Remedied], at: Moment | None, unwanted: Callable[[], bool]
+        self, answers: SearchResultCache[RemedyResults], at: Moment | None, unwanted: Callable[[], bool]
     ) -> None:
         self._answers, self._at, self._unwanted = answers, at, unwanted
         self.remedies: list[Remedy] = []
 
-    def kept(self, case: Case, find: Callable[[SearchBudget], Remedied]) -> Remedied:
-        def search(stop: Callable[[], bool]) -> Remedied:
+    def kept(self, case: Case, find: Callable[[SearchBudget], RemedyResults]) -> RemedyResults:
+        def search(stop: Callable[[], bool]) -> RemedyResults:
             budget = SearchBudget(None, stop)
-            budget.fit_to(case.state)
+            budget.scale_to_cluster(case.state)
             found = find(budget)
-            return found._replace(findings=[_written_out(case, each) for each in found.findings])
+            return found._replace(findings=[_with_full_manifests(case, each) for each in found.findings])
 
         answer = self._answers.get(self._at and (case.ref, self._at), search, self._unwanted)
         self.remedies = answer.remedies
         return answer
 
 
-def _written_out(case: Case, finding: Finding) -> Finding:
+def _with_full_manifests(case: Case, finding: Finding) -> Finding:
     """`finding` with whole manifests in place of each Rewrite. They can be shown, and refer to no State."""
     return replace(
-        finding, remedies=tuple(replace(each, edits=_plain(case, each)) for each in finding.remedies)
+        finding, remedies=tuple(replace(each, edits=_resolved_edits(case, each)) for each in finding.remedies)
     )
 
 
-def _plain(case: Case, remedy: Remedy) -> tuple[Edit, ...]:
+def _resolved_edits(case: Case, remedy: Remedy) -> tuple[Edit, ...]:
     try:
         return tuple(case.trial().edit(remedy.edits))
     except Refused:  # they change Pods that do not exist yet
@@ -137,7 +137,7 @@ def _plain(case: Case, remedy: Remedy) -> tuple[Edit, ...]:
 
 
 def change_names(changes: Sequence[HelpfulChange]) -> Iterator[str]:
-    """What each change is called in a URL: its kind, and `delete.2` for the second one of a kind."""
+    """Yield the name of each change in a URL: its kind, and `delete.2` for the second one of a kind."""
     kinds = [each.kind for each in changes]
     for index, kind in enumerate(kinds):
         earlier = kinds[:index].count(kind)
