@@ -5,13 +5,13 @@ import msgspec
 from ganger.domain.errors import CorruptLog
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.state.read_objects import MAX_OBJECT_BYTES
-from ganger.domain.workloads.kept.kept_objects import KeptMetadata
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
+from ganger.domain.workloads.trimming.trimmed_objects import TrimmedMetadata
 
 
 class _AnyRead(msgspec.Struct):
-    metadata: KeptMetadata
+    metadata: TrimmedMetadata
 
 
 class _Concerned(msgspec.Struct):

@@ -8,20 +8,20 @@ import msgspec
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import ObjectGone, ObjectObserved
 from ganger.domain.observing.journal import Journal
-from ganger.domain.workloads.kept.kept_objects import KeptEvent, Reference
-from ganger.domain.workloads.kept.observed_manifests import check_name, digest_of
 from ganger.domain.workloads.read_kinds.events import (
+    AUTOSCALER_REASONS,
     KUBE_EVENT,
-    OF_AUTOSCALERS,
     SLOTS,
     SUCCESSES,
     is_eviction,
     slot_key,
 )
-from ganger.domain.workloads.read_kinds.keeping import bounded, kept_text
+from ganger.domain.workloads.read_kinds.field_selection import encode_within_limit, trim_message
 from ganger.domain.workloads.reporters.kai import EVICTION_ANNOTATIONS
-from ganger.domain.workloads.reporters.karpenter import CLAIM_EVENTS, is_failed_launch
+from ganger.domain.workloads.reporters.karpenter import NODE_CLAIM_EVENT_NAMESPACE, is_failed_launch
 from ganger.domain.workloads.reporters.kubelet import PULLED, PULLING, STARTED
+from ganger.domain.workloads.trimming.observed_manifests import digest_of, validate_name
+from ganger.domain.workloads.trimming.trimmed_objects import Reference, TrimmedEvent
 
 MOST_OF_REASON: Final = 3
 """Slots of an object that one reason may take, so that a flood does not push out the others."""
@@ -47,7 +47,7 @@ class _Slot(NamedTuple):
     last: int
 
 
-def is_kept(event: KeptEvent) -> bool:
+def is_kept(event: TrimmedEvent) -> bool:
     """Whether `event` is from an autoscaler, or a warning or an eviction of a Pod, a claim or a job.
 
     Any custom resource may be a job. A scheduler's refusal is in the log already, as a verdict.
@@ -56,7 +56,9 @@ def is_kept(event: KeptEvent) -> bool:
     # Kubernetes lets a user write an Event about an object of another namespace.
     if not about.name or not about.namespace or event.metadata.namespace not in (None, about.namespace):
         return False
-    if about.kind == "Pod" and (event.reason in OF_AUTOSCALERS or event.reporter.startswith(_AUTOSCALERS)):
+    if about.kind == "Pod" and (
+        event.reason in AUTOSCALER_REASONS or event.reporter.startswith(_AUTOSCALERS)
+    ):
         return True
     is_routine = event.type in ("", "Normal") and not is_eviction(event.reason, event.text)
     if is_routine or event.reason == "FailedScheduling":
@@ -70,17 +72,17 @@ def is_kept(event: KeptEvent) -> bool:
     return not makes_no_pods and not any(word in about.kind for word in _OF_SECRETS)
 
 
-def may_be_kept(event: KeptEvent) -> bool:
+def may_be_kept(event: TrimmedEvent) -> bool:
     """Return whether `event` is kept at least if its object has a warning, or is a Pod that waits."""
     return is_kept(event) or event.reason in (*SUCCESSES, PULLING, STARTED)
 
 
-def _about(event: KeptEvent) -> Reference:
+def _about(event: TrimmedEvent) -> Reference:
     """A NodeClaim is kept under its name, since the Event of a Pod tells no more of it."""
     about = event.about
     if about.namespace or not is_failed_launch(about.kind, event.reason):
         return about
-    return msgspec.structs.replace(about, namespace=CLAIM_EVENTS, uid=about.name)
+    return msgspec.structs.replace(about, namespace=NODE_CLAIM_EVENT_NAMESPACE, uid=about.name)
 
 
 class EventSlots:
@@ -96,20 +98,20 @@ class EventSlots:
     def __iter__(self) -> Iterator[str]:
         return iter(self._about)
 
-    def ends_warning(self, event: KeptEvent) -> bool:
+    def ends_warning(self, event: TrimmedEvent) -> bool:
         """Whether `event` tells of a success, and its object has a kept Event that this may end."""
         about = event.about
         if event.reason not in SUCCESSES or event.metadata.namespace not in (None, about.namespace):
             return False
         return bool(self._slots.get((about.namespace, about.uid or about.key), ()))
 
-    def put(self, event: KeptEvent, at: int) -> Iterator[ObjectObserved | ObjectGone]:
+    def put(self, event: TrimmedEvent, at: int) -> Iterator[ObjectObserved | ObjectGone]:
         """Keep `event`, unless all its slots have newer ones. `at` stands for a time that it lacks."""
-        about, name = _about(event), check_name(event.metadata.key)
+        about, name = _about(event), validate_name(event.metadata.key)
         place = about.namespace, about.uid or about.key
         for each in (slot_key(*place, 0), f"{about.kind}/{about.key}", event.metadata.uid):
-            check_name(each)
-        reason, message = event.reason[:_LONGEST_WORD], kept_text(event.message or event.note)
+            validate_name(each)
+        reason, message = event.reason[:_LONGEST_WORD], trim_message(event.message or event.note)
         first = event.first_time or event.last_time or event.metadata.creation_timestamp
         since = parse_rfc3339(first) if first else at
         last = max(since, parse_rfc3339(event.last_time)) if event.last_time else since
@@ -129,7 +131,7 @@ class EventSlots:
         key = slot_key(*place, number)
         notes = event.metadata.annotations or {}
         eviction = {field: notes[each][:253] for each, field in EVICTION_ANNOTATIONS.items() if each in notes}
-        body = bounded(
+        body = encode_within_limit(
             {
                 "about": {"kind": about.kind, "name": about.name, "uid": place[1]},
                 "by": event.reporter,

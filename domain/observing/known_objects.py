@@ -14,12 +14,12 @@ from ganger.domain.log.events import (
     Payload,
 )
 from ganger.domain.observing.journal import Journal
-from ganger.domain.workloads.kept.observed_manifests import (
-    check_name,
+from ganger.domain.workloads.trimming.observed_manifests import (
     check_readable,
     digest_of,
+    validate_name,
 )
-from ganger.domain.workloads.kept.verdicts import Verdict
+from ganger.domain.workloads.trimming.verdicts import ReportedVerdict
 
 
 class Known(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -28,7 +28,7 @@ class Known(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     uid: str
     body: bytes
-    verdicts: tuple[Verdict, ...] = ()
+    verdicts: tuple[ReportedVerdict, ...] = ()
     group: str | None = None
     node: str | None = None
     priority: int = 0
@@ -63,7 +63,7 @@ class KnownObjects:
         yield PAYLOADS[f"{kind.name}{word}"](**fields)
 
     def check(self, kind: Kind, key: str, body: msgspec.Raw) -> None:
-        self.manifests.check(kind.name, check_name(key), body)
+        self.manifests.check(kind.name, validate_name(key), body)
         check_readable(kind, key, body)
 
     def forget(self, kind: Kind, key: str) -> Iterator[Payload]:

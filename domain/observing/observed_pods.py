@@ -19,9 +19,16 @@ from ganger.domain.log.events import PodTimes
 from ganger.domain.observing.known_objects import Known
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import read_template
-from ganger.domain.workloads.kept.kept_objects import Kept, KeptCondition, KeptPod, KeptPodSpec, Source, whole
-from ganger.domain.workloads.kept.observed_manifests import digest_of
-from ganger.domain.workloads.read_kinds.keeping import as_json
+from ganger.domain.workloads.read_kinds.field_selection import as_json
+from ganger.domain.workloads.trimming.observed_manifests import digest_of
+from ganger.domain.workloads.trimming.trimmed_objects import (
+    Source,
+    Trimmed,
+    TrimmedCondition,
+    TrimmedPod,
+    TrimmedPodSpec,
+    decode_whole,
+)
 
 _AROUND_SPEC: Final = (
     b'{"apiVersion":"v1","kind":"Pod","metadata":{"name":"a","namespace":"a","uid":"a"},"spec":%b}'
@@ -29,7 +36,7 @@ _AROUND_SPEC: Final = (
 
 
 class _WithSpec(msgspec.Struct, gc=False):
-    spec: KeptPodSpec
+    spec: TrimmedPodSpec
 
 
 class _Template(NamedTuple):
@@ -54,7 +61,7 @@ class EncodedPod:
 
     __slots__ = ("_metadata", "_pod", "_template", "digest")
 
-    def __init__(self, pod: KeptPod) -> None:
+    def __init__(self, pod: TrimmedPod) -> None:
         spec = pod.spec
         node, group = spec.node_name, spec.scheduling_group
         spec.node_name = spec.scheduling_group = None
@@ -112,7 +119,7 @@ def status_of(phase: str, start_time: str | None) -> msgspec.Raw:
     return msgspec.Raw(canonical_json({"phase": phase, "startTime": start_time}))
 
 
-def _is_ordinary(pod: KeptPod) -> bool:
+def _is_ordinary(pod: TrimmedPod) -> bool:
     """Whether all but the template is as API servers write it, so that it needs no further check."""
     metadata, group = pod.metadata, pod.spec.scheduling_group
     return bool(
@@ -145,12 +152,12 @@ def _is_ordinary_time(text: str | None) -> bool:
 # ganger reads only the spec, so the log has these amounts in `spec.overhead`.
 
 
-def with_extra_resources(pod: KeptPod, source: Source) -> dict[str, Any] | None:
+def with_extra_resources(pod: TrimmedPod, source: Source) -> dict[str, Any] | None:
     """`source`, which is `pod`, with what its devices take as overhead; None if they take nothing."""
     entries = pod.status.extra_node_allocatable_resources
     if not entries or not pod.spec.node_name:
         return None
-    manifest = whole(source)
+    manifest = decode_whole(source)
     spec = manifest["spec"]
     total = next((each.requests for each in entries if not each.container_name), None)
     included = spec.get("resources", {}).get("requests", {})
@@ -165,32 +172,34 @@ def with_extra_resources(pod: KeptPod, source: Source) -> dict[str, Any] | None:
 # When a Pod got its node, and when it ended. Its conditions and its containers tell that.
 
 
-class _Terminated(Kept):
+class _Terminated(Trimmed):
     finished_at: str | None = None
 
 
-class _State(Kept):
+class _State(Trimmed):
     terminated: _Terminated | None = None
 
 
-class _Container(Kept):
+class _Container(Trimmed):
     state: _State | None = None
 
 
-class _Status(Kept):
-    conditions: list[KeptCondition] | None = None
+class _Status(Trimmed):
+    conditions: list[TrimmedCondition] | None = None
     container_statuses: list[_Container] | None = None
     init_container_statuses: list[_Container] | None = None
 
 
-class _Pod(Kept):
+class _Pod(Trimmed):
     status: _Status = msgspec.field(default_factory=_Status)
 
 
 _decode = msgspec.json.Decoder(_Pod).decode
 
 
-def new_times(pod: KeptPod, source: Source, known: Known | None, *, has_conditions: bool) -> PodTimes | None:
+def new_times(
+    pod: TrimmedPod, source: Source, known: Known | None, *, has_conditions: bool
+) -> PodTimes | None:
     """The times that the log lacks of `source`, which is `pod`. Most changes are not decoded for this.
 
     `has_conditions` is false if the reader of `pod` may have left them out.
@@ -210,7 +219,7 @@ def new_times(pod: KeptPod, source: Source, known: Known | None, *, has_conditio
     return PodTimes(finished=finished, scheduled=scheduled) if finished or scheduled else None
 
 
-def _scheduled(conditions: Iterable[KeptCondition], start_time: str | None) -> int | None:
+def _scheduled(conditions: Iterable[TrimmedCondition], start_time: str | None) -> int | None:
     for each in conditions:
         if each.type == POD_SCHEDULED and each.status == "True":
             time = each.last_transition_time

@@ -14,10 +14,10 @@ from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import Wait
 from ganger.domain.observing.journal import Journal
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
-from ganger.domain.workloads.foreign.adapter import ForeignGang
-from ganger.domain.workloads.foreign.kueue import Kueue
-from ganger.domain.workloads.kept.kept_objects import KeptMetadata, KeptPod, Source, whole
-from ganger.domain.workloads.kept.verdicts import ADMITTED, GATED
+from ganger.domain.workloads.gang_systems.adapter import ForeignGang
+from ganger.domain.workloads.gang_systems.kueue import Kueue
+from ganger.domain.workloads.trimming.trimmed_objects import Source, TrimmedMetadata, TrimmedPod, decode_whole
+from ganger.domain.workloads.trimming.verdicts import ADMITTED, GATED
 
 _LONGEST_WAIT_US: Final = 365 * 24 * 3600 * SECOND
 """An older time is taken for that of a wrong clock."""
@@ -55,7 +55,7 @@ class ObservedWaits:
         for key, workload in self._workloads.items():
             self._workloads_with.add(key, workload.names)
 
-    def put_pod(self, key: str, pod: KeptPod, source: Source, at: int) -> Wait | None:
+    def put_pod(self, key: str, pod: TrimmedPod, source: Source, at: int) -> Wait | None:
         """The wait of `pod`, if that is news."""
         spec, before = pod.spec, self._pods.get(key)
         is_pending = not spec.node_name and pod.status.phase not in TERMINAL_PHASES
@@ -68,8 +68,8 @@ class ObservedWaits:
             own = _at_first_sight(pod, source, at)
         else:
             own = before.own or Wait(since=at, ungated=True)
-        named = _KUEUE.gang_of(pod)
-        names = (*([f"{pod.metadata.namespace}/{named}"] if named else ()), *_KUEUE.owners_of(pod))
+        named = _KUEUE.gang_name_of(pod)
+        names = (*([f"{pod.metadata.namespace}/{named}"] if named else ()), *_KUEUE.owner_uids_of(pod))
         if before is not None:
             self._pods_with.remove(key, before.names)
         self._pods_with.add(key, names)
@@ -80,7 +80,7 @@ class ObservedWaits:
             self._pods_with.remove(key, before.names)
 
     def put_workload(
-        self, key: str, found: tuple[KeptMetadata, ForeignGang] | None, at: int
+        self, key: str, found: tuple[TrimmedMetadata, ForeignGang] | None, at: int
     ) -> Iterator[tuple[str, Wait]]:
         """The Pods whose wait changes with a Workload of Kueue. `found` is None if it is gone."""
         before, now = self._workloads.get(key), None
@@ -132,7 +132,7 @@ class _ByName:
         return sorted({key for name in names for key in self._keys.get(name, ())})
 
 
-def _at_first_sight(pod: KeptPod, source: Source, at: int) -> Wait:
+def _at_first_sight(pod: TrimmedPod, source: Source, at: int) -> Wait:
     """The wait of a Pod that has no gates now, and of whose past nothing was observed."""
     generation, created = pod.metadata.generation, _believed(pod.metadata.creation_timestamp, at)
     if generation == 1:  # its spec has never changed
@@ -146,7 +146,7 @@ def _at_first_sight(pod: KeptPod, source: Source, at: int) -> Wait:
 
 def _last_refusal(source: Source) -> str | None:
     """When the scheduler that wrote the reason of PodScheduled last wrote. It tries no Pod with gates."""
-    for entry in whole(source)["metadata"].get("managedFields", ()):
+    for entry in decode_whole(source)["metadata"].get("managedFields", ()):
         fields = entry
         for step in _PATH_OF_REASON:
             fields = fields.get(step) if isinstance(fields, dict) else None

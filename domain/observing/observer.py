@@ -52,41 +52,46 @@ from ganger.domain.observing.observed_waits import ObservedWaits
 from ganger.domain.observing.read_objects import ReadObserver
 from ganger.domain.observing.resized_pods import with_counted_requests
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
-from ganger.domain.workloads.foreign.adapter import Adapter, ForeignGang
-from ganger.domain.workloads.foreign.kueue import Kueue
-from ganger.domain.workloads.foreign.registry import adapter_for, said_in
+from ganger.domain.workloads.gang_systems.adapter import Adapter, ForeignGang
+from ganger.domain.workloads.gang_systems.kueue import Kueue
+from ganger.domain.workloads.gang_systems.registry import adapter_for_kind, verdict_from_event
 from ganger.domain.workloads.jobs.registry import READER_OF, Readers
-from ganger.domain.workloads.kept.kept_fields import upgrade_to_v1
-from ganger.domain.workloads.kept.kept_objects import (
-    KeptCondition,
-    KeptEvent,
-    KeptMetadata,
-    KeptNode,
-    KeptObject,
-    KeptPod,
+from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS, OWN
+from ganger.domain.workloads.other_kinds import undeclared_job_kind
+from ganger.domain.workloads.read_kinds.field_selection import controlling_owner
+from ganger.domain.workloads.reporters.kubelet import PULLING, STARTED
+from ganger.domain.workloads.trimming.claim_fields import upgrade_to_v1
+from ganger.domain.workloads.trimming.observed_manifests import (
+    GROUP_KINDS,
+    best_effort_key,
+    conditions_in,
+    convert_api_version,
+    decode_as,
+    digest_of,
+    merge_written_fields,
+    slice_without_devices,
+    to_indexable_key,
+    trimmed_manifest,
+    user_written_fields,
+    validate_name,
+)
+from ganger.domain.workloads.trimming.trimmed_objects import (
     Reference,
     Source,
-    whole,
+    TrimmedCondition,
+    TrimmedEvent,
+    TrimmedMetadata,
+    TrimmedNode,
+    TrimmedObject,
+    TrimmedPod,
+    decode_whole,
 )
-from ganger.domain.workloads.kept.observed_manifests import (
-    GROUP_KINDS,
-    as_written,
-    check_name,
-    conditions_in,
-    converted,
-    digest_of,
-    indexable,
-    key_in,
-    manifest_of,
-    read_as,
-    with_all,
-    without_devices,
+from ganger.domain.workloads.trimming.verdicts import (
+    ReportedVerdict,
+    is_new_verdict,
+    verdicts_of_group,
+    verdicts_of_pod,
 )
-from ganger.domain.workloads.kept.verdicts import Verdict, is_news, verdicts_of_group, verdicts_of_pod
-from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS, OWN
-from ganger.domain.workloads.other_kinds import other_kind
-from ganger.domain.workloads.read_kinds.keeping import owner_among
-from ganger.domain.workloads.reporters.kubelet import PULLING, STARTED
 
 Change = Literal["ADDED", "MODIFIED", "DELETED"]
 
@@ -112,7 +117,7 @@ class Observation(msgspec.Struct, frozen=True, gc=False):
     api_group: str
     kind: str
     object: Source
-    pod: KeptPod | None = None
+    pod: TrimmedPod | None = None
     """`object`, if it is a Pod that was decoded already."""
     version: str = ""
     """The API version in which it was listed: the items of a list do not name it."""
@@ -151,7 +156,7 @@ class Observer:
         self._known = self._objects.known
         self._gangs = ObservedGangs(journal, self._objects, schedules)
         self._waits = ObservedWaits(journal, schedules)
-        self._early = journal.open("early", str, Verdict)
+        self._early = journal.open("early", str, ReportedVerdict)
         """What Kubernetes Events said last of objects that were not there yet, by `_early_key`."""
         self._events = journal.open("events", tuple[str, str, str], bytes)
         """A digest of what each Kubernetes Event said, so that a list does not say it again."""
@@ -164,7 +169,7 @@ class Observer:
         kind, declared = OWN.get((seen.api_group, seen.kind)), DECLARED.get((seen.api_group, seen.kind))
         reader = None if kind else self._readers().get(f"{seen.kind}.{seen.api_group}")
         if kind is None and declared is None:
-            declared = reader.declared if reader else other_kind(seen.api_group, seen.kind)
+            declared = reader.declared if reader else undeclared_job_kind(seen.api_group, seen.kind)
         key = ""
         try:
             if seen.change == "DELETED":
@@ -173,7 +178,7 @@ class Observer:
                 key = yield from self._pod(seen, at)
             elif kind is not None:
                 key = yield from self._object(seen, kind, at)
-            elif (adapter := adapter_for(seen.api_group, seen.kind)) is not None:
+            elif (adapter := adapter_for_kind(seen.api_group, seen.kind)) is not None:
                 key = yield from self._gang(seen, adapter, at)
             elif declared is None:
                 key = yield from self._event(seen, at)
@@ -187,7 +192,7 @@ class Observer:
             yield from self.refuse(seen, error)
             if kind is RESOURCE_SLICE:
                 with suppress(*UNREADABLE):  # the refusal above is all that can be said of it
-                    yield from self._objects.record(kind, *without_devices(seen.object))
+                    yield from self._objects.record(kind, *slice_without_devices(seen.object))
         else:
             name = seen.api_group, seen.kind, key
             self._unread.pop(name)
@@ -195,7 +200,7 @@ class Observer:
 
     def refuse(self, seen: Observation, error: BaseException) -> Iterator[Payload]:
         """That `seen` cannot be read because of `error`, unless that is known."""
-        key, text = key_in(seen.object), " ".join(str(error).split()) or repr(error)
+        key, text = best_effort_key(seen.object), " ".join(str(error).split()) or repr(error)
         name, digest = (seen.api_group, seen.kind, key), digest_of(ascii(text).encode())
         self._on_seen(name)
         if self._unread.get(name) != digest:
@@ -210,19 +215,19 @@ class Observer:
         if (own := OWN.get((api_group, kind))) is not None:
             keys = (key for each, key in self._known if each == kind)
             yield from (key for key in keys if not self._gangs.is_made(own, key))
-        elif adapter_for(api_group, kind) is not None:
+        elif adapter_for_kind(api_group, kind) is not None:
             yield from self._gangs.keys_of(api_group)
 
     # The methods for an observation return the key of its object.
 
     def _deleted(self, seen: Observation, kind: Kind | None, at: int) -> Generator[Payload, None, str]:
         """Only the name is read, so that an object which cannot be read any more goes, too."""
-        key = key_in(seen.object) if seen.pod is None else indexable(seen.pod.metadata.key)
+        key = best_effort_key(seen.object) if seen.pod is None else to_indexable_key(seen.pod.metadata.key)
         if kind is None:
             if (seen.api_group, seen.kind) in EVENTS:
                 self._events.pop((seen.api_group, seen.kind, key))
                 yield from self._only_read.events.drop(key)
-            if (adapter := adapter_for(seen.api_group, seen.kind)) is not None:
+            if (adapter := adapter_for_kind(seen.api_group, seen.kind)) is not None:
                 yield from self._gangs.drop_gang(adapter.system, key)
                 yield from self._waits_with(adapter, key, None, at)
         elif kind is POD:
@@ -236,10 +241,10 @@ class Observer:
     # Pods
 
     def _pod(self, seen: Observation, at: int) -> Generator[Payload, None, str]:
-        pod: KeptPod = seen.pod or read_as(seen.object, KeptPod)
-        key, uid = check_name(pod.metadata.key), pod.metadata.uid
-        node = intern(check_name(pod.spec.node_name)) if pod.spec.node_name else None
-        nominated = None if node else check_name(pod.status.nominated_node_name or "") or None
+        pod: TrimmedPod = seen.pod or decode_as(seen.object, TrimmedPod)
+        key, uid = validate_name(pod.metadata.key), pod.metadata.uid
+        node = intern(validate_name(pod.spec.node_name)) if pod.spec.node_name else None
+        nominated = None if node else validate_name(pod.status.nominated_node_name or "") or None
         known = self._known.get((POD.name, key))
         if known is not None and known.uid != uid:
             yield from self._forget_pod(key)
@@ -254,7 +259,7 @@ class Observer:
             told = tuple(each for each in told if each.condition != POD_SCHEDULED)
         phase = intern(pod.status.phase or "Pending")
         started = pod.status.start_time and intern(pod.status.start_time)
-        owner = owner_among(pod.metadata.owner_references)
+        owner = controlling_owner(pod.metadata.owner_references)
         now = Known(uid, digest, told, group, node, pod.spec.priority or 0, phase, started, nominated, owner)
         wait = self._waits.put_pod(key, pod, seen.object, at)
         if wait is not None and known is not None:  # before the manifest that removes its gates
@@ -284,7 +289,7 @@ class Observer:
         yield from self._gangs.drop_pod(key)
 
     def _waits_with(
-        self, adapter: Adapter, key: str, found: tuple[KeptMetadata, ForeignGang] | None, at: int
+        self, adapter: Adapter, key: str, found: tuple[TrimmedMetadata, ForeignGang] | None, at: int
     ) -> Iterator[Payload]:
         """The events for the Pods whose wait depends on a gang's object. `found` is None if it is gone."""
         if isinstance(adapter, Kueue):
@@ -301,17 +306,17 @@ class Observer:
         return (None, None) if known is None else (known.group, known.owner)
 
     def _new_manifest(
-        self, source: Source, pod: KeptPod, known: Known | None
+        self, source: Source, pod: TrimmedPod, known: Known | None
     ) -> tuple[msgspec.Raw | None, bytes]:
         """The manifest for the log, None if the last one is still true; the digest that shows a change."""
         if known is not None and self._stays_ended(pod, known):
             return None, known.body
         if (resized := with_counted_requests(pod, source)) is not None:
-            source, pod = resized, read_as(resized, KeptPod)
+            source, pod = resized, decode_as(resized, TrimmedPod)
         if (extended := with_extra_resources(pod, source)) is not None:
-            source, pod = extended, read_as(extended, KeptPod)
+            source, pod = extended, decode_as(extended, TrimmedPod)
         encoded = EncodedPod(pod)
-        written = as_written(source) if self._keeps_all else None
+        written = user_written_fields(source) if self._keeps_all else None
         if written is None:
             digest = encoded.digest
         else:
@@ -324,11 +329,11 @@ class Observer:
             return None, digest
         body = encoded.checked_manifest()
         if written is not None:
-            body = with_all(body, written)
+            body = merge_written_fields(body, written)
             self._objects.manifests.check(POD.name, pod.metadata.key, body)
         return body, digest
 
-    def _stays_ended(self, pod: KeptPod, known: Known) -> bool:
+    def _stays_ended(self, pod: TrimmedPod, known: Known) -> bool:
         """Scheduling reads nothing of a Pod that has ended, such as the removal of its finalizers."""
         if self._keeps_all or known.phase not in TERMINAL_PHASES:
             return False
@@ -337,25 +342,25 @@ class Observer:
     # Other kinds
 
     def _object(self, seen: Observation, kind: Kind, at: int) -> Generator[Payload, None, str]:
-        conditions: Sequence[KeptCondition] = ()
+        conditions: Sequence[TrimmedCondition] = ()
         version = seen.version
         if kind is NODE:
-            node = read_as(seen.object, KeptNode)
+            node = decode_as(seen.object, TrimmedNode)
             metadata, body = node.metadata, msgspec.Raw(canonical_json(node))
         else:
-            metadata = read_as(seen.object, KeptObject).metadata
-            manifest = whole(seen.object)
+            metadata = decode_as(seen.object, TrimmedObject).metadata
+            manifest = decode_whole(seen.object)
             version = manifest.get("apiVersion", version)
             conditions = () if kind not in GROUP_KINDS else conditions_in(manifest)
-            body = manifest_of(kind, metadata, manifest)
+            body = trimmed_manifest(kind, metadata, manifest)
         key: str = metadata.key
         if kind is PRIORITY_CLASS and key in SYSTEM_CLASSES:
             return key
         if self._keeps_all:
-            written = as_written(seen.object)
+            written = user_written_fields(seen.object)
             upgrade_to_v1(kind, written)
-            body = with_all(body, written)
-        body = converted(kind, version, body)
+            body = merge_written_fields(body, written)
+        body = convert_api_version(kind, version, body)
         if kind in GROUP_KINDS:
             yield from self._gangs.put_group(kind, key, metadata.uid, body)
         else:
@@ -366,11 +371,11 @@ class Observer:
         return key
 
     def _gang(self, seen: Observation, adapter: Adapter, at: int) -> Generator[Payload, None, str]:
-        metadata: KeptMetadata = read_as(seen.object, KeptObject).metadata
+        metadata: TrimmedMetadata = decode_as(seen.object, TrimmedObject).metadata
         if not metadata.namespace:
             raise ValueError("metadata.namespace: Required value")
-        gang = adapter.gang(metadata, whole(seen.object))
-        original = canonical_json(as_written(seen.object)).decode() if self._keeps_all else None
+        gang = adapter.parse_gang(metadata, decode_whole(seen.object))
+        original = canonical_json(user_written_fields(seen.object)).decode() if self._keeps_all else None
         found = ObservedGang(metadata, gang, seen.api_group, original)
         yield from self._gangs.put_gang(adapter.system, found)
         yield from self._waits_with(adapter, metadata.key, (metadata, gang), at)
@@ -382,8 +387,8 @@ class Observer:
     # What schedulers say
 
     def _event(self, seen: Observation, at: int) -> Generator[Payload, None, str]:
-        event: KeptEvent = read_as(seen.object, KeptEvent)
-        key, verdict = event.metadata.key, said_in(event)
+        event: TrimmedEvent = decode_as(seen.object, TrimmedEvent)
+        key, verdict = event.metadata.key, verdict_from_event(event)
         # Kubernetes lets a user write an Event about an object of another namespace.
         if verdict is not None and event.metadata.namespace in (None, event.about.namespace):
             name, digest = (
@@ -398,7 +403,7 @@ class Observer:
             yield from self._only_read.events.put(event, at)
         return key
 
-    def _holds_pod(self, event: KeptEvent) -> bool:
+    def _holds_pod(self, event: TrimmedEvent) -> bool:
         """Whether `event` tells of a pull or a postStart hook that a Pod may still wait for."""
         about = event.about
         is_hook = event.reason == STARTED and self._only_read.hooked.get(about.key) is not None
@@ -408,10 +413,10 @@ class Observer:
         pod = self._known.get((about.kind, about.key))
         return pod is not None and pod.phase == "Pending"
 
-    def _said_of(self, about: Reference, verdict: Verdict, at: int) -> Iterator[Payload]:
+    def _said_of(self, about: Reference, verdict: ReportedVerdict, at: int) -> Iterator[Payload]:
         """What a Kubernetes Event adds to the conditions of an object."""
         kind, key = POD.name, about.key
-        adapter = adapter_for(about.api_version.rpartition("/")[0], about.kind)
+        adapter = adapter_for_kind(about.api_version.rpartition("/")[0], about.kind)
         if adapter is not None:
             key = self._gangs.key_for(adapter.system, about.key)
             kind = next(
@@ -430,7 +435,7 @@ class Observer:
         if verdict is not None:
             yield from self._add_event(kind, key, verdict, at)
 
-    def _add_event(self, kind: str, key: str, verdict: Verdict, at: int) -> Iterator[Payload]:
+    def _add_event(self, kind: str, key: str, verdict: ReportedVerdict, at: int) -> Iterator[Payload]:
         """What a Kubernetes Event says, unless something newer says otherwise.
 
         Where a condition says the same, the Event only adds how often. Schedulers write an Event that is
@@ -447,13 +452,15 @@ class Observer:
         if told is None or told.status != "True":
             yield from self._add_verdicts(kind, key, [verdict], at)
 
-    def _add_verdicts(self, kind: str, key: str, verdicts: Sequence[Verdict], at: int) -> Iterator[Payload]:
+    def _add_verdicts(
+        self, kind: str, key: str, verdicts: Sequence[ReportedVerdict], at: int
+    ) -> Iterator[Payload]:
         known = self._known.get((kind, key))
         if known is None or not verdicts:
             return
         told = _by_condition(known)
         for verdict in verdicts:
-            if not is_news(verdict, told.get(verdict.condition)):
+            if not is_new_verdict(verdict, told.get(verdict.condition)):
                 continue
             told[verdict.condition] = verdict
             yield VerdictObserved(
@@ -500,8 +507,8 @@ def _pod_changes(
 
 def _early_key(key: str, uid: str) -> str:
     """`namespace/uid`: an Event can name the uid of an object in another namespace."""
-    return indexable(f"{key.partition('/')[0]}/{uid}")
+    return to_indexable_key(f"{key.partition('/')[0]}/{uid}")
 
 
-def _by_condition(known: Known) -> dict[str, Verdict]:
+def _by_condition(known: Known) -> dict[str, ReportedVerdict]:
     return {verdict.condition: verdict for verdict in known.verdicts}

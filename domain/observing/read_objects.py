@@ -11,13 +11,13 @@ from ganger.domain.observing.event_slots import EventSlots
 from ganger.domain.observing.journal import Journal
 from ganger.domain.workloads.jobs.reader import JobReader
 from ganger.domain.workloads.jobs.summaries import ReadJob, read_job
-from ganger.domain.workloads.kept.declaration import ReadKind
-from ganger.domain.workloads.kept.kept_objects import KeptPod, Reference, Source
-from ganger.domain.workloads.kept.observed_manifests import digest_of, indexable
 from ganger.domain.workloads.needed_kinds import EVENTS
-from ganger.domain.workloads.read_kinds.keeping import bounded, picked
-from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS, trouble_in
+from ganger.domain.workloads.read_kinds.field_selection import encode_within_limit, pick_declared_fields
+from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS, extract_trouble_status
 from ganger.domain.workloads.reporters.kubelet import HOOK
+from ganger.domain.workloads.trimming.declaration import ReadKind
+from ganger.domain.workloads.trimming.observed_manifests import digest_of, to_indexable_key
+from ganger.domain.workloads.trimming.trimmed_objects import Reference, Source, TrimmedPod
 
 MOST_OWNERS: Final = 8
 """Owners can be in a cycle."""
@@ -54,8 +54,11 @@ class ReadObserver:
     def observe(
         self, declared: ReadKind, reader: JobReader | None, source: Source, version: str
     ) -> Generator[ObjectObserved | ObjectGone, None, tuple[str, ReadJob | None]]:
-        """Yield the events for an object. Return its key, and what its `reader` says. Raises as `picked`."""
-        key, uid, owner, body = picked(declared, source, version)
+        """Yield the events for an object.
+
+        Return its key, and what its `reader` says. Raises as `pick_declared_fields`.
+        """
+        key, uid, owner, body = pick_declared_fields(declared, source, version)
         job = None if reader is None else read_job(reader, body)
         if not self._is_told(declared, key, uid, body := job.body if job else body):
             yield from self._tell(declared, key, uid, body, self._with_owners(key, owner))
@@ -65,14 +68,14 @@ class ReadObserver:
                 self._owners[f"{declared.kind.name}/{key}"] = owner
         return key, job
 
-    def put_pod(self, key: str, pod: KeptPod, source: Source) -> Iterator[ObjectObserved | ObjectGone]:
+    def put_pod(self, key: str, pod: TrimmedPod, source: Source) -> Iterator[ObjectObserved | ObjectGone]:
         """The events for the trouble of a Pod."""
-        status, metadata = trouble_in(pod, source), pod.metadata
+        status, metadata = extract_trouble_status(pod, source), pod.metadata
         if status is None:
             yield from self.drop_pod(key)
             return
         named = {"name": metadata.name, "namespace": metadata.namespace, "uid": metadata.uid}
-        body = bounded({"metadata": named, "status": status})
+        body = encode_within_limit({"metadata": named, "status": status})
         if not self._is_told(POD_STATUS, key, metadata.uid, body):
             check_read_object(POD_STATUS.name, key, body)
             yield from self._tell(POD_STATUS, key, metadata.uid, body, self._of_pod(key))
@@ -116,6 +119,6 @@ class ReadObserver:
         found: list[str] = []
         while first is not None and len(found) < MOST_OWNERS:
             kind, _, name = first.partition("/")
-            found.append(indexable(f"{kind}/{namespace}{name}"))
+            found.append(to_indexable_key(f"{kind}/{namespace}{name}"))
             first = self._owners.get(found[-1])
         return tuple(dict.fromkeys(found))

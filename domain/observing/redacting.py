@@ -17,9 +17,13 @@ from ganger.domain.redaction.message_words import MESSAGE_WORDS
 from ganger.domain.redaction.redaction import Redactor
 from ganger.domain.state.stored_manifests import KAI_PREFERRED, KAI_TOPOLOGY_NAME
 from ganger.domain.state.wanted_pods import SUMMARY
-from ganger.domain.workloads.foreign.registry import ADAPTERS
+from ganger.domain.workloads.gang_systems.registry import ADAPTERS
 from ganger.domain.workloads.jobs.registry import READERS
-from ganger.domain.workloads.kept.declaration import (
+from ganger.domain.workloads.needed_kinds import DECLARED, GROUPS, OWN
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, slot_key
+from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
+from ganger.domain.workloads.read_kinds.pod_templates import FOR_CREATION, SECURITY_CONTEXT
+from ganger.domain.workloads.trimming.declaration import (
     ADMISSION_GATES,
     MIN_PARALLELISM,
     REPLACED_SLICE,
@@ -28,10 +32,6 @@ from ganger.domain.workloads.kept.declaration import (
     Fields,
     Value,
 )
-from ganger.domain.workloads.needed_kinds import DECLARED, GROUPS, OWN
-from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, slot_key
-from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
-from ganger.domain.workloads.read_kinds.pod_templates import FOR_CREATION, SECURITY_CONTEXT
 
 _BY_NAME: Final = {each.name: each for each in (*DECLARED.values(), KUBE_EVENT, POD_STATUS)}
 _KNOWN: Final = (*OWN.values(), *(each.kind for each in DECLARED.values()), EVENT)

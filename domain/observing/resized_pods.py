@@ -14,28 +14,28 @@ from typing import Any, Final, TypeAlias
 import msgspec
 
 from ganger.domain.kube.resources import CPU, MEMORY, effective_requests, quantity_of
-from ganger.domain.workloads.kept.kept_objects import (
-    Kept,
-    KeptCondition,
-    KeptPod,
-    KeptResources,
+from ganger.domain.workloads.trimming.observed_manifests import decode_as
+from ganger.domain.workloads.trimming.trimmed_objects import (
     Quantity,
     Source,
-    whole,
+    Trimmed,
+    TrimmedCondition,
+    TrimmedPod,
+    TrimmedResources,
+    decode_whole,
 )
-from ganger.domain.workloads.kept.observed_manifests import read_as
 
 _INFEASIBLE: Final = ("PodResizePending", "Infeasible")
 
 _Requests: TypeAlias = dict[str, Quantity]
 
 
-class _Sized(Kept):
+class _Sized(Trimmed):
     """A container or a Pod, in the spec or in the status."""
 
     allocated_resources: _Requests | None = None
     name: str | None = None
-    resources: KeptResources | None = None
+    resources: TrimmedResources | None = None
     restart_policy: str | None = None
 
     @property
@@ -49,28 +49,28 @@ class _SizedSpec(_Sized):
 
 
 class _SizedStatus(_Sized):
-    conditions: list[KeptCondition] | None = None
+    conditions: list[TrimmedCondition] | None = None
     container_statuses: list[_Sized] | None = None
     init_container_statuses: list[_Sized] | None = None
 
 
-class SizedPod(Kept):
+class SizedPod(Trimmed):
     """The amounts that a Pod asks for, and those that it has."""
 
     spec: _SizedSpec
     status: _SizedStatus = msgspec.field(default_factory=_SizedStatus)
 
 
-def with_counted_requests(pod: KeptPod, source: Source) -> dict[str, Any] | None:
+def with_counted_requests(pod: TrimmedPod, source: Source) -> dict[str, Any] | None:
     """`source`, which is `pod`, with the requests that kube-scheduler counts; None if it has them already."""
     # Each change of the spec is a new generation, and so is the deletion.
     unchanged = 1 if pod.metadata.deletion_timestamp is None else 2
     if not pod.spec.node_name or (pod.metadata.generation or 0) <= unchanged:
         return None
-    counted = _other_than_desired(read_as(source, SizedPod))
+    counted = _other_than_desired(decode_as(source, SizedPod))
     if not counted:
         return None
-    manifest = whole(source)
+    manifest = decode_whole(source)
     manifest["spec"].setdefault("resources", {}).setdefault("requests", {}).update(counted)
     return manifest
 

@@ -14,7 +14,7 @@ from ganger.domain.kube.alpha_groups import V1ALPHA1, V1ALPHA2
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD_GROUP, SCHEDULING, WORKLOAD
 from ganger.domain.kube.version_rules import NEWEST, ClusterVersion
 from ganger.domain.observing.observer import UNREADABLE, Observation
-from ganger.domain.workloads.kept.observed_manifests import read_as
+from ganger.domain.workloads.trimming.observed_manifests import decode_as
 
 _SERVED_BY: Final = {
     (WORKLOAD.name, V1ALPHA1): (35, 35),
@@ -70,7 +70,7 @@ class VersionInference:
 
     def _note(self, seen: Observation) -> None:
         try:
-            found: VersionedObject = read_as(seen.object, VersionedObject)
+            found: VersionedObject = decode_as(seen.object, VersionedObject)
         except UNREADABLE:  # it shows no version; the observer reports it if scheduling needs it
             return
         if found.status is not None and found.status.node_info is not None:

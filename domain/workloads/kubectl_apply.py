@@ -1,4 +1,4 @@
-"""What `kubectl apply` sends to an API server, and what the answers to its dry run mean.
+"""The requests of `kubectl apply` to an API server, and the meaning of the answers to its dry run.
 
 Source: runs of kubectl with `-v=8` against kube-apiserver 1.34.
 """
@@ -18,12 +18,12 @@ from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.state.state import State
 from ganger.domain.workloads.controllers import kueue
 from ganger.domain.workloads.jobs.manifests import Section
-from ganger.domain.workloads.jobs.pods_of_jobs import name_in, qualified_kind
+from ganger.domain.workloads.jobs.pods_of_jobs import manifest_name, qualified_kind
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
 from ganger.domain.workloads.read_scope import is_not_installed
 from ganger.domain.workloads.validation.batch_rules import GENERATED_LABELS
-from ganger.domain.workloads.validation.manifest_faults import refuse
+from ganger.domain.workloads.validation.manifest_faults import raise_if_invalid
 
 _LAST_APPLIED: Final = "kubectl.kubernetes.io/last-applied-configuration"
 _MERGE_KEYS: Final[Mapping[str, tuple[str, ...]]] = {
@@ -54,7 +54,7 @@ def ref_of(manifest: Manifest, namespace: str) -> Ref:
     for field in ("apiVersion", "kind"):
         if not isinstance(manifest.get(field), str):
             raise BadRequest(f"{field}: Required value: a manifest must have an apiVersion and a kind")
-    name_in(manifest)  # raises BadRequest if there is no name
+    manifest_name(manifest)  # raises BadRequest if there is no name
     metadata = manifest["metadata"]
     name, namespace = (
         metadata.get("name") or metadata["generateName"],
@@ -62,11 +62,11 @@ def ref_of(manifest: Manifest, namespace: str) -> Ref:
     )
     ref = Ref(manifest["kind"], namespace, name)
     if any(each in (".", "..") or "/" in each for each in (namespace, name)):
-        raise _refused(ref, "a name or a namespace may not be '.' or '..', and may not contain '/'")
+        raise _refusal_error(ref, "a name or a namespace may not be '.' or '..', and may not contain '/'")
     return ref
 
 
-def with_other_name(manifest: Manifest) -> Manifest:
+def with_generate_name(manifest: Manifest) -> Manifest:
     """Return `manifest` for a generated name. That is as long as its own, unless its own is very short."""
     name = manifest["metadata"]["name"]
     prefix = name[:-_GENERATED_LETTERS].rstrip(".") or name
@@ -74,7 +74,7 @@ def with_other_name(manifest: Manifest) -> Manifest:
 
 
 def with_last_applied(manifest: Manifest) -> Manifest:
-    """Return `manifest` with the annotation that tells the next `kubectl apply` which fields it set."""
+    """Return `manifest` with the annotation that shows the next `kubectl apply` which fields it set."""
     metadata = manifest["metadata"]
     if not isinstance(annotations := metadata.get("annotations") or {}, dict):
         return manifest
@@ -84,7 +84,7 @@ def with_last_applied(manifest: Manifest) -> Manifest:
     return {**manifest, "metadata": {**metadata, "annotations": {**own, _LAST_APPLIED: text}}}
 
 
-def patch_for(manifest: Manifest, stored: Manifest, *, is_strategic: bool) -> Any:
+def build_apply_patch(manifest: Manifest, stored: Manifest, *, is_strategic: bool) -> Any:
     """Return a patch that sets the fields of `manifest`, and removes those that only the last apply set.
 
     Only built-in kinds take a strategic patch. The other form is a JSON merge patch.
@@ -92,25 +92,29 @@ def patch_for(manifest: Manifest, stored: Manifest, *, is_strategic: bool) -> An
     last = None
     with suppress(DecodeError):  # an object that was not made by `kubectl apply` has no such annotation
         last = json.decode(Section(stored).at("metadata", "annotations").text(_LAST_APPLIED))
-    return _patch(last, with_last_applied(manifest), "", is_strategic)
+    return _diff_to_patch(last, with_last_applied(manifest), "", is_strategic)
 
 
-def _patch(last: Any, new: Any, field: str, is_strategic: bool) -> Any:
+def _diff_to_patch(last: Any, new: Any, field: str, is_strategic: bool) -> Any:
     if isinstance(new, dict):
         old = last if isinstance(last, dict) else {}
-        patch = dict.fromkeys(old) | {key: _patch(old.get(key), new[key], key, is_strategic) for key in new}
+        patch = dict.fromkeys(old) | {
+            key: _diff_to_patch(old.get(key), new[key], key, is_strategic) for key in new
+        }
         is_other_choice = is_strategic and field == "strategy" and new and new != old
         return {**patch, "$retainKeys": sorted(new)} if is_other_choice else patch
     if is_strategic and isinstance(last, list) and isinstance(new, list):
         for key in _MERGE_KEYS.get(field, ()):
             if all(isinstance(each, dict) and isinstance(each.get(key), str | int) for each in (*last, *new)):
                 old = {each[key]: each for each in last}
-                items = [_patch(old.pop(each[key], None), each, "", is_strategic) for each in new]
+                items = [_diff_to_patch(old.pop(each[key], None), each, "", is_strategic) for each in new]
                 return [*items, *({key: name, "$patch": "delete"} for name in old)]
     return new
 
 
-def object_to_judge(written: Manifest, returned: Manifest, *, is_new: bool) -> tuple[Manifest, list[str]]:
+def manifest_from_dry_run(
+    written: Manifest, returned: Manifest, *, is_new: bool
+) -> tuple[Manifest, list[str]]:
     """Return the object of a dry run as a manifest, without what ties it to that run, and warnings.
 
     A Node stays as it was `written`, since the server taints it until its kubelet reports. So does a Pod that
@@ -128,7 +132,7 @@ def object_to_judge(written: Manifest, returned: Manifest, *, is_new: bool) -> t
             labels = labelled.get("labels", {})
             labelled["labels"] = {key: labels[key] for key in labels if key not in GENERATED_LABELS}
     manifest |= {"status": written["status"]} if "status" in written else {}
-    if is_new and kueue.is_ignored(manifest):
+    if is_new and kueue.is_ignored_by_kueue(manifest):
         queue = metadata["labels"].pop(QUEUE_LABEL)
         return manifest, [
             f"it names the queue {queue}, but no webhook of Kueue stops it, so it is not queued"
@@ -148,7 +152,7 @@ class ServerRefusal(NamedTuple):
     status: int
     message: str
 
-    def doubt(self, earlier: Sequence[Manifest], *, deletes: bool) -> str:
+    def doubt_clause(self, earlier: Sequence[Manifest], *, deletes: bool) -> str:
         """Return a clause on why a real apply may succeed. Raise BadRequest if it would be refused.
 
         A dry run does not store the `earlier` manifests. With `deletes`, the change also deletes objects.
@@ -164,33 +168,33 @@ class ServerRefusal(NamedTuple):
         for each in earlier if re.search(r"(not|was) found", message) else ():
             kind, name = each["kind"], each["metadata"].get("name")
             if name and kind.lower() in message.lower() and re.search(rf'[" ]{re.escape(name)}[" ]', message):
-                return _needing(each)
+                return _needs_object_clause(each)
         if "exceeded quota" in message and (
             deletes or any(each["kind"] == "ResourceQuota" for each in earlier)
         ):
             return f"a dry run sees the quota as it is before the change: {shown}"
         if self.status not in _REFUSALS or "does not support dry run" in message:
             return f"the dry run failed: {shown}"
-        raise _refused(self.ref, shown)
+        raise _refusal_error(self.ref, shown)
 
 
-def doubt_about_kind(ref: Ref, manifest: Manifest, earlier: Sequence[Manifest]) -> str:
+def unserved_kind_clause(ref: Ref, manifest: Manifest, earlier: Sequence[Manifest]) -> str:
     """Return a clause if an `earlier` manifest defines this unserved kind; else raise BadRequest."""
-    if (definition := _definition_of(manifest, earlier)) is not None:
-        return _needing(definition)
-    raise _refused(ref, f'no matches for kind "{ref.kind}" in version "{manifest["apiVersion"]}"')
+    if (definition := _find_crd(manifest, earlier)) is not None:
+        return _needs_object_clause(definition)
+    raise _refusal_error(ref, f'no matches for kind "{ref.kind}" in version "{manifest["apiVersion"]}"')
 
 
-def check_installed(state: State, manifests: Sequence[Manifest], others: Sequence[Manifest]) -> None:
+def validate_kinds_installed(state: State, manifests: Sequence[Manifest], others: Sequence[Manifest]) -> None:
     """Raise BadRequest for a job whose kind the cluster is known to lack, unless `others` have its CRD."""
     for each in manifests:
         reader = readers_in(state).get(qualified_kind(each))
-        if reader and is_not_installed(state, reader.declared.kind) and not _definition_of(each, others):
+        if reader and is_not_installed(state, reader.declared.kind) and not _find_crd(each, others):
             rule = f"the kind is not installed: the cluster does not serve {reader.declared.kind.resource}"
-            refuse(each, [faults.invalid("kind", each["kind"], rule)])
+            raise_if_invalid(each, [faults.invalid("kind", each["kind"], rule)])
 
 
-def _definition_of(manifest: Manifest, others: Sequence[Manifest]) -> Manifest | None:
+def _find_crd(manifest: Manifest, others: Sequence[Manifest]) -> Manifest | None:
     for each in (each for each in others if each["kind"] == "CustomResourceDefinition"):
         with suppress(KeyError, TypeError):  # the server may not have checked it
             served = {f"{each['spec']['group']}/{one['name']}" for one in each["spec"]["versions"]}
@@ -199,9 +203,9 @@ def _definition_of(manifest: Manifest, others: Sequence[Manifest]) -> Manifest |
     return None
 
 
-def _needing(manifest: Manifest) -> str:
-    return f"it needs {manifest['kind']} {name_in(manifest)}, which a dry run does not create"
+def _needs_object_clause(manifest: Manifest) -> str:
+    return f"it needs {manifest['kind']} {manifest_name(manifest)}, which a dry run does not create"
 
 
-def _refused(ref: Ref, message: str) -> BadRequest:
+def _refusal_error(ref: Ref, message: str) -> BadRequest:
     return BadRequest(f'the API server refuses {ref.kind} "{ref.name}": {message}')

@@ -1,4 +1,4 @@
-"""Which kinds an answer needs: ganger's own, the gangs of other systems, and those that are only read."""
+"""The kinds that an answer needs: ganger's own, the gangs of other systems, and those only read."""
 
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
@@ -19,7 +19,7 @@ from ganger.domain.kube.kinds import (
     VOLUME_KINDS,
     Kind,
 )
-from ganger.domain.workloads.foreign.registry import ADAPTERS, adapter_for
+from ganger.domain.workloads.gang_systems.registry import ADAPTERS, adapter_for_kind
 from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.read_kinds.published_policy import LEASE
 from ganger.domain.workloads.registry import READ_KINDS
@@ -30,7 +30,7 @@ _OF_KUBERNETES: Final = ("", "admissionregistration.k8s.io", "apps", "batch", "n
 BUILT_IN: Final = tuple(kind for kind in _ONLY_READ if kind.group in _OF_KUBERNETES)
 """The declared kinds that are no custom resources."""
 
-EVERYWHERE: Final = (
+ALWAYS_SERVED_KINDS: Final = (
     NODE,
     NAMESPACE,
     PRIORITY_CLASS,
@@ -58,39 +58,42 @@ DECLARED: Final = {(each.kind.group, each.kind.name): each for each in (*READ_KI
 EVENTS: Final = frozenset({("", "Event"), ("events.k8s.io", "Event")})
 
 
-def is_read(api_group: str, kind: str) -> bool:
-    """Whether objects of this kind say anything about the start of a job."""
+def is_needed_kind(api_group: str, kind: str) -> bool:
+    """Whether objects of this kind can matter to the start of a job."""
     name = api_group, kind
-    return name in OWN or name in EVENTS or name in DECLARED or adapter_for(*name) is not None
+    return name in OWN or name in EVENTS or name in DECLARED or adapter_for_kind(*name) is not None
 
 
-def is_only_read(api_group: str, kind: str) -> bool:
+def is_read_only_kind(api_group: str, kind: str) -> bool:
     """Whether a kind is no gang, no Event and none of ganger's own: where Pods fit is known without it."""
     name = api_group, kind
-    return name not in OWN and name not in EVENTS and adapter_for(*name) is None
+    return name not in OWN and name not in EVENTS and adapter_for_kind(*name) is None
 
 
-def optional_among(needed: Sequence[Kind]) -> frozenset[str]:
-    """The resources that are only read. Events are not, if another system says in them why a gang waits."""
-    has_gangs = any(adapter_for(kind.group, kind.name) for kind in needed)
-    optional = frozenset(kind.resource for kind in needed if is_only_read(kind.group, kind.name))
+def optional_resources(needed: Sequence[Kind]) -> frozenset[str]:
+    """The resources that are only read.
+
+    Events are not, if another system reports in them why a gang waits.
+    """
+    has_gangs = any(adapter_for_kind(kind.group, kind.name) for kind in needed)
+    optional = frozenset(kind.resource for kind in needed if is_read_only_kind(kind.group, kind.name))
     return optional if has_gangs else optional | {EVENT.resource}
 
 
-def listed_as(api_group: str, kind: str) -> str | None:
-    """What KindListed calls a kind; None if no answer depends on whether it was listed."""
-    if (api_group, kind) in DECLARED or is_only_read(api_group, kind):
+def listed_kind_name(api_group: str, kind: str) -> str | None:
+    """Return the name of a kind in KindListed; None if no answer depends on whether it was listed."""
+    if (api_group, kind) in DECLARED or is_read_only_kind(api_group, kind):
         return f"{kind}.{api_group}".removesuffix(".")
     own = OWN.get((api_group, kind))
     return kind if (api_group, kind) in EVENTS or own is NODE or own in CLAIM_KINDS else None
 
 
 @lru_cache(maxsize=256)
-def turn_of(api_group: str, kind: str) -> int:
-    """Where among others of a moment objects of a kind come: Pods name groups, and Events are about all."""
+def kind_read_order(api_group: str, kind: str) -> int:
+    """Return the rank of a kind among objects of one moment: Pods name groups, and Events are about all."""
     if (api_group, kind) in EVENTS:
         return len(KINDS) + 2
-    if is_only_read(api_group, kind):
+    if is_read_only_kind(api_group, kind):
         return len(KINDS)
     known = OWN.get((api_group, kind))
     return (
@@ -102,25 +105,25 @@ def turn_of(api_group: str, kind: str) -> int:
     )
 
 
-def groups_with(declarations: Iterable[JobKind]) -> frozenset[str]:
+def needed_api_groups(declarations: Iterable[JobKind]) -> frozenset[str]:
     return GROUPS | {each.job_kind.group for each in declarations}
 
 
 def needed_kinds(served: Iterable[Kind], declarations: Iterable[JobKind] = ()) -> list[Kind]:
-    """Those of `served` that an answer needs, in the order to read them: Pods last, since they name others.
+    """Return the `served` kinds that an answer needs, in reading order: Pods last, as they name others.
 
     The first of `versions` is the one to read.
     """
     own = {(each.job_kind.group, each.spec.kind): each.spec.versions for each in declarations}
     needed = [
-        _preferring(own.get(name) or _READ.get(name, ()), kind)
+        _with_preferred_versions(own.get(name) or _READ.get(name, ()), kind)
         for kind in served
-        if is_read(*(name := (kind.group, kind.name))) or (name in own and kind.namespaced)
+        if is_needed_kind(*(name := (kind.group, kind.name))) or (name in own and kind.namespaced)
     ]
-    return sorted(needed, key=lambda kind: turn_of(kind.group, kind.name))
+    return sorted(needed, key=lambda kind: kind_read_order(kind.group, kind.name))
 
 
-def _preferring(versions: Sequence[str], kind: Kind) -> Kind:
+def _with_preferred_versions(versions: Sequence[str], kind: Kind) -> Kind:
     """`kind` with those of its versions first that are among `versions`, else in the server's order."""
     ours = [version for version in versions if version in kind.versions]
     return replace(kind, versions=tuple(dict.fromkeys([*ours, *kind.versions])))

@@ -1,7 +1,7 @@
-"""Which objects of kinds without a declaration are read: those that are asked about, and those of a job.
+"""The choice of objects to read among undeclared kinds: those asked about, and the parts of a job.
 
 Any custom resource may be a job, but most are not. One shows that it is by owning something that is read.
-The name of its API group tells nothing: many operators have a group that ends in `.k8s.io`.
+The name of its API group shows nothing: many operators have a group that ends in `.k8s.io`.
 """
 
 import re
@@ -14,12 +14,12 @@ import msgspec
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_kind import JOB_KIND
 from ganger.domain.workloads.jobs.manifests import Section
-from ganger.domain.workloads.jobs.owners import kind_word
+from ganger.domain.workloads.jobs.owners import normalize_kind
 from ganger.domain.workloads.jobs.registry import READER_OF, readers_in
-from ganger.domain.workloads.kept.declaration import ReadKind
-from ganger.domain.workloads.kept.kept_objects import Source
-from ganger.domain.workloads.read_kinds.keeping import as_json
-from ganger.domain.workloads.skipped_kinds import is_skipped
+from ganger.domain.workloads.read_kinds.field_selection import as_json
+from ganger.domain.workloads.skipped_kinds import is_skipped_kind
+from ganger.domain.workloads.trimming.declaration import ReadKind
+from ganger.domain.workloads.trimming.trimmed_objects import Source
 
 _CONFIDENTIAL: Final = ("Secret", "ConfigMap")
 _KIND: Final = re.compile(r"[A-Z][A-Za-z0-9]*")
@@ -27,7 +27,7 @@ _KIND: Final = re.compile(r"[A-Z][A-Za-z0-9]*")
 _OF_PATTERNS: Final = re.compile(r"^(?:Cron|Scaled|Scheduled)|(?:Pipeline|Policy|Runtime|Task|Template)$")
 
 
-class Named(NamedTuple):
+class ObjectName(NamedTuple):
     """An object that can own others."""
 
     group: str
@@ -55,7 +55,7 @@ _decode: Final = msgspec.json.Decoder(_Owned).decode
 
 
 @lru_cache(maxsize=1024)
-def other_kind(group: str, kind: str) -> ReadKind | None:
+def undeclared_job_kind(group: str, kind: str) -> ReadKind | None:
     """The declaration for the general reader, if objects of this kind may be jobs and have no other one."""
     if (
         "." not in group
@@ -64,82 +64,89 @@ def other_kind(group: str, kind: str) -> ReadKind | None:
         or f"{kind}.{group}" == JOB_KIND.name
     ):
         return None
-    from ganger.domain.workloads.needed_kinds import is_read  # a simulated cluster loads no adapter
+    from ganger.domain.workloads.needed_kinds import is_needed_kind  # a simulated cluster loads no adapter
 
-    return None if is_read(group, kind) else READER_OF[f"{kind}.{group}"].declared
+    return None if is_needed_kind(group, kind) else READER_OF[f"{kind}.{group}"].declared
 
 
 def is_confidential(kind: str) -> bool:
     return any(word in kind for word in _CONFIDENTIAL)
 
 
-def other_kind_named(qualified: str) -> ReadKind | None:
-    """The same for `Sweep.example.com`."""
+def undeclared_job_kind_named(qualified: str) -> ReadKind | None:
+    """Return `undeclared_job_kind` for a qualified name such as `Sweep.example.com`."""
     kind, _, group = qualified.partition(".")
-    return other_kind(group, kind)
+    return undeclared_job_kind(group, kind)
 
 
 @lru_cache(maxsize=1024)
 def is_job_kind(qualified: str) -> bool:
     """Return True if the objects of this kind that a log has are jobs, or parts of jobs."""
-    return qualified in READER_OF or other_kind_named(qualified) is not None
+    return qualified in READER_OF or undeclared_job_kind_named(qualified) is not None
 
 
 def job_kinds_in(state: State) -> list[str]:
     """The kinds with a reader of their own, and the other kinds of job that `state` has read."""
     readers, seen = readers_in(state), {*state.read_objects, *(name for name, _ in state.listed)}
-    return [*readers, *sorted(name for name in seen if name not in readers and other_kind_named(name))]
+    return [
+        *readers,
+        *sorted(name for name in seen if name not in readers and undeclared_job_kind_named(name)),
+    ]
 
 
-def is_meant(asked: str, group: str, kind: str) -> bool:
+def matches_kind_word(asked: str, group: str, kind: str) -> bool:
     """Whether a user's word for a kind, such as `sweeps.example.com`, means this one."""
-    return kind_word(asked) == kind_word(kind) and asked.lower().partition(".")[2] in ("", group)
+    return normalize_kind(asked) == normalize_kind(kind) and asked.lower().partition(".")[2] in ("", group)
 
 
-def owners_of(source: Source) -> list[Named]:
-    """The owners of an object. The observer says what is wrong with its metadata."""
+def owners_of(source: Source) -> list[ObjectName]:
+    """Return the owners of an object; none if its metadata is invalid, which the observer reports."""
     try:
         metadata = _decode(as_json(source)).metadata
     except (msgspec.DecodeError, UnicodeError, RecursionError):
         return []
     return [
-        Named(each.api_version.rpartition("/")[0], each.kind, metadata.namespace or "", each.name)
+        ObjectName(each.api_version.rpartition("/")[0], each.kind, metadata.namespace or "", each.name)
         for each in metadata.owner_references or ()
     ]
 
 
-def parts_of_jobs(
-    others: Mapping[Named, Source], read: Iterable[Source], asked: str, listed: Container[str] = ()
-) -> set[Named]:
-    """Those of `others` that are jobs or below one, or above something that is `read`.
+def select_job_parts(
+    others: Mapping[ObjectName, Source], read: Iterable[Source], asked: str, listed: Container[str] = ()
+) -> set[ObjectName]:
+    """Return the `others` that are jobs, are below a job, or are above something that is `read`.
 
     Jobs are of the `asked` kind, or of one that the user had `listed`. If no kind is asked about, so are the
     objects that seem to want Pods.
     """
     owners = {name: owners_of(source) for name, source in others.items()}
-    found = {
+    selected = {
         name
         for name, source in others.items()
         if f"{name.kind}.{name.group}" in listed
-        or (is_meant(asked, name.group, name.kind) if asked else _seems_to_want_pods(name.kind, source))
+        or (
+            matches_kind_word(asked, name.group, name.kind)
+            if asked
+            else _seems_to_want_pods(name.kind, source)
+        )
     }
-    while below := {name for name in others.keys() - found if not found.isdisjoint(owners[name])}:
-        found |= below
-    above = {owner for source in read for owner in owners_of(source)} | found
+    while below := {name for name in others.keys() - selected if not selected.isdisjoint(owners[name])}:
+        selected |= below
+    above = {owner for source in read for owner in owners_of(source)} | selected
     while above := above & others.keys():
-        found |= above
-        above = {owner for name in above for owner in owners[name]} - found
-    return found
+        selected |= above
+        above = {owner for name in above for owner in owners[name]} - selected
+    return selected
 
 
 def _seems_to_want_pods(kind: str, source: Source) -> bool:
-    """Whether an object describes Pods, is no pattern for other objects, and does not say that it is well."""
+    """Whether an object describes Pods, is no pattern for other objects, and does not report Ready."""
     if _OF_PATTERNS.search(kind):
         return False
     try:
         body = msgspec.json.decode(as_json(source))
-        conditions = Section(body).at("status").each("conditions")
+        conditions = Section(body).at("status").items_of("conditions")
         is_well = any((each.text("type"), each.text("status")) == ("Ready", "True") for each in conditions)
-        return not is_well and not is_skipped(body)
+        return not is_well and not is_skipped_kind(body)
     except (ValueError, RecursionError):
-        return True  # the observer says what is wrong with it
+        return True  # the observer reports what is wrong with it

@@ -13,11 +13,11 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_kind import JOB_KIND, JobKind, read_job_kind
 from ganger.domain.workloads.jobs.readers.declared import DeclaredReader
 from ganger.domain.workloads.jobs.registry import READER_OF, Readers, readers_in, readers_with
-from ganger.domain.workloads.needed_kinds import DECLARED, OWN, is_read
+from ganger.domain.workloads.needed_kinds import DECLARED, OWN, is_needed_kind
 from ganger.domain.workloads.other_kinds import is_confidential
 
 
-def is_declaration(manifest: Mapping[str, Any]) -> bool:
+def is_job_kind_manifest(manifest: Mapping[str, Any]) -> bool:
     return (manifest.get("apiVersion"), manifest.get("kind")) == (
         JOB_KIND.kind.api_version,
         JOB_KIND.kind.name,
@@ -30,15 +30,15 @@ def read_declarations(documents: Iterable[tuple[Mapping[str, Any], str]]) -> tup
     for document, place in documents:
         try:
             declaration = read_job_kind(document)
-            _check_is_new(declaration, found.values())
+            _validate_kind_is_new(declaration, found.values())
         except ValueError as error:
             raise BadRequest(f"{place}: {error}") from None
         found[declaration.metadata.name] = declaration
     return tuple(found.values())
 
 
-def _check_is_new(declaration: JobKind, others: Iterable[JobKind]) -> None:
-    """Logs and answers name a job by its kind without the API group, so no two kinds may share a name."""
+def _validate_kind_is_new(declaration: JobKind, others: Iterable[JobKind]) -> None:
+    """Raise ValueError if the name is taken: logs and answers name a kind without its API group."""
     kind = declaration.job_kind
     built_in = (*OWN.values(), *(each.kind for each in DECLARED.values()), JOB_KIND.kind)
     taken = [(each, "is built in") for each in built_in]
@@ -52,12 +52,12 @@ def _check_is_new(declaration: JobKind, others: Iterable[JobKind]) -> None:
     if "." not in kind.group:
         rule = "must be the name of a CRD, whose API group has a dot"
         raise ValueError(f'metadata.name: Invalid value: "{kind.resource}": {rule}')
-    if is_read(kind.group, kind.name) or is_confidential(kind.name):
+    if is_needed_kind(kind.group, kind.name) or is_confidential(kind.name):
         rule = "ganger never reads Secrets or ConfigMaps" if is_confidential(kind.name) else "it is built in"
         raise ValueError(f'spec.kind: Invalid value: "{kind.name}": {rule}')
 
 
-def mismatch_with(declaration: JobKind, other: Kind) -> str:
+def describe_kind_mismatch(declaration: JobKind, other: Kind) -> str:
     """Return a sentence if `declaration` seems to be meant for the `other` kind, and does not match it."""
     own, title = declaration.job_kind, f"the JobKind {declaration.metadata.name} is not used"
     if own.qualified == other.qualified:
@@ -68,10 +68,10 @@ def mismatch_with(declaration: JobKind, other: Kind) -> str:
 
 def declarations_among(manifests: Iterable[Mapping[str, Any]]) -> tuple[JobKind, ...]:
     """Return the JobKinds among the manifests of a change. Raises BadRequest."""
-    return read_declarations((each, "JobKind") for each in manifests if is_declaration(each))
+    return read_declarations((each, "JobKind") for each in manifests if is_job_kind_manifest(each))
 
 
-def readers_for(state: State, manifests: Iterable[Mapping[str, Any]]) -> Readers:
+def readers_after_apply(state: State, manifests: Iterable[Mapping[str, Any]]) -> Readers:
     """Return the readers that `state` would have after `manifests` are applied. Raises BadRequest."""
     return readers_with([*logged_declarations(state), *declarations_among(manifests)])
 

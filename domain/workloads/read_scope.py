@@ -1,4 +1,4 @@
-"""How much of a cluster its source has read: which namespaces and kinds, and what an API server forbade.
+"""The part of a cluster that its source has read: namespaces, kinds, and what an API server forbade.
 
 The sentences in `lacks` say what was forbidden. Dumps and logs have them, so their forms must stay readable.
 """
@@ -18,7 +18,7 @@ _BY_KUBECTL: Final = "the user who saved the objects may not list "
 _OWN_PODS: Final = re.compile(rf"{POD.resource} were read in namespace (.+) only\. ")
 
 
-def sentences_about(forbidden: Mapping[Kind, str | None], optional: Container[str]) -> Iterator[str]:
+def describe_forbidden_kinds(forbidden: Mapping[Kind, str | None], optional: Container[str]) -> Iterator[str]:
     """A sentence for each `forbidden` kind, which maps to the namespace in which it was read, or to None.
 
     Volumes and devices share a sentence, and so do the `optional` resources. Each other sentence begins
@@ -34,14 +34,14 @@ def sentences_about(forbidden: Mapping[Kind, str | None], optional: Container[st
             yield f"not all {what} could be read. {_RULE}{resources}"
 
 
-def refused_to_kubectl(what: str, plural: str) -> str:
+def describe_kubectl_refusal(what: str, plural: str) -> str:
     """The sentence for an error of kubectl in a saved file. `what` names the objects, such as `Nodes`."""
     return f"{what} were not read: {_BY_KUBECTL}{plural}"
 
 
 def forbidden_resources(state: State) -> tuple[str, ...]:
     """The resources that the user may not list in all namespaces, such as `jobs.batch`."""
-    return () if state.observed is None else _resources_in(*state.observed.lacks)
+    return () if state.observed is None else _parse_forbidden_resources(*state.observed.lacks)
 
 
 def is_forbidden(state: State, kind: Kind) -> bool:
@@ -50,15 +50,18 @@ def is_forbidden(state: State, kind: Kind) -> bool:
     return kind.resource in forbidden or kind.plural in forbidden
 
 
-def own_namespaces(state: State) -> set[str]:
+def readable_namespaces(state: State) -> set[str]:
     """The only namespaces in which the user could list Pods; empty if those are all, or none."""
-    return set(_namespaces_in(() if state.observed is None else state.observed.lacks))
+    return set(_parse_readable_namespaces(() if state.observed is None else state.observed.lacks))
 
 
-def summed_up(lacks: Sequence[str]) -> list[str]:
+def summarize_missing_rights(lacks: Sequence[str]) -> list[str]:
     """`lacks` for a reader, with at most one sentence about missing rights."""
-    forbidden, others = _resources_in(*lacks), [each for each in lacks if not _resources_in(each)]
-    if namespaces := _namespaces_in(lacks):
+    forbidden, others = (
+        _parse_forbidden_resources(*lacks),
+        [each for each in lacks if not _parse_forbidden_resources(each)],
+    )
+    if namespaces := _parse_readable_namespaces(lacks):
         nodes = ", and no Nodes" if NODE.resource in forbidden else ""
         missing = f"only namespace {' and '.join(namespaces)} could be read{nodes}"
     elif len(lacks) - len(others) <= 1:
@@ -70,12 +73,12 @@ def summed_up(lacks: Sequence[str]) -> list[str]:
     return [f"missing rights: {missing}. For a full answer, {ASK_A_SERVER}", *others]
 
 
-def _namespaces_in(lacks: Sequence[str]) -> list[str]:
+def _parse_readable_namespaces(lacks: Sequence[str]) -> list[str]:
     return [name for each in lacks if (found := _OWN_PODS.match(each)) for name in found[1].split(" and ")]
 
 
 @lru_cache(maxsize=64)
-def _resources_in(*lacks: str) -> tuple[str, ...]:
+def _parse_forbidden_resources(*lacks: str) -> tuple[str, ...]:
     found: list[str] = []
     for lack in lacks:
         if named := lack.partition(_RULE)[2] or lack.partition(_BY_KUBECTL)[2]:
@@ -83,7 +86,7 @@ def _resources_in(*lacks: str) -> tuple[str, ...]:
     return tuple(dict.fromkeys(found))
 
 
-LISTS: Final = ("objects", "api")
+SNAPSHOT_SOURCES: Final = ("objects", "api")
 """The kinds of sources that are one moment of a cluster."""
 
 SOME_NAMESPACES: Final = (
@@ -94,11 +97,11 @@ SOME_NAMESPACES: Final = (
 def recorded_namespaces(state: State) -> set[str] | None:
     """The namespaces that a recorder with `-n` or a user with few rights is known to have read; else None."""
     if state.observed is None or SOME_NAMESPACES not in state.observed.lacks:
-        return own_namespaces(state) or None
+        return readable_namespaces(state) or None
     return {name for _, name in state.listed if name} | {pod.namespace for pod in state.pods.values()}
 
 
-def _has_asked_server(state: State) -> bool:
+def _has_listed_from_server(state: State) -> bool:
     """Whether ganger has listed kinds, and so the Pods. A user's empty list can name volumes and devices."""
     return bool({name for name, _ in state.listed} - {kind.name for kind in CLAIM_KINDS})
 
@@ -106,14 +109,14 @@ def _has_asked_server(state: State) -> bool:
 def has_listed_all(state: State, kind: Kind) -> bool:
     """Whether ganger itself has listed all objects of a cluster-wide kind that it always reads."""
     observed = state.observed
-    if observed is None or not (observed.source == "api" or _has_asked_server(state)):
+    if observed is None or not (observed.source == "api" or _has_listed_from_server(state)):
         return False
     return not any(lack.partition(" ")[0] == kind.resource for lack in observed.lacks)
 
 
 def is_not_installed(state: State, kind: Kind) -> bool:
     """Whether ganger has listed a running cluster, which does not serve this kind of custom resource."""
-    if state.observed is None or state.observed.source != "api" or not _has_asked_server(state):
+    if state.observed is None or state.observed.source != "api" or not _has_listed_from_server(state):
         return False
     is_unread = is_forbidden(state, kind) or not has_listed_all(state, kind)  # its list may have failed
     return "." in kind.group and not is_unread and all(name != kind.qualified for name, _ in state.listed)
@@ -122,17 +125,21 @@ def is_not_installed(state: State, kind: Kind) -> bool:
 def lacks_other_namespaces(state: State, *, for_certain: bool = False) -> bool:
     """Whether Pods of some namespaces alone were read, though those of others use the same Nodes.
 
-    An API server says what it does not list, and so does `ganger dump`. In other lists, Pods of only one
+    An API server reports what it does not list, and so does `ganger dump`. In other lists, Pods of only one
     namespace are the sign, which is not certain.
     """
-    if own_namespaces(state) or (state.observed is not None and SOME_NAMESPACES in state.observed.lacks):
+    if readable_namespaces(state) or (state.observed is not None and SOME_NAMESPACES in state.observed.lacks):
         return True
-    is_told = is_list(state) and _has_asked_server(state)
+    is_told = is_single_moment(state) and _has_listed_from_server(state)
     if state.observed is not None and (state.observed.source == "api" or is_told):
         return any(lack.startswith(f"{POD.resource} ") for lack in state.observed.lacks)
-    return not for_certain and is_list(state) and len({pod.namespace for pod in state.pods.values()}) == 1
+    return (
+        not for_certain
+        and is_single_moment(state)
+        and len({pod.namespace for pod in state.pods.values()}) == 1
+    )
 
 
-def is_list(state: State) -> bool:
+def is_single_moment(state: State) -> bool:
     """Whether the log has one moment of its cluster, and no past."""
-    return state.observed is not None and set(state.observed.source.split(" and ")) <= set(LISTS)
+    return state.observed is not None and set(state.observed.source.split(" and ")) <= set(SNAPSHOT_SOURCES)

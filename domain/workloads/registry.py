@@ -3,11 +3,11 @@
 from typing import Final
 
 from ganger.domain.workloads.jobs.registry import READERS
-from ganger.domain.workloads.kept.declaration import ReadKind
 from ganger.domain.workloads.read_kinds.gang_queues import BIND_REQUEST, GANG_QUEUE_KINDS
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_KINDS
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.domain.workloads.read_kinds.policies import POLICY_KINDS
+from ganger.domain.workloads.trimming.declaration import ReadKind
 
 READ_KINDS: Final[tuple[ReadKind, ...]] = (
     *(reader.declared for reader in READERS),

@@ -18,7 +18,7 @@ from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
-    from ganger.domain.workloads.foreign.adapter import Adapter
+    from ganger.domain.workloads.gang_systems.adapter import Adapter
 
 VOLUMES: Final = CauseKind.VOLUMES.value
 RESOURCE_CLAIMS: Final = CauseKind.RESOURCE_CLAIMS.value
@@ -83,12 +83,12 @@ def _schedulers(
     cluster: HasManifests, pods: Sequence[Pod], group: Group | None
 ) -> "dict[str, Adapter | None]":
     """The schedulers of `pods` but for the default one, with their adapters."""
-    from ganger.domain.workloads.foreign.registry import adapter_with_scheduler
+    from ganger.domain.workloads.gang_systems.registry import adapter_for_scheduler
 
     system = system_of(cluster, group)
     own = system if system is not None and system.schedules else None
     names = sorted({pod.spec.scheduler for pod in pods} - {DEFAULT_SCHEDULER})
-    return {name: own or adapter_with_scheduler(name) for name in names}
+    return {name: own or adapter_for_scheduler(name) for name in names}
 
 
 def may_decide(not_judged: Sequence[str]) -> str:
@@ -111,13 +111,13 @@ def unread_fields(
     state: State, manifest_of: ManifestOf, group: Group | None, pods: Sequence[Pod], *, all_fit: bool
 ) -> list[str]:
     """The fields that may refuse `pods` of `group` although there is room for them, or for their minimum."""
-    from ganger.domain.workloads.foreign.registry import adapter_with_scheduler
-    from ganger.domain.workloads.foreign.volcano import MINIMUM_OF_TASKS
+    from ganger.domain.workloads.gang_systems.registry import adapter_for_scheduler
+    from ganger.domain.workloads.gang_systems.volcano import MINIMUM_OF_TASKS
 
     root = None if group is None else state.forest.ancestor_chain(group.kind, group.key).root
     found = list(manifest_of(root)["spec"].get("notJudged", ())) if root is not None and root.foreign else []
     for pod in pods:
-        system = adapter_with_scheduler(pod.spec.scheduler)
+        system = adapter_for_scheduler(pod.spec.scheduler)
         if system is not None and system.requests_in:
             annotations = manifest_of(pod)["metadata"].get("annotations") or {}
             found += [f"annotation {name}" for name in system.requests_in if name in annotations]

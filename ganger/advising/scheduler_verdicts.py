@@ -9,11 +9,11 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
-from ganger.domain.workloads.kept.verdicts import ADMITTED, EVENT
+from ganger.domain.workloads.trimming.verdicts import ADMITTED, EVENT
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
-    from ganger.domain.workloads.foreign.adapter import Adapter
+    from ganger.domain.workloads.gang_systems.adapter import Adapter
 
 
 class HasManifests(Protocol):
@@ -45,9 +45,9 @@ class _Statement(NamedTuple):
 
 def names_no_cause(words: VerdictObserved) -> bool:
     """Whether a verdict leaves open why something does not start."""
-    from ganger.domain.workloads.foreign.registry import is_vague
+    from ganger.domain.workloads.gang_systems.registry import is_vague_message
 
-    return not words.message or is_vague(words.message)
+    return not words.message or is_vague_message(words.message)
 
 
 def refusal_of(cluster: Cluster, state: State, record: Pod | Group) -> Refusal | None:
@@ -91,16 +91,18 @@ def system_of(cluster: HasManifests, group: Group | None) -> "Adapter | None":
     """The adapter for the system of `group`; None if that is Kubernetes, or there is no group."""
     if group is None or not group.foreign:
         return None
-    from ganger.domain.workloads.foreign.registry import adapter_of
+    from ganger.domain.workloads.gang_systems.registry import adapter_for_system
 
-    return adapter_of(cluster.manifest_at(group.manifest)["metadata"]["annotations"][SYSTEM_ANNOTATION])
+    return adapter_for_system(
+        cluster.manifest_at(group.manifest)["metadata"]["annotations"][SYSTEM_ANNOTATION]
+    )
 
 
 def is_labelled(cluster: HasManifests, group: Group) -> bool:
     """Whether the two labels of its Pods declare `group`."""
     if (system := system_of(cluster, group)) is None:
         return False
-    from ganger.domain.workloads.foreign.labelled import Labelled
+    from ganger.domain.workloads.gang_systems.labelled import Labelled
 
     return isinstance(system, Labelled)
 

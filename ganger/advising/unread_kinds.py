@@ -8,7 +8,7 @@ from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import never_read_kinds, unread_device_kinds, unread_volume_kinds
-from ganger.domain.workloads.jobs.owners import kind_word
+from ganger.domain.workloads.jobs.owners import normalize_kind
 from ganger.domain.workloads.read_scope import forbidden_resources, is_forbidden
 
 _IF_STARTED: Final = ", unless it has only just started"
@@ -50,9 +50,9 @@ def rule_for(state: State, kinds: Sequence[Kind]) -> str | None:
 
 
 def refused_kind(state: State, word: str) -> Kind | None:
-    """The kind that an API server did not let ganger list, by its `kind_word`."""
+    """The kind that an API server did not let ganger list, by its `normalize_kind`."""
     for plural, _, group in (each.partition(".") for each in forbidden_resources(state)):
-        if kind_word(plural) == word:
+        if normalize_kind(plural) == word:
             return Kind(name=word, group=group, versions=(), plural=plural)
     return None
 

@@ -10,7 +10,12 @@ from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.log.events import NodeAdded, NotUnderstood, PodAdded
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_scope import _has_asked_server, is_forbidden, is_list, own_namespaces
+from ganger.domain.workloads.read_scope import (
+    _has_listed_from_server,
+    is_forbidden,
+    is_single_moment,
+    readable_namespaces,
+)
 from ganger.worker.cluster import Cluster
 
 NO_PODS: Final = "no Pod was read: either there is none, or they were left out"
@@ -34,7 +39,7 @@ def unread_nodes(cluster: Cluster, state: State) -> UnreadNodes | None:
     ):
         advice = "" if is_forbidden(state, NODE) else f". {_SAVE_NODES}"
         return UnreadNodes(f"no Node was read{advice}", all_of_them=True)
-    if is_list(state):
+    if is_single_moment(state):
         return None
     names = sorted(_used_but_never_read(cluster, state))
     if not names:
@@ -46,10 +51,10 @@ def unread_nodes(cluster: Cluster, state: State) -> UnreadNodes | None:
 
 def has_read_pods(cluster: Cluster, state: State) -> bool:
     """Whether a Pod that `state` lacks does not exist. A file shows that only by another Pod."""
-    if state.observed is None or state.pods or own_namespaces(state):
+    if state.observed is None or state.pods or readable_namespaces(state):
         return True
     is_refused = any(lack.startswith(f"{POD.resource} could not") for lack in state.observed.lacks)
-    is_listed = _has_asked_server(state) and not is_refused
+    is_listed = _has_listed_from_server(state) and not is_refused
     return is_listed or any(cluster.log.events_of_type(PodAdded.__name__, until=state.position, limit=1))
 
 
@@ -68,7 +73,7 @@ def gone_nodes(cluster: Cluster, state: State) -> set[str]:
     missing = _used_but_missing(state)
     if not state.node_records:
         return {name for name in missing if was_read(cluster, state, f"{NODE.name}/{name}")}
-    if is_list(state) and _has_asked_server(state):
+    if is_single_moment(state) and _has_listed_from_server(state):
         return {name for name in missing if not _is_unreadable(cluster, state, name)}
     return missing.difference(_used_but_never_read(cluster, state))
 

@@ -15,7 +15,7 @@ from ganger.cli.console import counted, note, warn
 from ganger.cli.errors import CannotDo
 from ganger.domain.admission.documents import MOST_VALUES, Document
 from ganger.domain.errors import Refused
-from ganger.domain.workloads.skipped_kinds import CHANGE_PODS, is_skipped
+from ganger.domain.workloads.skipped_kinds import POD_CHANGING_KINDS, is_skipped_kind
 from ganger.sources.saved.reader import read_saved
 from ganger.store.errors import BadArchive
 
@@ -104,7 +104,7 @@ def read_manifests(
         for document in map(through, found):
             if also is not None and also(document.value):
                 documents.append(document)
-            elif is_skipped(document.value):
+            elif is_skipped_kind(document.value):
                 left_out.append(document.value)
             else:
                 documents += _with_pods_for_job(document)
@@ -114,7 +114,7 @@ def read_manifests(
         raise CannotDo(f"no objects found in {', '.join(map(str, paths))}{others}")
     if skipped:
         note(f"skipped: {counted(skipped)}")
-    for kind in sorted(CHANGE_PODS & skipped.keys()):
+    for kind in sorted(POD_CHANGING_KINDS & skipped.keys()):
         warn(f"a {kind} can change or refuse Pods, which ganger does not take into account")
     return Manifests(documents, left_out)
 
@@ -132,10 +132,10 @@ def _is_saved_cluster(objects: Sequence[Any]) -> bool:
 
 
 def _with_pods_for_job(document: Document) -> list[Document]:
-    from ganger.domain.workloads.jobs.pods_of_jobs import pods_in_place_of
+    from ganger.domain.workloads.jobs.pods_of_jobs import expand_job_to_pods
 
     try:
-        manifests = pods_in_place_of(document.value)
+        manifests = expand_job_to_pods(document.value)
     except Refused as refusal:
         raise CannotDo(f"{document.place}: {refusal}") from refusal
     if not manifests:

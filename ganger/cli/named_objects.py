@@ -122,8 +122,8 @@ def _kind_of_gang(name: str) -> Kind | None:
     names such as `podgroup.scheduling.volcano.sh`."""
     if "." not in name:
         return known_kind(name)
-    from ganger.domain.workloads.foreign.registry import adapter_for
+    from ganger.domain.workloads.gang_systems.registry import adapter_for_kind
 
     short, _, group = name.lower().partition(".")
     kind = known_kind(short)
-    return kind if kind is not None and adapter_for(group, kind.name) else known_kind(name)
+    return kind if kind is not None and adapter_for_kind(group, kind.name) else known_kind(name)

@@ -15,7 +15,7 @@ from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, ObservedClus
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
 from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.read_scope import LISTS, summed_up
+from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES, summarize_missing_rights
 from ganger.history.times.moments import Moment as LogMoment
 from ganger.sources.reading.files import Source, Tally, opened_source
 from ganger.sources.reading.following import follow
@@ -198,7 +198,7 @@ def sources_of(
 
 def has_log(sources: Sequence[Source]) -> bool:
     """Whether one of `sources` says what happened, not only how the cluster is at one moment."""
-    return any(source.kind not in LISTS for source in sources)
+    return any(source.kind not in SNAPSHOT_SOURCES for source in sources)
 
 
 def tell_what_was_read(
@@ -219,7 +219,7 @@ def tell_what_was_read(
     rules = "" if of is None else f"; {of.version.in_words}"
     when = f"{moment} {rfc3339(now)}" if now else "the objects have no times"
     note(f"read {counted(tally.read)}{skipped}; {when}{rules}")
-    for sentence in (*tally.notes, *summed_up(missing)):
+    for sentence in (*tally.notes, *summarize_missing_rights(missing)):
         note(sentence)
     for each in unread[:_MOST_UNREAD]:
         note(f"not understood: {each.kind} {each.key}: {each.error}")

@@ -58,10 +58,10 @@ class GroupTitles:
     def _looked_up(self, subject: str) -> _Origin | None:
         if self._log is None or Ref.of(subject).kind != POD_GROUP.name:
             return None
-        from ganger.domain.workloads.foreign.registry import (
-            adapter_of,
+        from ganger.domain.workloads.gang_systems.registry import (
+            adapter_for_system,
         )  # a simulated cluster loads no adapter
-        from ganger.domain.workloads.jobs.owners import owner_of
+        from ganger.domain.workloads.jobs.owners import owning_job_of
 
         events = self._log.history(subject)
         stored = next((each for each in events if each.type == PodGroupAdded.__name__), None)
@@ -70,5 +70,5 @@ class GroupTitles:
         added = EVENT_READER.decode_event(stored.type, stored.line).payload
         assert isinstance(added, PodGroupAdded)
         metadata = msgspec.json.decode(added.object)["metadata"]
-        adapter = adapter_of((metadata.get("annotations") or {}).get(SYSTEM_ANNOTATION, ""))
-        return _Origin(min(adapter.kinds)[1], owner_of(metadata)) if adapter and adapter.kinds else None
+        adapter = adapter_for_system((metadata.get("annotations") or {}).get(SYSTEM_ANNOTATION, ""))
+        return _Origin(min(adapter.kinds)[1], owning_job_of(metadata)) if adapter and adapter.kinds else None

@@ -18,7 +18,7 @@ from ganger.domain.log.events import PodDeleted, PodPlaced, VerdictObserved
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.owners import owner_of
+from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.history.history import attempt_of, ends_pod, events_of
 from ganger.history.times.moments import Moment
 from ganger.history.wait import WaitInState, deleted_since, holder_of, merged, wait_in
@@ -162,7 +162,7 @@ def _held(cluster: Cluster, waited: _LastWait | None, since: Moment, until: Mome
         metadata = manifest_in(manifests[each.manifest])["metadata"]
         end = _end(cluster, f"Pod/{metadata['namespace']}/{metadata['name']}", each.started, until)
         if end > began:
-            held.append(_Held(owner_of(metadata), each, end, anything.resource))
+            held.append(_Held(owning_job_of(metadata), each, end, anything.resource))
     return _together(held)
 
 

@@ -13,7 +13,7 @@ from ganger.domain.kube.wording import named, number_of
 from ganger.domain.log.events import VerdictObserved
 from ganger.domain.state.objects import DISRUPTION_TARGET, Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.owners import owner_of
+from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.history.lookup.made_by import deleted_pods_of
 from ganger.worker.cluster import Cluster
 
@@ -92,6 +92,6 @@ def _preemptor(cluster: Cluster, state: State, words: VerdictObserved) -> str | 
     found = next((record for record in records if record.uid in uids), None)
     if found is None:
         return None
-    return owner_of(cluster.manifest_at(found.manifest)["metadata"]) or (
+    return owning_job_of(cluster.manifest_at(found.manifest)["metadata"]) or (
         found.subject if isinstance(found, Group) else state.entity_name(found)
     )

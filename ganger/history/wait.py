@@ -25,7 +25,7 @@ from ganger.domain.log.events import PodAdded, PodAssumed, PodBound, PodPlaced
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.owners import owner_of
+from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.history.history import attempt_of, newest_of
 from ganger.store.log import ATTEMPT, PLACEMENT, EventLog
 from ganger.worker.cluster import Cluster
@@ -123,7 +123,9 @@ def wait_of(cluster: Cluster, state: State, record: Pod | Group, *, has_nodes: b
     if wait.contention is None or has_nodes:
         return Wait(rfc3339_micro(wait.since))
     gone, cut_off = deleted_since(cluster, wait, wait.contention)
-    workload = None if wait.manifest is None else owner_of(cluster.manifest_at(wait.manifest)["metadata"])
+    workload = (
+        None if wait.manifest is None else owning_job_of(cluster.manifest_at(wait.manifest)["metadata"])
+    )
     resource = wait.contention.resource
     owned, siblings = [], ""
     for each in _by_workload(cluster, wait.holders):
@@ -167,7 +169,7 @@ def _by_workload(cluster: Cluster, found: Sequence[Occupants]) -> list[_Owned]:
     together: dict[str, _Owned] = {}
     for each in found:
         manifest = manifests.get(each.manifest)
-        workload = None if manifest is None else owner_of(manifest["metadata"])
+        workload = None if manifest is None else owning_job_of(manifest["metadata"])
         name = workload or each.subject
         known = together.get(name)
         together[name] = _Owned(workload, each if known is None else merged(known.pods, each))

@@ -22,7 +22,7 @@ from ganger.domain.quota.objects import KueueWorkload
 from ganger.domain.state import objects
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.stored_manifests import read_template
-from ganger.domain.workloads.creation.as_created import as_created
+from ganger.domain.workloads.creation.template_defaults import template_as_created
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.registry import READERS, kind_names
 from ganger.domain.workloads.queues.kueue.reading import KueueReading
@@ -63,7 +63,7 @@ class Queued:
     def read(self, whole: Section, seen: Seen) -> None:
         """Raises ValueError as a Section does."""
         names = ("QuotaReserved", "Evicted", "Finished")
-        said = (whole.at("status").condition("", name) for name in names)
+        said = (whole.at("status").first_true_condition("", name) for name in names)
         reserved, evicted, finished = (seen.when(each.since or None) if each else None for each in said)
         if self.is_running and (evicted or not reserved) and not finished:
             self.evictions.append([evicted or seen.at, LATEST])
@@ -228,7 +228,7 @@ class RecordedWorkloads:
         state, flavors = self._state, self._reading.objects.flavors.values()
         tolerations = [{"key": x.key, "operator": "Exists"} for each in flavors for x in each.tolerations]
         for pods, written in zip(workload.pod_sets, queued.found.manifest["spec"]["podSets"], strict=False):
-            made: dict[str, Any] = as_created(state, workload.namespace, written.get("template", {}))
+            made: dict[str, Any] = template_as_created(state, workload.namespace, written.get("template", {}))
             spec, priority = made["spec"], state.priority_classes.get(made["spec"].get("priorityClassName"))
             spec |= {"tolerations": [*spec.get("tolerations", ()), *tolerations]}
             spec |= {"priority": priority.value} if priority else {}

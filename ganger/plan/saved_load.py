@@ -18,8 +18,8 @@ from ganger.domain.observing.observer import Observation
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.jobs.manifests import Section
-from ganger.domain.workloads.jobs.readers.batch import pods_at_once
-from ganger.domain.workloads.kept.kept_objects import whole
+from ganger.domain.workloads.jobs.readers.batch import parallel_pod_count
+from ganger.domain.workloads.trimming.trimmed_objects import decode_whole
 from ganger.plan.load import CannotPlan, Load
 from ganger.plan.recorded_load import LoadReading
 from ganger.sources.reading.files import Moment, Source, Tally, opened_source
@@ -90,13 +90,18 @@ class _History:
             found.get((each.seen.api_group, each.seen.kind), []).append(each)
             if each.seen.kind != "Pod":
                 yield each
-        pods = [(each, Section(whole(each.seen.object))) for each in found["", "Pod"]]
+        pods = [(each, Section(decode_whole(each.seen.object))) for each in found["", "Pod"]]
         place = ""
         try:
-            owners = {x.text("uid") for _, pod in pods for x in pod.at("metadata").each("ownerReferences")}
+            owners = {
+                x.text("uid") for _, pod in pods for x in pod.at("metadata").items_of("ownerReferences")
+            }
             for each in found["batch", "Job"]:
                 place = each.place
-                pods += ((each, pod) for pod in self._pods_of(Section(whole(each.seen.object)), each, owners))
+                pods += (
+                    (each, pod)
+                    for pod in self._pods_of(Section(decode_whole(each.seen.object)), each, owners)
+                )
             for each, pod in pods:
                 place = each.place
                 key = f"{pod.at('metadata').text('namespace')}/{pod.at('metadata').text('name')}"
@@ -110,16 +115,16 @@ class _History:
     def _pods_of(self, job: Section, moment: Moment, owners: set[str]) -> Iterator[Section]:
         """Notes the end of a Job. Its Pods, if it has started and has none."""
         metadata, spec, status = job.at("metadata"), job.at("spec"), job.at("status")
-        over, start = status.condition("", "Complete", "Failed"), status.time("startTime")
+        over, start = status.first_true_condition("", "Complete", "Failed"), status.time("startTime")
         name, uid = metadata.text("name"), metadata.text("uid")
         self._jobs[uid] = end = status.time("completionTime") or (over and over.since) or None
         if start and end:
             self.begin = min(self.begin, metadata.time("creationTimestamp") or start)
-        if start is None or uid in owners or spec.if_true("suspend"):
+        if start is None or uid in owners or spec.path_if_true("suspend"):
             return
         owner = {"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": uid, "controller": True}
         template = spec.at("template")
-        for number in range(pods_at_once(spec)):
+        for number in range(parallel_pod_count(spec)):
             self.made += 1
             own = {
                 "name": f"{name}-{number}",
@@ -142,8 +147,10 @@ class _History:
         metadata, status = pod.at("metadata"), pod.at("status")
         if (phase := status.text("phase")) not in ("Succeeded", "Failed"):
             return dict(pod.fields)
-        own = (each.at("state", "terminated").time("finishedAt") for each in status.each("containerStatuses"))
-        of_job = (self._jobs.get(each.text("uid")) for each in metadata.each("ownerReferences"))
+        own = (
+            each.at("state", "terminated").time("finishedAt") for each in status.items_of("containerStatuses")
+        )
+        of_job = (self._jobs.get(each.text("uid")) for each in metadata.items_of("ownerReferences"))
         end = max(filter(None, own), default=None) or next(filter(None, of_job), None)
         self.ends[key] = end, phase == "Succeeded"
         if end is not None:

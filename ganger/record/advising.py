@@ -9,7 +9,7 @@ from ganger.domain.kube.kinds import EVENT, NODE, POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Advised
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.needed_kinds import is_only_read
+from ganger.domain.workloads.needed_kinds import is_read_only_kind
 from ganger.domain.workloads.other_kinds import is_job_kind
 from ganger.domain.workloads.read_kinds.gang_queues import GANG_QUEUE_KINDS
 from ganger.record.arrivals import Arrival, ListEnded, ListPart, Scope, WatchBegan, WatchBroke
@@ -87,4 +87,4 @@ def is_decided_on(scope: Scope) -> bool:
     """Whether advice and decisions depend on the objects of `scope`."""
     if scope.resource in _ABOUT_GANGS or is_job_kind(f"{scope.kind}.{scope.api_group}"):
         return True
-    return scope.kind != EVENT.name and not is_only_read(scope.api_group, scope.kind)
+    return scope.kind != EVENT.name and not is_read_only_kind(scope.api_group, scope.kind)

@@ -27,7 +27,12 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.observing.observer import Observation
 from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.needed_kinds import DECLARED, is_only_read, listed_as, optional_among
+from ganger.domain.workloads.needed_kinds import (
+    DECLARED,
+    is_read_only_kind,
+    listed_kind_name,
+    optional_resources,
+)
 from ganger.domain.workloads.own_kinds import declaration_events, logged_declarations
 from ganger.domain.workloads.read_scope import SOME_NAMESPACES
 from ganger.record.advising import RecorderAdvice, is_decided_on
@@ -126,7 +131,7 @@ class Recorder:
         with self.progress.changing() as figures:
             for scope in versions:
                 figures.add_objects(scope, self._writer.count(scope.api_group, scope.kind, scope.namespace))
-        optional = optional_among([each.kind for each in self._collections])
+        optional = optional_resources([each.kind for each in self._collections])
         self._unread = UnreadScopes(cluster.state.listed, optional)
         scopes = map(Scope.of, self._collections)
         self._resources = {scope.resource for scope in scopes if scope not in self._unread}
@@ -233,7 +238,7 @@ class Recorder:
 
     def _newly_listed(self, scope: Scope) -> list[KindListed]:
         """The fact that `scope` was listed, if the log needs it and does not have it."""
-        kind, namespace = listed_as(scope.api_group, scope.kind), scope.namespace or ""
+        kind, namespace = listed_kind_name(scope.api_group, scope.kind), scope.namespace or ""
         if kind is None or (kind, namespace) in self._cluster.state.listed:
             return []
         return [KindListed(kind=kind, namespace=namespace)]
@@ -449,7 +454,7 @@ class UnreadScopes:
         self._broken: dict[Scope, WatchBroke] = {}
 
     def __contains__(self, scope: Scope) -> bool:
-        is_optional = scope.resource in self._optional or is_only_read(scope.api_group, scope.kind)
+        is_optional = scope.resource in self._optional or is_read_only_kind(scope.api_group, scope.kind)
         return is_optional and _entry_of(scope) not in self._listed
 
     def broke(self, arrival: WatchBroke) -> None:
@@ -472,4 +477,4 @@ class UnreadScopes:
 
 
 def _entry_of(scope: Scope) -> tuple[str, str]:
-    return listed_as(scope.api_group, scope.kind) or "", scope.namespace or ""
+    return listed_kind_name(scope.api_group, scope.kind) or "", scope.namespace or ""

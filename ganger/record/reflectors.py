@@ -7,7 +7,7 @@ from threading import Event, Thread
 from typing import Final, NamedTuple
 
 from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.needed_kinds import groups_with, needed_kinds
+from ganger.domain.workloads.needed_kinds import needed_api_groups, needed_kinds
 from ganger.record.arrivals import Arrival, ListBegan, ListEnded, Scope, WatchBroke
 from ganger.record.reflector import Reflector
 from ganger.sources.api_server.client import ApiClient
@@ -34,7 +34,7 @@ def collections_of(
     """What there is to follow, in `namespaces` or, without any, everywhere. Raises ClusterError."""
     return [
         Collection(kind, namespace)
-        for kind in needed_kinds(served_kinds(client, groups_with(declarations)), declarations)
+        for kind in needed_kinds(served_kinds(client, needed_api_groups(declarations)), declarations)
         if kind.resource not in left_out
         for namespace in (namespaces if kind.namespaced and namespaces else [None])
     ]

@@ -24,11 +24,11 @@ import msgspec
 from ganger.domain.observing.gangs.memberships import namings_of
 from ganger.domain.observing.observer import UNREADABLE, Observation
 from ganger.domain.state.objects import TERMINAL_PHASES
-from ganger.domain.workloads.foreign.labelled import Labelled
+from ganger.domain.workloads.gang_systems.labelled import Labelled
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.kept.kept_objects import KeptObject, KeptPod
-from ganger.domain.workloads.kept.observed_manifests import read_as
 from ganger.domain.workloads.needed_kinds import BUILT_IN, OWN
+from ganger.domain.workloads.trimming.observed_manifests import decode_as
+from ganger.domain.workloads.trimming.trimmed_objects import TrimmedObject, TrimmedPod
 from ganger.record.advising import is_decided_on
 from ganger.record.arrivals import (
     Arrival,
@@ -87,17 +87,17 @@ def depends_on(change: Changed) -> DependsOn:
 
 def _has_no_owner(job: Observation) -> bool:
     try:
-        return not read_as(job.object, KeptObject).metadata.owner_references
+        return not decode_as(job.object, TrimmedObject).metadata.owner_references
     except UNREADABLE:
         return False  # the observer reports it
 
 
-def _stays_on_its_node(pod: KeptPod) -> bool:
+def _stays_on_its_node(pod: TrimmedPod) -> bool:
     """A binding or a start frees nothing. A watch keeps a bound Pod's conditions only at a disruption."""
     return bool(pod.spec.node_name) and pod.status.phase not in TERMINAL_PHASES and not pod.status.conditions
 
 
-def _of_new_pod(pod: KeptPod) -> DependsOn:
+def _of_new_pod(pod: TrimmedPod) -> DependsOn:
     if pod.spec.node_name or _names_objects(pod):
         return DependsOn.ALL
     owners = [(each.api_version, each.kind) for each in pod.metadata.owner_references or ()]
@@ -108,7 +108,7 @@ def _of_new_pod(pod: KeptPod) -> DependsOn:
     return DependsOn.JOB_KINDS if is_of_job and all(each.owner for each in others) else DependsOn.ALL
 
 
-def _names_objects(pod: KeptPod) -> bool:
+def _names_objects(pod: TrimmedPod) -> bool:
     """Whether it may need a group, a topology, a claim, or the labels of Namespaces."""
     spec = pod.spec
     if pod.metadata.annotations or spec.scheduling_group or spec.volumes or spec.resource_claims:

@@ -16,10 +16,10 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.jobs.owners import Maker
-from ganger.domain.workloads.jobs.ownership import OwnerLines
+from ganger.domain.workloads.jobs.ownership import OwnerChains
 from ganger.domain.workloads.jobs.registry import REPEATING_KINDS
-from ganger.domain.workloads.jobs.viewing import root_of
 from ganger.domain.workloads.other_kinds import is_job_kind
 from ganger.report.parts import Part
 from ganger.report.pod_life import ON_NODE, PodLife
@@ -77,11 +77,11 @@ class Filing:
                 return None
             return self.job_of[pod].pods[pod].maker
 
-        node = OwnerLines(namespace, partial(self._object, namespace), maker_of).owning(maker)
+        node = OwnerChains(namespace, partial(self._object, namespace), maker_of).owning_job(maker)
         if node is None:
             job = self._job_without_owner(subject)
         else:
-            *below, top = node.line
+            *below, top = node.owner_chain
             run = below[-1] if below and top.ref.kind in REPEATING else top
             job = self._job_named(f"{run.ref.kind}/{namespace}/{run.ref.name}", run.owner.uid)
             if run is not top and top.read is not None:
@@ -97,7 +97,7 @@ class Filing:
         record = state.pods[key] if kind == POD.name else state.groups_of(kind)[key]
         if isinstance(record, Pod) and (job := self.job_of.get(f"{POD_GROUP}/{record.group}")) is not None:
             return job
-        root = root_of(state, record) or record
+        root = root_group_of(state, record) or record
         return self.job_of.get(root.subject) or self._job_named(root.subject, root.uid)
 
     def _object(self, namespace: str, named: tuple[str, str]) -> ReadObject | None:

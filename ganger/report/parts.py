@@ -19,14 +19,14 @@ from ganger.domain.state.objects import SchedulingSpec
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import parse_time_or, read_template
-from ganger.domain.workloads.creation.as_created import with_policies
+from ganger.domain.workloads.creation.template_defaults import with_admission_defaults
 from ganger.domain.workloads.jobs.owners import Maker
-from ganger.domain.workloads.jobs.reader import JobReader, Progress
+from ganger.domain.workloads.jobs.reader import JobReader, OperatorProgress
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.kept.kept_objects import KeptPodSpec
 from ganger.domain.workloads.read_kinds.gang_queues import KAI_POD_GROUP, VOLCANO_POD_GROUP
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE
+from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPodSpec
 from ganger.report.pod_life import Seen
 
 QUEUED_KINDS: Final = (KUEUE_WORKLOAD.name, VOLCANO_POD_GROUP.name, KAI_POD_GROUP.name)
@@ -47,8 +47,8 @@ class TemplateGpus(NamedTuple):
         """Of one Pod of a `template` in the object `holder`. Raises one of UNREADABLE."""
         namespace, template = holder["metadata"].get("namespace") or "", template or {}
         if self.state.read_objects.get(LIMIT_RANGE.name):  # their defaults can request GPUs
-            msgspec.convert(template.get("spec") or {}, KeptPodSpec)
-            template = with_policies(self.state, namespace, template)
+            msgspec.convert(template.get("spec") or {}, TrimmedPodSpec)
+            template = with_admission_defaults(self.state, namespace, template)
         spec = _spec_in(msgspec.json.encode(template.get("spec") or {}))
         fraction = fraction_in((template.get("metadata") or {}).get("annotations"))
         return self.counts.of_spec(namespace, spec, fraction)
@@ -118,7 +118,9 @@ class Part(msgspec.Struct, array_like=True, gc=False):
         end = facts.succeeded or facts.failed
         self.ended = None if end is None else self.ended or seen.when(end.since or None)
         status = msgspec.convert(manifest.get("status") or {}, _Status)
-        if self.ran is None and (facts.succeeded or (facts.manager and facts.says(Progress.RUNS))):
+        if self.ran is None and (
+            facts.succeeded or (facts.manager and facts.reports_progress(OperatorProgress.RUNS))
+        ):
             self.ran = parse_time_or(status.start_time, self.created)
         self.local_queue = (manifest["metadata"].get("labels") or {}).get(_QUEUE_LABEL, "")
         self.hold(bool(facts.suspended) and reader.can_be_queued, seen, status.since("Suspended", "False"))
@@ -126,7 +128,7 @@ class Part(msgspec.Struct, array_like=True, gc=False):
             if self.pods:
                 return False
             facts = reader.facts({**manifest, "status": {}})  # what it wanted
-        roles = reader.reserved(manifest, facts) if self.holds else facts.roles
+        roles = reader.roles_for_quota(manifest, facts) if self.holds else facts.roles
         self._ask((role.number, gpus.of(manifest, role.template)) for role in roles)
         self.lacks_claim = any(gpus.lacks_claim(manifest, role.template) for role in roles)
         self.is_composed = any(role.template is None for role in roles)
@@ -245,5 +247,5 @@ def _labels_of(template: Mapping[str, Any] | None) -> dict[str, str]:
 @lru_cache(maxsize=1024)
 def _spec_in(text: bytes) -> SchedulingSpec:
     """A template often has only limits, which become the requests of its Pods."""
-    spec = msgspec.json.decode(msgspec.json.encode(msgspec.json.decode(text, type=KeptPodSpec)))
+    spec = msgspec.json.decode(msgspec.json.encode(msgspec.json.decode(text, type=TrimmedPodSpec)))
     return read_template(msgspec.json.encode(with_defaults(spec, (), None)))

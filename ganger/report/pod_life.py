@@ -19,7 +19,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodTimes
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.owners import Maker
-from ganger.domain.workloads.reporters.kubelet import containers_in
+from ganger.domain.workloads.reporters.kubelet import container_reports
 from ganger.report.rows import Period
 
 _ADMISSION_GATE: Final = "kueue.x-k8s.io/admission"
@@ -116,12 +116,12 @@ class PodLife(msgspec.Struct, array_like=True, gc=False):
         A Pod whose containers the runtime cannot start has the phase Running while the kubelet tries again.
         `status` is empty once the trouble is over.
         """
-        main = [each for each in containers_in(status) if not each.is_init]
+        main = [each for each in container_reports(status) if not each.is_init]
         ends = (end for each in main for end in (each.failure, each.before) if end is not None)
         has_begun = any(each.is_running or (each.has_ended and not each.failure) for each in main)
         has_begun = has_begun or any(end.began for end in ends)
         self.is_failing = any(
-            not each.works(each.failure.ended) if each.failure else each.waits for each in main
+            not each.is_healthy(each.failure.ended) if each.failure else each.waits for each in main
         )
         self.cannot_start = self.is_failing and not (has_begun or has_job_started)
         if self.cannot_start or (self.may_not_have_run and (main or status.get("reason")) and not has_begun):

@@ -21,7 +21,7 @@ from ganger.domain.kube.times import LATEST, rfc3339
 from ganger.domain.log.events import Event
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_scope import LISTS, lacks_other_namespaces
+from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES, lacks_other_namespaces
 from ganger.history.gaps import OVERDUE_US, gap_notes
 from ganger.history.timeline import DAY, until_now
 from ganger.report.rows import Capacity, JobRow, Period, Projection
@@ -67,7 +67,8 @@ def projection_of(
     """
     cluster.refresh()  # its State must know the Nodes that another writer has recorded
     log, is_in_memory, observed = cluster.log, isinstance(cluster, ListedCluster), cluster.state.observed
-    is_list = observed is not None and observed.source in LISTS  # it begins with the oldest of all its jobs
+    # It begins with the oldest of all its jobs.
+    is_list = observed is not None and observed.source in SNAPSHOT_SOURCES
     jobs, capacity = (
         _of_memory(cluster, stop) if is_in_memory else _of_log(cluster, 0 if is_list else since or 0, stop)
     )

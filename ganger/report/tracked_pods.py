@@ -13,9 +13,9 @@ from ganger.domain.log import events as ev
 from ganger.domain.state.objects import DISRUPTION_TARGET, POD_GROUP, Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.jobs.owners import Maker
 from ganger.domain.workloads.jobs.registry import READERS
-from ganger.domain.workloads.jobs.viewing import root_of
 from ganger.history.observed_preemptions import PREEMPTION_REASONS
 from ganger.report.filing import Filing
 from ganger.report.pod_life import ON_NODE, PodLife, Seen
@@ -82,7 +82,7 @@ class TrackedPods:
         job = job_of.get(pod.subject)
         if job is None or pod.group is None or job_of.get(f"{POD_GROUP}/{pod.group}") is job:
             return
-        root = root_of(self._state, pod)
+        root = root_group_of(self._state, pod)
         own = None if root is None else job_of.get(root.subject)
         if root is not None and own is not None and own.subject == root.subject and not own.pods:
             for subject in list(own.parts):

@@ -22,15 +22,15 @@ from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import parse_time_or, read_metadata
+from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.jobs.makers import Makers
-from ganger.domain.workloads.jobs.owners import Maker, Owner
+from ganger.domain.workloads.jobs.owners import Maker, OwnerRef
 from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.jobs.viewing import root_of
-from ganger.domain.workloads.kept.verdicts import ADMITTED, SCHEDULED
 from ganger.domain.workloads.other_kinds import is_job_kind
 from ganger.domain.workloads.read_kinds.kueue import LOCAL_QUEUE
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
-from ganger.domain.workloads.reporters.kai import KAI_SCHEDULER, is_held_by_queue
+from ganger.domain.workloads.reporters.kai import KAI_SCHEDULER, is_gated_by_queue
+from ganger.domain.workloads.trimming.verdicts import ADMITTED, SCHEDULED
 from ganger.history.observed_preemptions import PREEMPTION_REASONS
 from ganger.report.filing import REPEATING, Filing, OpenJobs
 from ganger.report.parts import QUEUED_KINDS, UNREADABLE, Part, TemplateGpus
@@ -125,7 +125,7 @@ class JobTracker:
                 self._parts.add_object(kind, objects[key])
         for group in groups:
             self._parts.add_group(group, manifests[group.manifest])
-        for pod, maker in Makers(cluster.manifests_at, {}).each(pods):
+        for pod, maker in Makers(cluster.manifests_at, {}).with_makers(pods):
             assert isinstance(pod, Pod)
             annotations = manifests.get(pod.manifest, {}).get("metadata", {}).get("annotations")
             life = self._pods.add(pod, maker, fraction_in(annotations))
@@ -296,7 +296,7 @@ class TrackedParts:
         if group.foreign:
             part.read_group(self._gpus, manifest)
         self._note_template(job, part, manifest, is_update=is_update)
-        root = group if group.parent is None else root_of(state, group) or group
+        root = group if group.parent is None else root_group_of(state, group) or group
         if (above := self._filing.job_of.get(root.subject)) is not None:
             is_alone = root.kind == POD_GROUP
             above.parts[root.subject].needs = (
@@ -325,7 +325,7 @@ class TrackedParts:
                 part.preemptions += 1
                 job.preempt(at, verdict.subject.partition("/")[2])
         elif (verdict.scheduler, verdict.condition) == (KAI_SCHEDULER, SCHEDULED):
-            holds = is_held_by_queue(verdict.reason)
+            holds = is_gated_by_queue(verdict.reason)
         else:
             return
         if part.holds != holds:
@@ -368,7 +368,7 @@ class TrackedParts:
             return
         subject, own = f"{kind}/{found.key}", f"{word}/{found.key}"
         part = Part(
-            Maker((Owner(kind, found.key.partition("/")[2], found.uid),), ()), seen.at, is_group=False
+            Maker((OwnerRef(kind, found.key.partition("/")[2], found.uid),), ()), seen.at, is_group=False
         )
         with suppress(ValueError):  # a file can have any text there, which then tells nothing
             part.created = seen.when(parse_time_or(manifest["metadata"].get("creationTimestamp"), seen.at))

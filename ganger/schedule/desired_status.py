@@ -18,7 +18,7 @@ from ganger.domain.state.objects import (
 )
 from ganger.domain.state.queue import Entity, Lane
 from ganger.domain.state.state import State
-from ganger.domain.workloads.kept.verdicts import GATED
+from ganger.domain.workloads.trimming.verdicts import GATED
 from ganger.schedule.disruptions import is_disrupted, is_own
 from ganger.schedule.requests import pod_path
 from ganger.schedule.status_patches import changed_conditions, condition_in

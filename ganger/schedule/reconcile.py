@@ -15,11 +15,11 @@ from ganger.domain.log import events as ev
 from ganger.domain.observing.observer import UNREADABLE, Observation
 from ganger.domain.state.objects import DISRUPTION_TARGET
 from ganger.domain.state.state import State
-from ganger.domain.workloads.kept.observed_manifests import read_as
-from ganger.domain.workloads.kept.verdicts import ADMITTED
 from ganger.domain.workloads.needed_kinds import OWN
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
-from ganger.domain.workloads.reporters.kubelet import is_rejection
+from ganger.domain.workloads.reporters.kubelet import is_pod_rejected
+from ganger.domain.workloads.trimming.observed_manifests import decode_as
+from ganger.domain.workloads.trimming.verdicts import ADMITTED
 from ganger.record.arrivals import Arrival, Changed, ListBegan, ListPart
 
 
@@ -77,7 +77,7 @@ class Reconciling:
         if self._state.policy is None or pod is None or pod.uid != seen.uid or not self._is_ours(pod.key):
             return
         is_new = pod.node is not None and not pod.terminal and pod.key not in self._rejected
-        if is_new and status.get("phase") == "Failed" and is_rejection(status):
+        if is_new and status.get("phase") == "Failed" and is_pod_rejected(status):
             self._rejected.add(pod.key)
             reason = status.get("reason") or "Rejected"
             yield ev.NodeRefused(group=pod.group, node=str(pod.node), pod=pod.key, reason=reason, uid=pod.uid)
@@ -166,7 +166,7 @@ class ResourceVersions:
 def _version_in(seen: Observation) -> tuple[str, str]:
     """The object's key and resourceVersion; both empty if it is unreadable, which the observer reports."""
     try:
-        metadata = read_as(seen.object, _VersionedObject).metadata
+        metadata = decode_as(seen.object, _VersionedObject).metadata
     except UNREADABLE:
         return "", ""
     return "/".join(filter(None, (metadata.namespace, metadata.name))), metadata.resource_version

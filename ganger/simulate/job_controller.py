@@ -41,7 +41,10 @@ Job = TypeVar("Job", bound=SimulatedJob)
 
 
 class JobController(ABC, Generic[Job]):
-    """Begins with the empty cluster of `worker`. A subclass makes the Pods, and enters them in `_job_of`."""
+    """Begins with the empty cluster of `worker`.
+
+    A subclass makes the Pods, and enters them in `_guess_job_by_name`.
+    """
 
     def __init__(self, worker: Worker, clock: VirtualClock) -> None:
         self.use = GpuUse(worker.cluster.state)

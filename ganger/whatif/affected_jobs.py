@@ -47,8 +47,8 @@ def jobs_by_entity(entities: Collection[str], forks: Sequence[Fork]) -> dict[str
     keys = {entity.removeprefix("Pod/") for entity in entities if entity.startswith("Pod/")}
     for fork in forks:
         pods = [fork.state.pods[key] for key in keys if key in fork.state.pods]
-        for pod, maker in Makers.of(fork.cluster).each(pods):
-            jobs[pod.subject] = maker.subject(pod.namespace) or pod.subject
+        for pod, maker in Makers.of(fork.cluster).with_makers(pods):
+            jobs[pod.subject] = maker.job_subject(pod.namespace) or pod.subject
         keys -= {pod.key for pod in pods}
     return jobs
 

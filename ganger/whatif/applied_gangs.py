@@ -5,9 +5,9 @@ from typing import Any
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.log.envelope import USER
-from ganger.domain.workloads.foreign.kueue import Kueue
-from ganger.domain.workloads.foreign.registry import adapter_for
-from ganger.domain.workloads.jobs.pods_of_jobs import name_in
+from ganger.domain.workloads.gang_systems.kueue import Kueue
+from ganger.domain.workloads.gang_systems.registry import adapter_for_kind
+from ganger.domain.workloads.jobs.pods_of_jobs import manifest_name
 from ganger.why.trial.as_observed import observed_events_for
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
@@ -16,7 +16,7 @@ from ganger.worker.cluster import Cluster
 
 def is_gang(manifest: Mapping[str, Any]) -> bool:
     """Whether it is the PodGroup of Volcano, KAI or scheduler-plugins."""
-    adapter = adapter_for(str(manifest.get("apiVersion")).rpartition("/")[0], str(manifest.get("kind")))
+    adapter = adapter_for_kind(str(manifest.get("apiVersion")).rpartition("/")[0], str(manifest.get("kind")))
     return adapter is not None and not isinstance(adapter, Kueue)
 
 
@@ -24,7 +24,7 @@ def apply_gang(cluster: Cluster, manifest: dict[str, Any]) -> RequestOutcome:
     """A PodGroup that exists keeps its uid and its status. Raises BadRequest if `manifest` is invalid."""
     group, _, version = manifest["apiVersion"].rpartition("/")
     kind = Kind(name=manifest["kind"], group=group, versions=(version,), plural="podgroups")
-    name, state = name_in(manifest), cluster.state
+    name, state = manifest_name(manifest), cluster.state
     namespace = manifest["metadata"].get("namespace") or "default"
     key, trial = f"{namespace}/{name}", Trial(cluster, state, cluster.clock.now())
     known, read = (

@@ -13,16 +13,16 @@ from ganger.domain.kube.kinds import NAMESPACE, POD
 from ganger.domain.log.envelope import USER
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.manifests import Section
-from ganger.domain.workloads.jobs.pods_of_jobs import name_in, qualified_kind
+from ganger.domain.workloads.jobs.pods_of_jobs import manifest_name, qualified_kind
 from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.kept.declaration import ReadKind
-from ganger.domain.workloads.own_kinds import declaration_events, declarations_among, is_declaration
+from ganger.domain.workloads.own_kinds import declaration_events, declarations_among, is_job_kind_manifest
 from ganger.domain.workloads.read_scope import has_listed_all, lacks_other_namespaces
+from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.domain.workloads.validation.batch_rules import (
-    new_zone_faults,
+    cron_time_zone_faults,
 )
-from ganger.domain.workloads.validation.manifest_faults import manifest_warnings, refuse
-from ganger.domain.workloads.validation.updates import as_updated
+from ganger.domain.workloads.validation.manifest_faults import manifest_warnings, raise_if_invalid
+from ganger.domain.workloads.validation.updates import validate_update
 from ganger.whatif.applied_gangs import apply_gang, is_gang
 from ganger.whatif.manifest_checks import check_manifest
 from ganger.whatif.unknown_kinds import is_unknown_job
@@ -42,7 +42,7 @@ def apply_any(
     """
     if declared_now := declaration_events(cluster.state, declarations_among(manifests)):
         cluster.append(declared_now, actor=USER)
-    manifests = [each for each in manifests if not is_declaration(each)]
+    manifests = [each for each in manifests if not is_job_kind_manifest(each)]
     numbers, readers = count(), readers_in(cluster.state)
     named = [
         _with_name(cluster.state, each, numbers) for each in manifests if not is_unknown_job(each, readers)
@@ -87,17 +87,19 @@ def _check_namespaces(state: State, manifests: Sequence[dict[str, Any]]) -> None
     known = set(state.other_objects.get(NAMESPACE.name, ()))
     if not known or not has_listed_all(state, NAMESPACE) or lacks_other_namespaces(state, for_certain=True):
         return
-    known.update(name_in(each) for each in manifests if each.get("kind") == NAMESPACE.name)
+    known.update(manifest_name(each) for each in manifests if each.get("kind") == NAMESPACE.name)
     for each in manifests:
         if (
             qualified_kind(each) in (POD.name, *readers_in(state))
             and (namespace := _namespace_of(each)) not in known
         ):
-            refuse(each, [faults.invalid("metadata.namespace", namespace, "the Namespace does not exist")])
+            raise_if_invalid(
+                each, [faults.invalid("metadata.namespace", namespace, "the Namespace does not exist")]
+            )
 
 
 def _namespace_of(manifest: dict[str, Any]) -> str:
-    name_in(manifest)  # raises BadRequest if there is no metadata
+    manifest_name(manifest)  # raises BadRequest if there is no metadata
     return str(manifest["metadata"].get("namespace") or DEFAULT_NAMESPACE)
 
 
@@ -109,7 +111,7 @@ def _as_stored(cluster: Cluster, manifest: dict[str, Any]) -> dict[str, Any]:
     state, kind = cluster.state, qualified_kind(manifest)
     if kind not in ("Job.batch", POD.name):
         return manifest
-    key, whole = f"{_namespace_of(manifest)}/{name_in(manifest)}", Section(manifest)
+    key, whole = f"{_namespace_of(manifest)}/{manifest_name(manifest)}", Section(manifest)
     if kind != POD.name:
         labels = (
             whole.at("metadata", "labels").fields or whole.at("spec", "template", "metadata", "labels").fields
@@ -120,7 +122,7 @@ def _as_stored(cluster: Cluster, manifest: dict[str, Any]) -> dict[str, Any]:
             if is_new and labels
             else manifest
         )
-    if state.observed is None or key not in state.pods or whole.at("spec").each("tolerations"):
+    if state.observed is None or key not in state.pods or whole.at("spec").items_of("tolerations"):
         return manifest
     tolerations = cluster.manifest_at(state.pods[key].manifest)["spec"].get("tolerations")
     return (
@@ -136,12 +138,12 @@ def _apply_read(
     state, key = cluster.state, ref_of(declared, manifest).key
     known = state.read_objects.get(declared.name, {}).get(key)
     if declared.kind.group == "batch":
-        refuse(manifest, new_zone_faults(manifest, {} if known is None else known.manifest))
+        raise_if_invalid(manifest, cron_time_zone_faults(manifest, {} if known is None else known.manifest))
     minor = 0 if state.observed is None else state.observed.minor
     wanted, warnings = (
         (manifest, [])
         if known is None or is_accepted
-        else as_updated(declared, manifest, known.manifest, minor)
+        else validate_update(declared, manifest, known.manifest, minor)
     )
     uid = Trial(cluster, state, cluster.clock.now()).new_uid()
     cluster.append(

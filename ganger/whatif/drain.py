@@ -23,7 +23,7 @@ from ganger.domain.log.events import PodAdded
 from ganger.domain.state.budgets import DisruptionBudget, budget_status_among
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.owners import owner_of
+from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.jobs.reader import is_active
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
@@ -93,7 +93,7 @@ class Drain:
             batch.remove(POD, pod.key)
             if replaced := _controller(metadata) is not None:
                 again.append(made_again(manifest, pod.name, random_uid(), batch.now, group=pod.group))
-            job = f"PodGroup/{pod.group}" if pod.group else owner_of(metadata) or pod.subject
+            job = f"PodGroup/{pod.group}" if pod.group else owning_job_of(metadata) or pod.subject
             self._evicted.append(DrainedPod(pod=pod.key, job=job, node=str(pod.node), replaced=replaced))
         cluster.append([*batch.payloads, *again], actor=USER)
         return True

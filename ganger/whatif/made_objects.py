@@ -14,8 +14,8 @@ from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Effect, Finding, Stage, Topic
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.events import Payload, PodAdded
-from ganger.domain.workloads.controllers.gangs import in_queue, with_gang
-from ganger.domain.workloads.foreign.registry import adapter_with_scheduler
+from ganger.domain.workloads.controllers.gangs import make_pod_group, with_inqueue_phase
+from ganger.domain.workloads.gang_systems.registry import adapter_for_scheduler
 from ganger.domain.workloads.jobs.reader import PodRole
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import own_gang_of, plan_new_pods
@@ -75,12 +75,12 @@ def with_pods(
     if state.observed is None:  # no other scheduler runs in a simulated cluster
         return MadeObjects([*before, *observed_events_for(case.trial(), [*groups, *pods], known)])
     try:
-        gang = with_gang(job, pods, needed, state.priority_classes)
+        gang = make_pod_group(job, pods, needed, state.priority_classes)
     except ValueError as error:
         raise BadRequest(f'{case.ref.kind} "{case.ref.name}" is invalid: {error}') from error
-    systems = (adapter_with_scheduler(pod["spec"].get("schedulerName", "")) for pod in pods)
+    systems = (adapter_for_scheduler(pod["spec"].get("schedulerName", "")) for pod in pods)
     is_checked = any(each is not None and each.has_queues for each in systems)
-    steps = [list(gang.objects), list(map(in_queue, gang.objects))]
+    steps = [list(gang.objects), list(map(with_inqueue_phase, gang.objects))]
     events: list[Payload] = []
     findings: list[Finding] = []
     for objects in steps if is_checked and steps[0] != steps[1] else steps[:1]:

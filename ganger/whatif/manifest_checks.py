@@ -7,10 +7,18 @@ from zoneinfo import available_timezones
 from ganger.domain.admission import faults
 from ganger.domain.admission.claims.checks import Faults
 from ganger.domain.errors import FieldError
-from ganger.domain.workloads.jobs.pods_of_jobs import MOST_PODS, qualified_kind
+from ganger.domain.workloads.jobs.pods_of_jobs import MAX_PODS, qualified_kind
 from ganger.domain.workloads.jobs.registry import READER_OF, Readers
-from ganger.domain.workloads.validation.manifest_faults import is_built_in, manifest_faults, refuse
-from ganger.domain.workloads.validation.placeholders import COUNTS, placeholder_faults, values_in
+from ganger.domain.workloads.validation.manifest_faults import (
+    is_built_in_kind,
+    manifest_faults,
+    raise_if_invalid,
+)
+from ganger.domain.workloads.validation.placeholders import (
+    POD_COUNT_FIELDS,
+    placeholder_faults,
+    walk_leaf_values,
+)
 
 _OLD_ZONE: Final = "US/Pacific"
 
@@ -22,18 +30,18 @@ def check_manifest(
 
     An API server that has accepted it has validated a built-in kind, but not the templates of another kind.
     """
-    refuse(manifest, placeholder_faults(manifest))
+    raise_if_invalid(manifest, placeholder_faults(manifest))
     is_of_user = readers[qualified_kind(manifest)].is_of_user
     hint = ". If it is valid, check the paths in its JobKind" if is_of_user else ""
-    if not (is_accepted and is_built_in(manifest)):
+    if not (is_accepted and is_built_in_kind(manifest)):
         found = list(manifest_faults(manifest, readers, is_accepted=is_accepted))
-        refuse(manifest, found or _zone_faults(manifest), hint)
-    refuse(manifest, _size_faults(manifest, readers), hint)
+        raise_if_invalid(manifest, found or _zone_faults(manifest), hint)
+    raise_if_invalid(manifest, _size_faults(manifest, readers), hint)
 
 
 def _zone_faults(manifest: Mapping[str, Any]) -> Faults:
     """Yield the unknown time zone of a schedule. Not every machine has all names, so some cannot tell."""
-    for path, parent, field, name in values_in(manifest):
+    for path, parent, field, name in walk_leaf_values(manifest):
         if (parent, field) == ("spec", "timeZone") and qualified_kind(manifest) in READER_OF:
             zones = available_timezones() - {"localtime"}
             if name is not None and name not in zones and _OLD_ZONE in zones:
@@ -48,14 +56,12 @@ def _size_faults(manifest: Mapping[str, Any], readers: Readers) -> list[FieldErr
     except ValueError as error:
         field, _, rule = str(error).partition(": ")
         return [FieldError("FieldValueInvalid", rule, field)]
-    if number <= MOST_PODS:
+    if number <= MAX_PODS:
         return []
     counts = [
         (value, path)
-        for path, _, field, value in values_in(manifest)
-        if field in COUNTS - {"completions"} and isinstance(value, int)
+        for path, _, field, value in walk_leaf_values(manifest)
+        if field in POD_COUNT_FIELDS - {"completions"} and isinstance(value, int)
     ]
     value, path = max(counts, default=(number, "spec"))
-    return [
-        faults.invalid(path, value, f"the job wants {number:,} Pods, and must want at most {MOST_PODS:,}")
-    ]
+    return [faults.invalid(path, value, f"the job wants {number:,} Pods, and must want at most {MAX_PODS:,}")]

@@ -18,14 +18,14 @@ from ganger.domain.log.envelope import USER
 from ganger.domain.log.events import PersistentVolumeClaimAdded, PodDeleted
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.controllers import kueue
-from ganger.domain.workloads.creation.added_tolerations import assumptions
-from ganger.domain.workloads.creation.as_created import as_created
+from ganger.domain.workloads.creation.added_tolerations import describe_added_tolerations
 from ganger.domain.workloads.creation.claim_limits import refused_claims
+from ganger.domain.workloads.creation.template_defaults import template_as_created
+from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import JobPart, PodRole
 from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.domain.workloads.queues.kueue.reading import has_queues
-from ganger.domain.workloads.validation.manifest_faults import refuse
+from ganger.domain.workloads.validation.manifest_faults import raise_if_invalid
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.kueue_turns import case_in
 from ganger.whatif.made_objects import stops_or_doubts, with_pods
@@ -53,7 +53,7 @@ def admit_new(
     """
     claims = {one.key: one.object for one in outcomes if one.kind is PERSISTENT_VOLUME_CLAIM and one.object}
     for key, refusals in refused_claims(without.state, changed.state, list(claims)):
-        refuse({**claims[key], "kind": PERSISTENT_VOLUME_CLAIM.name}, refusals)
+        raise_if_invalid({**claims[key], "kind": PERSISTENT_VOLUME_CLAIM.name}, refusals)
     if changed.state.observed is None:
         return []
 
@@ -99,7 +99,10 @@ def _pass_kueue_webhook(fork: Fork, job: RequestOutcome, has_passed: bool) -> No
         )
         fork.cluster.append(edit, actor=USER)
     if has_queues(state) and not has_passed:
-        refuse(stored.manifest, reader.kueue_faults(written, kueue.queue_of(labelled or stored.manifest)))
+        raise_if_invalid(
+            stored.manifest,
+            reader.kueue_webhook_errors(written, kueue.queue_name_of(labelled or stored.manifest)),
+        )
 
 
 def _admit_pod(
@@ -110,17 +113,17 @@ def _admit_pod(
     A Pod that `has_passed` a dry run is complete. But that run did not count the other Pods against a quota.
     """
     ref, state = _ref_of(written), fork.state
-    assumed = () if has_passed else assumptions(state, written["spec"])
+    assumed = () if has_passed else describe_added_tolerations(state, written["spec"])
     case = _Uncreated.of(fork, ref, written, original=_Uncreated.of(without, ref, written))
     if refusals := [
         each for each in _refusals(case) if not has_passed or each.code == Code.CREATION_QUOTA_EXCEEDED
     ]:
         return Submission(ref, refusals, 1, "", assumed=assumed)
-    pod = written if has_passed else as_created(state, ref.namespace, written)
+    pod = written if has_passed else template_as_created(state, ref.namespace, written)
     if not has_passed and (labelled := kueue.with_queue_labels(state, pod, pod, {})) is not None:
-        pod, assumed = labelled, (*kueue.assumed_labels(labelled, pod), *assumed)
-    if kueue.queue_of(pod) and has_queues(state):
-        gate(kueue.gated(pod))
+        pod, assumed = labelled, (*kueue.describe_assumed_labels(labelled, pod), *assumed)
+    if kueue.queue_name_of(pod) and has_queues(state):
+        gate(kueue.with_admission_gate(pod))
         return Submission(ref, (), 1, "", assumed=assumed)
     made = with_pods(case, pod, [pod], 1)
     findings = made.findings
@@ -132,7 +135,7 @@ def _admit_pod(
         fork.cluster.append([*claims, *made.events], actor=USER)  # the next Pod finds their quota used
         findings = findings or [each for each in findings_of(case_in(fork, ref)) if _is_lasting(each)]
     after = made.blocked or case_in(fork, ref)
-    doubt = made.doubt or next(unchecked_queues(after, pod, kueue.queue_of(pod), is_queued=False), "")
+    doubt = made.doubt or next(unchecked_queues(after, pod, kueue.queue_name_of(pod), is_queued=False), "")
     return Submission(ref, findings, 1, doubt, assumed=assumed, blocked=made.blocked)
 
 
@@ -146,10 +149,10 @@ def _add_with_workloads(fork: Fork, gated: Sequence[Manifest]) -> Iterator[tuple
     groups: dict[tuple[str, str], list[Manifest]] = {}
     for pod in gated:
         ref = _ref_of(pod)
-        groups.setdefault((ref.namespace, kueue.group_of(pod) or ref.key), []).append(pod)
+        groups.setdefault((ref.namespace, kueue.pod_group_name_of(pod) or ref.key), []).append(pod)
     for turn, pods in enumerate(groups.values(), 1):  # the times of objects have whole seconds
         try:
-            workload = kueue.workload_for(fork.state, pods, fork.clock.now() + turn * SECOND)
+            workload = kueue.build_workload(fork.state, pods, fork.clock.now() + turn * SECOND)
         except ValueError as error:
             yield from ((_ref_of(pod), str(error)) for pod in pods)
         else:

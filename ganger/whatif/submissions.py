@@ -15,8 +15,8 @@ from ganger.domain.findings.phrase import Audience, Ref, joined
 from ganger.domain.findings.shown import shown_finding
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.envelope import USER
-from ganger.domain.workloads.jobs.ownership import index_kept_across
-from ganger.domain.workloads.jobs.pods_of_jobs import facts_in
+from ganger.domain.workloads.jobs.ownership import preserve_ownership_index
+from ganger.domain.workloads.jobs.pods_of_jobs import read_job_facts
 from ganger.domain.workloads.jobs.reader import JobReader, PodRole
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.other_kinds import is_job_kind
@@ -192,7 +192,7 @@ def submitted(
     roles = _with_annotations(roles, written, job.parts[0].reader if job.parts else None)
     made = objects_of_job(case, written, roles, needed, queue.placings if queue else None)
     if made.events:
-        with index_kept_across(fork.state, case.makers, made.events):
+        with preserve_ownership_index(fork.state, case.makers, made.events):
             fork.cluster.append(made.events, actor=USER)
     if made.blocked is not None:
         findings = [each for each in findings if each.stage is not Stage.SCHEDULING]
@@ -209,7 +209,7 @@ def _with_annotations(
     """A log keeps only some annotations of a template. Others can name a Queue."""
     if written is None or reader is None:
         return roles
-    whole = {each.name.lower(): each.template for each in facts_in(reader, written).roles}
+    whole = {each.name.lower(): each.template for each in read_job_facts(reader, written).roles}
     return [
         role._replace(template={**role.template, "metadata": template.get("metadata")})
         if role.template and (template := whole.get(role.name.lower()))

@@ -19,7 +19,7 @@ from ganger.domain.findings.shown import ShownFinding, shown_finding
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD
 from ganger.domain.log.events import PodDeleted
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.viewing import JobView
+from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.whatif.unchecked import with_extenders, with_unlisted_capacity
 from ganger.why.answer.shown_remedies import helpful_changes

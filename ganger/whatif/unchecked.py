@@ -11,15 +11,23 @@ from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.wording import named
 from ganger.domain.workloads.controllers.gangs import queues_of
-from ganger.domain.workloads.controllers.kueue import assumed_labels, is_admitted_in_parts, queue_of
+from ganger.domain.workloads.controllers.kueue import (
+    describe_assumed_labels,
+    has_several_workloads,
+    queue_name_of,
+)
 from ganger.domain.workloads.controllers.named_queues import named_queues
-from ganger.domain.workloads.controllers.unlisted_capacity import new_nodes_for, of_extenders, plenty_on_nodes
-from ganger.domain.workloads.creation.added_tolerations import assumptions
+from ganger.domain.workloads.controllers.unlisted_capacity import (
+    autoscaler_outlook,
+    extender_resources,
+    unlimited_resource_edits,
+)
+from ganger.domain.workloads.creation.added_tolerations import describe_added_tolerations
+from ganger.domain.workloads.jobs.job_pod_group import GROUP_TEMPLATE
 from ganger.domain.workloads.jobs.manifests import Section
-from ganger.domain.workloads.jobs.own_gang import GROUP_TEMPLATE
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
-from ganger.domain.workloads.validation.manifest_faults import manifest_doubts
+from ganger.domain.workloads.validation.manifest_faults import describe_possible_mistakes
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.common.free_room import FreeRoom
@@ -44,11 +52,13 @@ _LACKS: Final = frozenset(
 
 def assumptions_about(case: Case, written: Mapping[str, Any] | None) -> Iterator[str]:
     if written is not None:
-        yield from assumed_labels(_stored(case), written)
+        yield from describe_assumed_labels(_stored(case), written)
     for part in case.job.parts[:1]:
         yield from part.facts.assumed if part.facts else ()
     specs = ((role.template or {}).get("spec") or {} for role in case.job.missing)
-    yield from dict.fromkeys(sentence for spec in specs for sentence in assumptions(case.state, spec))
+    yield from dict.fromkeys(
+        sentence for spec in specs for sentence in describe_added_tolerations(case.state, spec)
+    )
 
 
 def doubts_about(
@@ -60,12 +70,12 @@ def doubts_about(
     top = case.job.parts[0]
     stored = _stored(case)
     yield from unchecked_queues(
-        with_pods, {**stored, **(written or {})}, queue_of(stored), is_queued=is_queued
+        with_pods, {**stored, **(written or {})}, queue_name_of(stored), is_queued=is_queued
     )
     if GROUP_TEMPLATE in Section(written or {}).at("metadata", "annotations").fields:
         yield "its PodGroup is made from the Workload of another object, which was not checked"
-    yield from (*top.facts.unchecked, *top.facts.excess_minimum) if top.facts else ()
-    yield from manifest_doubts(written or {}, readers_in(case.state))
+    yield from (*top.facts.unchecked, *top.facts.excess_minimum_clauses) if top.facts else ()
+    yield from describe_possible_mistakes(written or {}, readers_in(case.state))
 
 
 def unchecked_queues(
@@ -83,7 +93,7 @@ def may_use_several_flavors(
     case: Case, findings: Iterable[Finding], written: Mapping[str, Any] | None
 ) -> bool:
     """Return whether a refusal may be wrong, since the checks make one Workload where Kueue makes several."""
-    is_in_parts = is_admitted_in_parts(_stored(case), written or _stored(case))
+    is_in_parts = has_several_workloads(_stored(case), written or _stored(case))
     if not is_in_parts or (case.job.wanted or 0) < 2 or (queued := queued_workload(case)) is None:
         return False
     has_several = queued.queue is not None and any(len(each.flavors) > 1 for each in queued.queue.groups)
@@ -97,7 +107,7 @@ def with_unlisted_capacity(case: Case, findings: Sequence[Finding]) -> tuple[Seq
     if state.observed is None or not causes or not all(are_lacks):
         return findings, ""
     pods = [pod for each in unplaced_pods(case) for pod in each.pods]
-    hidden = of_extenders(state, {name for pod in pods for name, _ in pod.spec.shape.requests})
+    hidden = extender_resources(state, {name for pod in pods for name, _ in pod.spec.shape.requests})
     spare = len(pods) + len(case.job.bound) - (needed_pod_count(case.job) or len(pods) + len(case.job.bound))
     room, shapes = FreeRoom(state), Counter(_without(pod.spec.shape, hidden) for pod in pods)
     lacking = +Counter(
@@ -116,7 +126,9 @@ def with_unlisted_capacity(case: Case, findings: Sequence[Finding]) -> tuple[Seq
     ):
         return findings, ""
     cases = [lacking] if lacking else [Counter([one]) for one in shapes]  # other rules can keep any Pod out
-    answers = (new_nodes_for(state, each, is_about_taints=Code.SCHEDULING_TAINTS in codes) for each in cases)
+    answers = (
+        autoscaler_outlook(state, each, is_about_taints=Code.SCHEDULING_TAINTS in codes) for each in cases
+    )
     may_come, limit, way_out = max(answers)
     if may_come:
         return findings, f"the present nodes are not enough, but {may_come}"
@@ -134,9 +146,9 @@ def with_unlisted_capacity(case: Case, findings: Sequence[Finding]) -> tuple[Seq
 def with_extenders(case: Case) -> Case:
     """Return `case` on nodes that have plenty of what an extender hands out, so that it is not blamed."""
     asked = {name for each in unplaced_pods(case) for pod in each.pods for name, _ in pod.spec.shape.requests}
-    if case.state.observed is None or not (hidden := of_extenders(case.state, asked)):
+    if case.state.observed is None or not (hidden := extender_resources(case.state, asked)):
         return case
-    return case.after_edits(plenty_on_nodes(case.state, hidden)) or case
+    return case.after_edits(unlimited_resource_edits(case.state, hidden)) or case
 
 
 def _without(shape: PodShape, resources: Container[str]) -> PodShape:

@@ -5,9 +5,9 @@ from typing import Any, Final
 
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.pods_of_jobs import name_in
+from ganger.domain.workloads.jobs.pods_of_jobs import manifest_name
 from ganger.domain.workloads.jobs.registry import READER_OF, Readers
-from ganger.domain.workloads.own_kinds import is_declaration, readers_for
+from ganger.domain.workloads.own_kinds import is_job_kind_manifest, readers_after_apply
 from ganger.whatif.applied_gangs import is_gang
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.why.trial.editing import read_kind_for
@@ -36,10 +36,10 @@ def is_unknown_job(manifest: dict[str, Any], readers: Readers = READER_OF) -> bo
 
 def unknown_jobs(manifests: Sequence[dict[str, Any]], state: State) -> list[SubmittedJob]:
     """The answers for the unknown jobs among `manifests`. Raises BadRequest for one without a name."""
-    readers = readers_for(state, manifests)
+    readers = readers_after_apply(state, manifests)
     return [
         SubmittedJob(
-            name=name_in(each),
+            name=manifest_name(each),
             kind=each["kind"],
             namespace=str(each["metadata"].get("namespace") or "default"),
             starts=None,
@@ -53,7 +53,7 @@ def unknown_jobs(manifests: Sequence[dict[str, Any]], state: State) -> list[Subm
 
 
 def _is_known(manifest: dict[str, Any], readers: Readers) -> bool:
-    return read_kind_for(manifest, readers) is not None or is_gang(manifest) or is_declaration(manifest)
+    return read_kind_for(manifest, readers) is not None or is_gang(manifest) or is_job_kind_manifest(manifest)
 
 
 def _requests_resources(manifest: Mapping[str, Any]) -> bool:

@@ -15,7 +15,7 @@ from ganger.domain.kube.kinds import NAMESPACE, NODE, POD_GROUP
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.viewing import JobView
+from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.history.gaps import not_watched_at
 from ganger.history.times import moments

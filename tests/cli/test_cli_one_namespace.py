@@ -9,7 +9,11 @@ import pytest
 
 from ganger.advising.unjudged_reasons import known_reasons
 from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD, PRIORITY_CLASS, Kind
-from ganger.domain.workloads.read_scope import refused_to_kubectl, sentences_about, summed_up
+from ganger.domain.workloads.read_scope import (
+    describe_forbidden_kinds,
+    describe_kubectl_refusal,
+    summarize_missing_rights,
+)
 from support.objects.job_objects import NODE as NODE_OBJECT
 from support.objects.job_objects import TEMPLATE
 from support.paths import REPO
@@ -32,7 +36,7 @@ def saved(objects, namespace, forbidden=(NODE,)):
         if each["kind"] not in {kind.name for kind in forbidden}
     ]
     time = max(each["metadata"].get("creationTimestamp") or "" for each in objects)
-    facts = {"time": time, "lacks": list(sentences_about(refused, ()))}
+    facts = {"time": time, "lacks": list(describe_forbidden_kinds(refused, ()))}
     Path("own.json").write_text(json.dumps({"kind": "List", "items": items, "ganger": facts}))
     return "-f", "own.json", "-n", namespace
 
@@ -79,8 +83,12 @@ def test_an_empty_list_does_not_advise_all_namespaces(ganger):
 
 
 def test_errors_of_kubectl_share_a_line():
-    lacks = [refused_to_kubectl("Nodes", "nodes"), "a.json is empty", refused_to_kubectl("Jobs", "jobs")]
-    rights, other = summed_up(lacks)
+    lacks = [
+        describe_kubectl_refusal("Nodes", "nodes"),
+        "a.json is empty",
+        describe_kubectl_refusal("Jobs", "jobs"),
+    ]
+    rights, other = summarize_missing_rights(lacks)
     assert rights.startswith("missing rights: `list` on nodes, jobs.")
     assert other == lacks[1]
 

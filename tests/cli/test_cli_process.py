@@ -248,7 +248,7 @@ UNREAD = {
     "alembic",
     "jsonpatch",
     "ganger.domain.devices.cel.compiler",
-    "ganger.domain.workloads.foreign",
+    "ganger.domain.workloads.gang_systems",
     "sqlalchemy.dialects.postgresql",
 }
 """What no command needs that reads an SQLite file of today."""

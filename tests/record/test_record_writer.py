@@ -21,7 +21,7 @@ from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.state import reducer
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.state.state import State
-from ganger.domain.workloads.kept.observed_manifests import key_in
+from ganger.domain.workloads.trimming.observed_manifests import best_effort_key
 from ganger.record.writer import RecordWriter
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import Store
@@ -55,7 +55,7 @@ def _recording(path: Path) -> list[Observation]:
 
 def _there(observations: list[Observation]) -> list[Observation]:
     """What lists would have after `observations`."""
-    last = {(each.api_group, each.kind, key_in(each.object)): each for each in observations}
+    last = {(each.api_group, each.kind, best_effort_key(each.object)): each for each in observations}
     return [last[name] for name in sorted(last) if last[name].change != "DELETED"]
 
 

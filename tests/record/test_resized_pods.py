@@ -6,7 +6,7 @@ import pytest
 
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.observing.observer import Observation
-from ganger.domain.workloads.kept.kept_objects import whole
+from ganger.domain.workloads.trimming.trimmed_objects import decode_whole
 from ganger.record.writer import Keep, RecordWriter
 from ganger.sources.api_server.watches import pod_in
 from ganger.store.engine import Store
@@ -57,6 +57,6 @@ def test_each_step_of_a_resize(sqlite_store: Store, keep: Keep, where: str) -> N
 
 
 def test_a_dump_counts_a_resize_too(tmp_path: Path) -> None:
-    shrinks = whole(_resized("container", 1, 3, 3).object)
+    shrinks = decode_whole(_resized("container", 1, 3, 3).object)
     with observed(tmp_path, added(node("n1"), shrinks), listed=True) as cluster:
         assert cluster.state.nodes.used("n1")["cpu"] == 13

@@ -132,7 +132,9 @@ def test_a_position_that_is_used_again_is_read_again(sqlite_store):
 
     def job_named(name):
         manifests = {world.state.pods["ns/p"].manifest: {"metadata": {"labels": {JOB_NAME: name}}}}
-        ((_, maker),) = makers.Makers.of(world.cluster, lambda _: manifests).each([world.state.pods["ns/p"]])
+        ((_, maker),) = makers.Makers.of(world.cluster, lambda _: manifests).with_makers(
+            [world.state.pods["ns/p"]]
+        )
         return dict(maker.labels)[JOB_NAME]
 
     assert [job_named("lost"), job_named("not read")] == ["lost", "lost"]

@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from ganger.domain.admission.documents import read_documents
 from ganger.domain.errors import GangerError
-from ganger.domain.workloads.kept.kept_objects import plain, whole
+from ganger.domain.workloads.trimming.trimmed_objects import decode_whole, to_plain_json
 from ganger.sources.reading.files import Tally, opened_source
 from ganger.sources.reading.following import follow
 from ganger.sources.saved import limits
@@ -37,7 +37,7 @@ def read(path):
     """The objects in a file, or its error."""
     try:
         with opened_source(path, "f", Tally()) as source:
-            return [(each.place, each.seen.kind, whole(each.seen.object)) for each in source.moments]
+            return [(each.place, each.seen.kind, decode_whole(each.seen.object)) for each in source.moments]
     except GangerError as error:
         return str(error)
 
@@ -107,7 +107,7 @@ def assert_same_values(text):
     for quick in filter(None, map(read_quickly, [text] * 2)):  # variables are parsed apart the second time
         (document,) = read_documents(text, "")
         assert repr(quick[0]) == repr(document.value)
-        assert quick[1] is None or json.loads(quick[1]) == plain(document.value)
+        assert quick[1] is None or json.loads(quick[1]) == to_plain_json(document.value)
 
 
 @pytest.mark.parametrize("form", ["a: %s\n", "%s: a\n", "a:\n- %s\n", "a: 1\na: %s\n", "a: |\n  %s\nb: c\n"])

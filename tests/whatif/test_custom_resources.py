@@ -4,7 +4,7 @@ import pytest
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.validation.manifest_faults import manifest_doubts
+from ganger.domain.workloads.validation.manifest_faults import describe_possible_mistakes
 from ganger.testing.manifests import GPU
 from ganger.whatif.manifest_checks import check_manifest
 from support.objects.job_objects import made
@@ -136,7 +136,7 @@ def test_a_field_that_the_crd_preserves_gets_a_warning(submit):
 )
 def test_an_accepted_unknown_field_is_doubted_only_if_it_is_about_resources(fields, is_doubted):
     check_manifest(job := pytorch_job(**fields), is_accepted=True)
-    assert ["misplaced" in each for each in manifest_doubts(job, READER_OF)] == [True] * is_doubted
+    assert ["misplaced" in each for each in describe_possible_mistakes(job, READER_OF)] == [True] * is_doubted
 
 
 def test_an_accepted_unknown_field_is_no_refusal_and_hides_no_fault():

@@ -7,9 +7,9 @@ import pytest
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.read_kinds.keeping import picked
-from ganger.domain.workloads.validation.manifest_faults import manifest_doubts, manifest_faults
-from ganger.whatif.applying import as_updated
+from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fields
+from ganger.domain.workloads.validation.manifest_faults import describe_possible_mistakes, manifest_faults
+from ganger.whatif.applying import validate_update
 from ganger.whatif.manifest_checks import check_manifest
 from ganger.why.trial.editing import read_kind_for
 from support.commands.cli_world import Ganger
@@ -32,7 +32,7 @@ NODE = {"apiVersion": "v1", "kind": "Node", "metadata": {"name": "a"}, "status":
 
 def updated(new, old, minor=0):
     declared = read_kind_for(new)
-    return as_updated(declared, new, json.loads(picked(declared, old).body), minor)
+    return validate_update(declared, new, json.loads(pick_declared_fields(declared, old).body), minor)
 
 
 @pytest.fixture
@@ -96,7 +96,7 @@ def test_the_template_of_any_kind_has_the_faults_that_it_has_in_a_job(holding):
     for kind, changes, field in NEW:
         if kind == "Job" and all(path.startswith(POD) and path != f"{POD}.restartPolicy" for path in changes):
             job = holding(manifest(kind, changes))
-            found = [*map(str, manifest_faults(job, READER_OF)), *manifest_doubts(job, READER_OF)]
+            found = [*map(str, manifest_faults(job, READER_OF)), *describe_possible_mistakes(job, READER_OF)]
             assert [f"{field}: " in each for each in found[:1]] == [True] * bool(field), (changes, found)
 
 

@@ -6,7 +6,7 @@ import pytest
 
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.kube.kinds import NODE, POD_GROUP
-from ganger.domain.workloads.foreign.missing_quota import missing_quota
+from ganger.domain.workloads.gang_systems.missing_quota import parse_missing_quota
 from ganger.whatif.whatif import whatif
 from ganger.why.question import why
 from ganger.why.waiting.queue import queue_listing_of
@@ -107,9 +107,9 @@ def test_whatif_says_that_room_for_a_held_gang_is_lost(tmp_path: Path) -> None:
     ],
 )
 def test_quota_is_read_in_what_kueue_says(message: str, texts: list[str], remedies: list[str]) -> None:
-    found = missing_quota(message)
+    found = parse_missing_quota(message)
     assert [each.text for each in found] == texts
-    assert [each.remedy for each in found] == remedies
+    assert [each.remedy_text for each in found] == remedies
 
 
 @pytest.mark.parametrize(

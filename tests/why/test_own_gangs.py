@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.domain.workloads.jobs.own_gang import GROUP_TEMPLATE, own_gang
+from ganger.domain.workloads.jobs.job_pod_group import GROUP_TEMPLATE, build_job_gang
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.testing import manifests
 from support.questions.asking import answer, codes
@@ -25,7 +25,7 @@ def job(scheduling, size=6, template=(), **metadata):
 
 def with_pods(train):
     """The Job, its Workload, its PodGroup and its Pods."""
-    made = own_gang(train)
+    made = build_job_gang(train)
     size = train["spec"]["parallelism"]
     spec = train["spec"]["template"]["spec"] | made.pod_spec
     pods = [manifest("v1", "Pod", f"train-{n}", spec, **below(train)) for n in range(size)]
@@ -48,7 +48,7 @@ def helps(objects, subject=TRAIN):
     ],
 )
 def test_the_group_has_the_policy_of_the_job(scheduling, size, policy):
-    made = own_gang(job(scheduling, size, {"priorityClassName": "high"}))
+    made = build_job_gang(job(scheduling, size, {"priorityClassName": "high"}))
     workload, group = made.objects
     assert group["spec"]["schedulingPolicy"] == policy
     assert workload["spec"]["podGroupTemplates"][0]["schedulingPolicy"] == policy
@@ -65,13 +65,13 @@ def test_the_group_has_the_policy_of_the_job(scheduling, size, policy):
     ],
 )
 def test_no_gang_is_made_of_a_job_whose_group_is_from_elsewhere(train):
-    assert own_gang(train) is None
+    assert build_job_gang(train) is None
 
 
 @pytest.mark.parametrize("count", [0, -1, "four"])
 def test_a_bad_min_count_is_named(count):
     with pytest.raises(ValueError, match=r"spec\.scheduling\.schedulingPolicy\.gang\.minCount: Invalid"):
-        own_gang(job({"schedulingPolicy": {"gang": {"minCount": count}}}))
+        build_job_gang(job({"schedulingPolicy": {"gang": {"minCount": count}}}))
 
 
 def test_min_count_is_the_minimum_of_the_job():

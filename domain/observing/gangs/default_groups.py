@@ -13,10 +13,10 @@ from ganger.domain.kube.alpha_groups import V1ALPHA1, WorkloadRef, alpha_version
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.observing.gangs.gang_members import maker_of
 from ganger.domain.observing.journal import Journal
-from ganger.domain.workloads.kept.kept_objects import KeptPod, KeptPodSpec, KeptPodStatus
+from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPod, TrimmedPodSpec, TrimmedPodStatus
 
 
-def group_of_job_pod(pod: KeptPod) -> str | None:
+def group_of_job_pod(pod: TrimmedPod) -> str | None:
     """The key of the PodGroup that the Pod of a Job names; None for any other Pod."""
     own = pod.spec.scheduling_group
     if own is None or not own.pod_group_name or pod.spec.workload_ref is not None:
@@ -30,7 +30,7 @@ class DefaultGroups:
 
     def __init__(self, journal: Journal, groups: Iterable[tuple[str, bytes]]) -> None:
         self._keys = {key for key, body in groups if _is_default(body)}
-        self._early = journal.open("podsBeforeGroup", str, KeptPod)
+        self._early = journal.open("podsBeforeGroup", str, TrimmedPod)
         """The Pods of Jobs whose PodGroup is not there."""
         self._early_in: dict[str | None, set[str]] = {}
         for key, pod in self._early.items():
@@ -39,7 +39,7 @@ class DefaultGroups:
     def __contains__(self, key: str | None) -> bool:
         return key in self._keys
 
-    def put_group(self, key: str, body: bytes) -> list[KeptPod]:
+    def put_group(self, key: str, body: bytes) -> list[TrimmedPod]:
         """A PodGroup is there. If it is a default one, return its Pods that came before it."""
         early = [pod for name in sorted(self._early_in.pop(key, ())) if (pod := self._early.pop(name))]
         if not _is_default(body):
@@ -51,16 +51,16 @@ class DefaultGroups:
     def drop_group(self, key: str) -> None:
         self._keys.discard(key)
 
-    def put_early_pod(self, key: str, pod: KeptPod) -> None:
+    def put_early_pod(self, key: str, pod: TrimmedPod) -> None:
         """Keep what decides the gang of `pod`, and what it adds to one."""
-        spec = KeptPodSpec(
+        spec = TrimmedPodSpec(
             node_name=pod.spec.node_name,
             node_selector=pod.spec.node_selector,
             priority=pod.spec.priority,
             scheduler_name=pod.spec.scheduler_name,
             scheduling_group=pod.spec.scheduling_group,
         )
-        kept = KeptPod(metadata=pod.metadata, spec=spec, status=KeptPodStatus(phase=pod.status.phase))
+        kept = TrimmedPod(metadata=pod.metadata, spec=spec, status=TrimmedPodStatus(phase=pod.status.phase))
         if self._early.get(key) != kept:
             self.drop_pod(key)
             self._early[key] = kept
@@ -129,7 +129,7 @@ class WorkloadGroups:
         """Whether Pods name the PodGroup `key` by their `workloadRef`."""
         return key in self._gangs
 
-    def add_pod(self, pod: KeptPod) -> Iterator[GroupChange]:
+    def add_pod(self, pod: TrimmedPod) -> Iterator[GroupChange]:
         reference, metadata = pod.spec.workload_ref, pod.metadata
         if reference is None or metadata.key in self._gang_of:
             return

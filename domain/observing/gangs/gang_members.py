@@ -11,11 +11,14 @@ from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.observing.gangs.leaders import Leader, leader_in
 from ganger.domain.observing.journal import Journal
 from ganger.domain.state.objects import TERMINAL_PHASES
-from ganger.domain.workloads.foreign.labelled import Labelled
-from ganger.domain.workloads.foreign.registry import ADAPTERS
-from ganger.domain.workloads.kept.kept_objects import KeptPod
-from ganger.domain.workloads.kept.required_topologies import Required, required_of_pod
-from ganger.domain.workloads.read_kinds.keeping import owner_among
+from ganger.domain.workloads.gang_systems.labelled import Labelled
+from ganger.domain.workloads.gang_systems.registry import ADAPTERS
+from ganger.domain.workloads.read_kinds.field_selection import controlling_owner
+from ganger.domain.workloads.trimming.required_topologies import (
+    TopologyRequirement,
+    pod_topology_requirements,
+)
+from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPod
 
 _USUAL_NAME: Final = "ganger"
 """A record or a dump does not say for which names ganger decides. Its answers must be the same."""
@@ -39,7 +42,7 @@ class GangMember(msgspec.Struct, frozen=True, array_like=True, gc=False):
     is_bound: bool = False
     is_terminating: bool = False
     created: str = ""
-    required: tuple[Required, ...] = ()
+    required: tuple[TopologyRequirement, ...] = ()
     names_no_gang: bool = False
     """Whether it is a pending member by its owner alone."""
     leader: Leader | None = None
@@ -72,28 +75,30 @@ def is_ours(scheduler: str | None, schedules: Sequence[str]) -> bool:
     return (scheduler or DEFAULT_SCHEDULER) in (schedules or (_USUAL_NAME,))
 
 
-def owner_uid_of(pod: KeptPod) -> str:
-    """The uid of what `owner_among` names; empty without an owner."""
+def owner_uid_of(pod: TrimmedPod) -> str:
+    """The uid of what `controlling_owner` names; empty without an owner."""
     owners = pod.metadata.owner_references
     return next((each for each in owners if each.controller), owners[0]).uid if owners else ""
 
 
-def maker_of(pod: KeptPod) -> tuple[str | None, str]:
+def maker_of(pod: TrimmedPod) -> tuple[str | None, str]:
     """The owner and its uid. A Pod that its Job has left as an orphan still has them in its labels."""
-    owner, labels = owner_among(pod.metadata.owner_references), pod.metadata.labels or {}
+    owner, labels = controlling_owner(pod.metadata.owner_references), pod.metadata.labels or {}
     if owner is None and JOB_NAME in labels and JOB_UID in labels:
         return f"Job/{labels[JOB_NAME]}", labels[JOB_UID]
     return owner, owner_uid_of(pod)
 
 
-def required_by(pod: KeptPod) -> tuple[Required, ...]:
+def required_by(pod: TrimmedPod) -> tuple[TopologyRequirement, ...]:
     """The topologies that `pod` itself requires."""
     if not (annotations := pod.metadata.annotations):
         return ()
-    return tuple(required_of_pod(annotations, pod.metadata.labels or {}, pod.spec.node_selector or {}))
+    return tuple(
+        pod_topology_requirements(annotations, pod.metadata.labels or {}, pod.spec.node_selector or {})
+    )
 
 
-def member_of(pod: KeptPod, group: str | None, schedules: Sequence[str]) -> GangMember | None:
+def member_of(pod: TrimmedPod, group: str | None, schedules: Sequence[str]) -> GangMember | None:
     """What `pod` means for `group`; None if nothing."""
     if group is None:
         return None
@@ -108,8 +113,8 @@ def member_of(pod: KeptPod, group: str | None, schedules: Sequence[str]) -> Gang
     owner, owner_uid = maker_of(pod)
     if succeeded or failed:
         return GangMember(group, owner, succeeded, owner_uid=owner_uid, failed=failed)
-    adapter = None if is_bound else next((each for each in ADAPTERS if each.gang_of(pod)), None)
-    minimum = 1 if adapter is None else (gang := adapter.implied_by(pod)) and gang.minimum
+    adapter = None if is_bound else next((each for each in ADAPTERS if each.gang_name_of(pod)), None)
+    minimum = 1 if adapter is None else (gang := adapter.gang_implied_by(pod)) and gang.minimum
     if not ours:
         return GangMember(group, owner, False, minimum or None, isinstance(adapter, Labelled), owner_uid)
     return GangMember(
@@ -258,7 +263,7 @@ class PresentPod(msgspec.Struct, frozen=True, array_like=True, gc=False):
     owner_uid: str = ""
 
 
-def present_in(group: str, pod: KeptPod) -> PresentPod | None:
+def present_in(group: str, pod: TrimmedPod) -> PresentPod | None:
     """None if `pod` has ended or is terminating."""
     if pod.status.phase in TERMINAL_PHASES or pod.metadata.deletion_timestamp:
         return None

@@ -12,20 +12,23 @@ from ganger.domain.observing.journal import Journal
 from ganger.domain.observing.read_objects import MOST_OWNERS
 from ganger.domain.state.objects import Rack
 from ganger.domain.state.stored_manifests import preferred_topology_in
-from ganger.domain.workloads.jobs.manifests import sections_of
-from ganger.domain.workloads.jobs.readers.batch import BatchJobReader, counts_of, pods_wanted
+from ganger.domain.workloads.jobs.manifests import name_spec_and_status
+from ganger.domain.workloads.jobs.readers.batch import BatchJobReader, read_job_counts, wanted_after_successes
 from ganger.domain.workloads.jobs.readers.leader_worker_set import LeaderWorkerSetReader
 from ganger.domain.workloads.jobs.summaries import ReadJob
-from ganger.domain.workloads.kept.kept_objects import (
-    Kept,
-    KeptMetadata,
-    KeptPod,
-    Source,
-)
-from ganger.domain.workloads.kept.observed_manifests import read_as
-from ganger.domain.workloads.kept.required_topologies import Required, required_of_job
-from ganger.domain.workloads.read_kinds.keeping import as_json
+from ganger.domain.workloads.read_kinds.field_selection import as_json
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
+from ganger.domain.workloads.trimming.observed_manifests import decode_as
+from ganger.domain.workloads.trimming.required_topologies import (
+    TopologyRequirement,
+    job_topology_requirements,
+)
+from ganger.domain.workloads.trimming.trimmed_objects import (
+    Source,
+    Trimmed,
+    TrimmedMetadata,
+    TrimmedPod,
+)
 
 _QUEUE_LABEL: Final = "kueue.x-k8s.io/queue-name"
 
@@ -40,14 +43,14 @@ class Stage(msgspec.Struct, frozen=True, array_like=True, gc=False):
     jobs: str = ""
 
 
-def stages_in(job: ReadJob, metadata: KeptMetadata) -> tuple[Stage, ...]:
+def stages_in(job: ReadJob, metadata: TrimmedMetadata) -> tuple[Stage, ...]:
     """Empty if a job makes all its Pods at once, cannot be in a queue, or is invalid. `why` tells of that."""
     facts, is_queued = job.facts, metadata.owner_references or _QUEUE_LABEL in (metadata.labels or ())
     if not is_queued or facts is None or facts.order is None or facts.order.needs_only_node:
         return ()
     return tuple(
         Stage(role.number, f"Job/{metadata.name}-{role.name}" if role.name in facts.order.later else "")
-        for role in job.reader.reserved(job.manifest, facts)
+        for role in job.reader.roles_for_quota(job.manifest, facts)
     )
 
 
@@ -98,7 +101,7 @@ class JobProgress(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     def wants(self, succeeded: int) -> int:
         """How many Pods it wants at once, if at least so many have `succeeded`. Its own count is late."""
-        return pods_wanted(self.parallelism, self.completions, max(succeeded, self.succeeded))
+        return wanted_after_successes(self.parallelism, self.completions, max(succeeded, self.succeeded))
 
 
 class Owner(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -106,7 +109,7 @@ class Owner(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     uid: str
     parent: str | None
-    required: tuple[Required, ...]
+    required: tuple[TopologyRequirement, ...]
     progress: JobProgress | None
     later: MadeLater | None = None
     not_admitted: int = 0
@@ -196,7 +199,7 @@ class GangOwners:
         owner = self._owners.get((kind, key))
         return owner is not None and any(self.required_by(owner.uid))
 
-    def required_by(self, uid: str) -> Iterator[Required]:
+    def required_by(self, uid: str) -> Iterator[TopologyRequirement]:
         """What an owner requires, and those above it."""
         return (each for owner in self.line_of(uid) for each in owner.required)
 
@@ -217,24 +220,24 @@ class GangOwners:
             uid = owner.parent or ""
 
 
-class _AnyJob(Kept, kw_only=True):
-    metadata: KeptMetadata
+class _AnyJob(Trimmed, kw_only=True):
+    metadata: TrimmedMetadata
 
 
-class _Pods(Kept):
+class _Pods(Trimmed):
     count: _Count | None = None
     name: str = ""
 
 
-class _WorkloadSpec(Kept):
+class _WorkloadSpec(Trimmed):
     pod_sets: tuple[_Pods, ...] = ()
 
 
-class _Admission(Kept):
+class _Admission(Trimmed):
     pod_set_assignments: tuple[_Pods, ...] = ()
 
 
-class _WorkloadStatus(Kept):
+class _WorkloadStatus(Trimmed):
     admission: _Admission | None = None
 
 
@@ -260,7 +263,7 @@ def _owner_in(kind: str, source: Source, job: ReadJob | None) -> Owner | None:
     owner = Owner(
         metadata.uid,
         parent,
-        tuple(required_of_job(annotations)),
+        tuple(job_topology_requirements(annotations)),
         None,
         declines_gang=metadata.declines_gang,
         preference=preferred_topology_in(annotations),
@@ -278,14 +281,14 @@ def _not_admitted(workload: _Workload) -> int:
     return sum(max(0, asked.get(each.name, 0) - each.count) for each in admitted if each.count is not None)
 
 
-def _with_progress(owner: Owner, job: ReadJob, metadata: KeptMetadata) -> Owner | None:
+def _with_progress(owner: Owner, job: ReadJob, metadata: TrimmedMetadata) -> Owner | None:
     """A Job counts even if its containers cannot be read: its gang must start whole all the same."""
     try:
-        spec, counts = sections_of(job.manifest)[1], counts_of(job.manifest)
+        spec, counts = name_spec_and_status(job.manifest)[1], read_job_counts(job.manifest)
         template, is_suspended = spec.at("template"), spec.fields.get("suspend") is True
         named = {**template.at("metadata").fields, "name": "", "namespace": metadata.namespace}
         group = {"schedulingGroup": template.at("spec").fields.get("schedulingGroup")}
-        pod = read_as({"metadata": named, "spec": group}, KeptPod)
+        pod = decode_as({"metadata": named, "spec": group}, TrimmedPod)
     except ValueError:
         return None
     own = pod.spec.scheduling_group

@@ -30,9 +30,9 @@ from ganger.domain.state.stored_manifests import (
     encode_preferred_topology,
 )
 from ganger.domain.workloads.jobs.summaries import ReadJob
-from ganger.domain.workloads.kept.kept_objects import KeptPod, KeptPodSpec, Source
-from ganger.domain.workloads.kept.required_topologies import Required, constraint_of
-from ganger.domain.workloads.read_kinds.keeping import owner_among
+from ganger.domain.workloads.read_kinds.field_selection import controlling_owner
+from ganger.domain.workloads.trimming.required_topologies import TopologyRequirement, resolve_gang_topology
+from ganger.domain.workloads.trimming.trimmed_objects import Source, TrimmedPod, TrimmedPodSpec
 
 # The minimum of a gang, where it follows from its Pods and their Jobs.
 #
@@ -117,10 +117,10 @@ class GangTerms:
     def __init__(self, journal: Journal) -> None:
         self.members = GangMembers(journal)
         self._owners = GangOwners(journal)
-        self._loners = journal.open("loners", str, KeptPod)
+        self._loners = journal.open("loners", str, TrimmedPod)
         """Pending Pods of ganger without a gang. Their job can be seen later, and require a topology."""
 
-    def put_pod(self, key: str, pod: KeptPod, group: str | None, schedules: Sequence[str]) -> list[str]:
+    def put_pod(self, key: str, pod: TrimmedPod, group: str | None, schedules: Sequence[str]) -> list[str]:
         """Say what a Pod is now; return the groups that must be looked at again."""
         is_alone = group is None and not pod.spec.node_name and pod.metadata.owner_references
         if is_alone and not pod.metadata.deletion_timestamp and is_ours(pod.spec.scheduler_name, schedules):
@@ -150,7 +150,7 @@ class GangTerms:
         job = self._owners.progress_of(owner_uid)
         return job is not None and job.may_have_shrunk
 
-    def loners_below(self, kind: str, key: str) -> list[KeptPod]:
+    def loners_below(self, kind: str, key: str) -> list[TrimmedPod]:
         """The Pods without a gang that need one, now that this job is known."""
         if not self._owners.requires_topology(kind, key):
             return []
@@ -176,13 +176,13 @@ class GangTerms:
                 groups.update(self.members)
         return sorted(shrunk.union(filter(self.members.has_pending, groups)))
 
-    def gang_for_topology(self, pod: KeptPod, schedules: Sequence[str]) -> str | None:
+    def gang_for_topology(self, pod: TrimmedPod, schedules: Sequence[str]) -> str | None:
         """The name of a gang for a Pod that names none, but requires a topology: one for each owner."""
         if not is_ours(pod.spec.scheduler_name, schedules):
             return None
         if not required_by(pod) and not any(self._owners.required_by(owner_uid_of(pod))):
             return None
-        owner = owner_among(pod.metadata.owner_references) or f"Pod/{pod.metadata.name}"
+        owner = controlling_owner(pod.metadata.owner_references) or f"Pod/{pod.metadata.name}"
         return sanitize_name(owner.replace("/", "-").lower())
 
     def applied_to(
@@ -213,14 +213,14 @@ class GangTerms:
                 if followers := _followers_of(members, self._owners, minimum):
                     found[FOLLOWERS] = followers
         if ours := [each for each in members if each.is_ours and each.is_active]:
-            required = [Required(unplaceable)] if unplaceable else []
+            required = [TopologyRequirement(unplaceable)] if unplaceable else []
             for each in ours:
                 required += (*each.required, *self._owners.required_by(each.owner_uid))
             own = next(
                 (each["key"] for each in (spec.get("schedulingConstraints") or {}).get("topology") or ()),
                 None,
             )
-            label, refusal = constraint_of(required, own)
+            label, refusal = resolve_gang_topology(required, own)
             if label != own:
                 found["schedulingConstraints"] = {"topology": [{"key": label}]}
             if refusal:
@@ -263,10 +263,10 @@ def _followers_of(
     return terms if minimum - made.total() <= expected <= MAX_FOLLOWERS else []
 
 
-def _trimmed(pod: KeptPod) -> KeptPod:
+def _trimmed(pod: TrimmedPod) -> TrimmedPod:
     """What decides the gang of a Pod that names none."""
     metadata = replace(pod.metadata, annotations=None, labels=None)
-    return KeptPod(metadata=metadata, spec=KeptPodSpec(scheduler_name=pod.spec.scheduler_name))
+    return TrimmedPod(metadata=metadata, spec=TrimmedPodSpec(scheduler_name=pod.spec.scheduler_name))
 
 
 # The gang that is inferred from a Workload of Kueue: only the Pods that its job makes at once.

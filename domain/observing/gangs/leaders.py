@@ -12,13 +12,13 @@ from ganger.domain.creation.defaults import with_defaults
 from ganger.domain.errors import GangerError
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.observing.observed_pods import EncodedPod
-from ganger.domain.workloads.foreign.leaderworkerset import LeaderWorkerSet
+from ganger.domain.workloads.gang_systems.leaderworkerset import LeaderWorkerSet
 from ganger.domain.workloads.jobs.reader import JobFacts
 from ganger.domain.workloads.jobs.readers.batch import BY_NODE_SELECTOR, EXCLUSIVE_JOBS
 from ganger.domain.workloads.jobs.readers.job_set import JOB_SET_NAME
 from ganger.domain.workloads.jobs.readers.leader_worker_set import LEADER_WORKER_SET_NAME
-from ganger.domain.workloads.kept.kept_objects import KeptMetadata, KeptPod, KeptPodSpec
-from ganger.domain.workloads.kept.observed_manifests import read_as
+from ganger.domain.workloads.trimming.observed_manifests import decode_as
+from ganger.domain.workloads.trimming.trimmed_objects import TrimmedMetadata, TrimmedPod, TrimmedPodSpec
 
 _JOB_INDEX: Final = "batch.kubernetes.io/job-completion-index"
 _WORKER_INDEX: Final = "leaderworkerset.sigs.k8s.io/worker-index"
@@ -39,10 +39,10 @@ class MadeLater(msgspec.Struct, frozen=True, array_like=True, gc=False):
     spec: str = ""
 
 
-def leader_in(pod: KeptPod) -> Leader | None:
+def leader_in(pod: TrimmedPod) -> Leader | None:
     """None if no operator can wait for `pod`. Whether one does, its job says."""
     metadata, labels = pod.metadata, pod.metadata.labels or {}
-    if labels.get(_WORKER_INDEX) == "0" and (gang := LeaderWorkerSet().implied_by(pod)):
+    if labels.get(_WORKER_INDEX) == "0" and (gang := LeaderWorkerSet().gang_implied_by(pod)):
         of_set = f"{metadata.namespace}/{labels.get(LEADER_WORKER_SET_NAME)}"
         return Leader(metadata.name, of_set, gang.minimum or 0)
     return Leader(metadata.name) if labels.get(_JOB_INDEX) == "0" and JOB_SET_NAME in labels else None
@@ -59,15 +59,15 @@ def later_in_set(facts: JobFacts) -> MadeLater | None:
     if facts.order is None:
         return None
     try:
-        leader, worker = (read_as((role.template or {})["spec"], KeptPodSpec) for role in facts.roles)
+        leader, worker = (decode_as((role.template or {})["spec"], TrimmedPodSpec) for role in facts.roles)
         domains = facts.roles[-1].domains
         return MadeLater(domains.topology if domains else "", "" if leader == worker else _as_created(worker))
     except (GangerError, ValueError):
         return None
 
 
-def _as_created(template: KeptPodSpec) -> str:
+def _as_created(template: TrimmedPodSpec) -> str:
     """With requests where it has only limits. Raises what reading such a Pod from the log would raise."""
-    pod = KeptPod(metadata=KeptMetadata(name="worker", namespace="any"), spec=template)
+    pod = TrimmedPod(metadata=TrimmedMetadata(name="worker", namespace="any"), spec=template)
     manifest: dict[str, Any] = msgspec.json.decode(EncodedPod(pod).checked_manifest())
     return canonical_json(with_defaults(manifest["spec"], (), None)).decode()

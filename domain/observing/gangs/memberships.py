@@ -12,8 +12,8 @@ import msgspec
 
 from ganger.domain.log.unchecked_names import sanitize_name
 from ganger.domain.observing.journal import Journal
-from ganger.domain.workloads.foreign.registry import ADAPTERS
-from ganger.domain.workloads.kept.kept_objects import KeptPod
+from ganger.domain.workloads.gang_systems.registry import ADAPTERS
+from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPod
 
 KUBERNETES: Final = "Kubernetes"
 """The system of Kubernetes' own groups, which always keep their names."""
@@ -32,13 +32,13 @@ class Naming(msgspec.Struct, frozen=True, array_like=True, gc=False):
     owner: bool = False
 
 
-def namings_of(pod: KeptPod) -> tuple[Naming, ...]:
+def namings_of(pod: TrimmedPod) -> tuple[Naming, ...]:
     """How `pod` names gangs: first by their names, then by owners."""
     by_name, by_owner = [], []
     for adapter in ADAPTERS:
-        if name := adapter.gang_of(pod):
+        if name := adapter.gang_name_of(pod):
             by_name.append(Naming(adapter.system, f"{pod.metadata.namespace}/{sanitize_name(name)}"))
-        if owners := adapter.owners_of(pod):
+        if owners := adapter.owner_uids_of(pod):
             by_owner += [Naming(adapter.system, uid, owner=True) for uid in owners]
     return (*by_name, *by_owner)
 

@@ -36,19 +36,19 @@ from ganger.domain.observing.journal import Journal
 from ganger.domain.observing.known_objects import KnownObjects
 from ganger.domain.state.gating import GANG_NAME
 from ganger.domain.state.objects import TERMINAL_PHASES
-from ganger.domain.workloads.foreign.adapter import ForeignGang
-from ganger.domain.workloads.foreign.groups import MadeGroup, groups_of
-from ganger.domain.workloads.foreign.labelled import Labelled
-from ganger.domain.workloads.foreign.registry import ADAPTERS
+from ganger.domain.workloads.gang_systems.adapter import ForeignGang
+from ganger.domain.workloads.gang_systems.groups import MadeGroup, to_native_groups
+from ganger.domain.workloads.gang_systems.labelled import Labelled
+from ganger.domain.workloads.gang_systems.registry import ADAPTERS
 from ganger.domain.workloads.jobs.summaries import ReadJob
-from ganger.domain.workloads.kept.kept_objects import (
-    KeptMetadata,
-    KeptPod,
-    Source,
-)
-from ganger.domain.workloads.kept.observed_manifests import (
+from ganger.domain.workloads.trimming.observed_manifests import (
     GROUP_KINDS,
-    check_name,
+    validate_name,
+)
+from ganger.domain.workloads.trimming.trimmed_objects import (
+    Source,
+    TrimmedMetadata,
+    TrimmedPod,
 )
 
 
@@ -59,7 +59,7 @@ class ObservedGang(NamedTuple):
     A gang without an object has the uid and the age of a Pod, whose owner has the uid `founder`.
     """
 
-    metadata: KeptMetadata
+    metadata: TrimmedMetadata
     gang: ForeignGang
     api_group: str | None = None
     original: str | None = None
@@ -108,7 +108,7 @@ class ObservedGangs:
 
     # Pods and jobs
 
-    def put_pod(self, key: str, pod: KeptPod, group: str | None) -> Iterator[Payload]:
+    def put_pod(self, key: str, pod: TrimmedPod, group: str | None) -> Iterator[Payload]:
         """Events for what a Pod that is in the log adds to its `group`."""
         if (default := self._members.default_of(key)) is not None:
             pod = replace(pod, spec=replace(pod.spec, scheduling_group=None))
@@ -130,7 +130,7 @@ class ObservedGangs:
         yield from self._follow_terms(self._terms.drop_pod(key))
         yield from self._change_groups(self._of_workloads.drop_pod(key))
 
-    def lacks_gang(self, pod: KeptPod, group: str | None) -> bool:
+    def lacks_gang(self, pod: TrimmedPod, group: str | None) -> bool:
         """Whether `pod` names a gang that is not there.
 
         Older records did not read the two labels, and left each Pod in the default group of its Job.
@@ -141,19 +141,19 @@ class ObservedGangs:
             return GANG_NAME in (pod.metadata.labels or ())
         return self._members.system_of(group) is None
 
-    def group_of(self, pod: KeptPod, key: str) -> Generator[Payload, None, str | None]:
+    def group_of(self, pod: TrimmedPod, key: str) -> Generator[Payload, None, str | None]:
         """The key in the log of the group of `pod`. Tells of a gang that has no object."""
         if self._terms.members.has_left(key):
             return None
         own, default = pod.spec.scheduling_group, self._default_of(pod, key)
         if default is None and own is not None and own.pod_group_name:
-            check_name(own.pod_group_name)
+            validate_name(own.pod_group_name)
             yield from self._drop_unnamed(self._members.drop_pod(key))
             yield from self._change_groups(self._of_workloads.add_pod(pod))
             return f"{pod.metadata.namespace}/{own.pod_group_name}"
         return (yield from self._declared_gang(pod, key, default)) or default
 
-    def _default_of(self, pod: KeptPod, key: str) -> str | None:
+    def _default_of(self, pod: TrimmedPod, key: str) -> str | None:
         """The default group of the Job of `pod`. Its end does not take the Pod out of its gang."""
         named, before = group_of_job_pod(pod), self._members.default_of(key)
         if named in self._defaults:
@@ -161,7 +161,7 @@ class ObservedGangs:
         return None if named is not None and named in self._own_groups else before
 
     def _declared_gang(
-        self, pod: KeptPod, key: str, default: str | None
+        self, pod: TrimmedPod, key: str, default: str | None
     ) -> Generator[Payload, None, str | None]:
         """`group_of` for a Pod that names no PodGroup of Kubernetes' own, or only a `default` one."""
         namespace, named_by = pod.metadata.namespace, namings_of(pod)
@@ -183,11 +183,11 @@ class ObservedGangs:
         is_known = system is not None and not is_new_run
         if is_known and (system == named_by[0].system or named_by[0].system != Labelled.system):
             return group  # but the two labels go before the Workload that Kueue has for the same Pods
-        adapter, name = next((each, name) for each in ADAPTERS if (name := each.gang_of(pod)))
-        gang = adapter.implied_by(pod)
+        adapter, name = next((each, name) for each in ADAPTERS if (name := each.gang_name_of(pod)))
+        gang = adapter.gang_implied_by(pod)
         return group if gang is None else (yield from self._imply_gang(pod, adapter.system, name, gang))
 
-    def _begins_run(self, pod: KeptPod, group: str) -> bool:
+    def _begins_run(self, pod: TrimmedPod, group: str) -> bool:
         """Whether `pod` only uses the name of a gang without an object again.
 
         The group is then made anew, so that it does not get the age or the backoff of the earlier run.
@@ -207,11 +207,11 @@ class ObservedGangs:
         )
 
     def _imply_gang(
-        self, pod: KeptPod, system: str, name: str, gang: ForeignGang
+        self, pod: TrimmedPod, system: str, name: str, gang: ForeignGang
     ) -> Generator[Payload, None, str | None]:
         """Events for a gang that only Pods tell of; the group of `pod`."""
         own = pod.metadata
-        metadata = KeptMetadata(
+        metadata = TrimmedMetadata(
             creation_timestamp=own.creation_timestamp,
             name=sanitize_name(name),
             namespace=own.namespace,
@@ -283,7 +283,7 @@ class ObservedGangs:
         else:
             yield from self._objects.record(kind, key, uid, body)
 
-    def _regroup(self, pods: Iterable[KeptPod]) -> Iterator[Payload]:
+    def _regroup(self, pods: Iterable[TrimmedPod]) -> Iterator[Payload]:
         """Events for Pods whose PodGroup has turned out to be a default one."""
         for pod in pods:
             key = pod.metadata.key
@@ -336,7 +336,9 @@ class ObservedGangs:
         """Events for the groups that a gang is, and for the Pods in them."""
         metadata, gang = found.metadata, found.gang
         before = self._gangs.get((system, metadata.key))
-        for made in groups_of(system, metadata, gang, lambda name: f"{metadata.namespace}/{name}", None):
+        for made in to_native_groups(
+            system, metadata, gang, lambda name: f"{metadata.namespace}/{name}", None
+        ):
             if before is None or made not in before.groups:  # first, so that a bad gang changes nothing
                 self._objects.check(made.kind, made.key, msgspec.Raw(canonical_json(made.manifest)))
         namespace, members = metadata.namespace, self._members
@@ -344,7 +346,7 @@ class ObservedGangs:
         members.add_gang(system, metadata.key, gang.owners, metadata.creation_timestamp)
         for name in names:
             members.add_gang(system, name)
-        groups = groups_of(
+        groups = to_native_groups(
             system,
             metadata,
             gang,

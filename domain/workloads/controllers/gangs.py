@@ -14,14 +14,12 @@ from ganger.domain.kube.resources import effective_requests, quantity_of
 from ganger.domain.quota.gang_queues import summed
 from ganger.domain.state.state import State
 from ganger.domain.workloads.controllers.named_queues import named_queues
-from ganger.domain.workloads.foreign.kai import KAI_GROUP, Kai
-from ganger.domain.workloads.foreign.volcano import VOLCANO_GROUP, Volcano
+from ganger.domain.workloads.gang_systems.kai import KAI_GROUP, Kai
+from ganger.domain.workloads.gang_systems.volcano import VOLCANO_GROUP, Volcano
+from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.owners import VOLCANO_JOB
 from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference, qualified_kind
-from ganger.domain.workloads.jobs.viewing import JobView
-from ganger.domain.workloads.kept.declaration import ReadKind
-from ganger.domain.workloads.kept.required_topologies import KAI_PLACEMENT
 from ganger.domain.workloads.queues.kai import NODE_POOL
 from ganger.domain.workloads.read_kinds.gang_queues import (
     KAI_POD_GROUP,
@@ -30,13 +28,15 @@ from ganger.domain.workloads.read_kinds.gang_queues import (
     VOLCANO_QUEUE,
 )
 from ganger.domain.workloads.read_kinds.objects import object_of
+from ganger.domain.workloads.trimming.declaration import ReadKind
+from ganger.domain.workloads.trimming.required_topologies import KAI_PLACEMENT
 
-_FOR_OPERATORS: Final = (
+_OPERATOR_QUEUE_PATHS: Final = (
     "labels.volcano.sh/queue-name",
     "schedulingPolicy.queue",
     "batchSchedulerOptions.queue",
 )
-"""Where a job of Ray, Kubeflow or Spark tells its operator the Queue of its PodGroup."""
+"""The fields in which a job of Ray, Kubeflow or Spark names the Queue of its PodGroup."""
 _KAI_PRIORITIES: Final = {"Deployment": "inference", "Notebook": "build"}
 
 
@@ -48,10 +48,10 @@ class MadeGang(NamedTuple):
     doubt: str = ""
 
 
-def with_gang(
+def make_pod_group(
     job: Mapping[str, Any], pods: Sequence[Manifest], needed: int, classes: Container[str]
 ) -> MadeGang:
-    """`job` is as its user wrote it, with a uid; a single Pod is its own job.
+    """Make the PodGroup for `pods`. `job` is as written, with a uid; a single Pod is its own job.
 
     `classes` are the names of the PriorityClasses. Raises ValueError, with field and rule.
     """
@@ -61,15 +61,17 @@ def with_gang(
         return MadeGang((), pods)
     minimum, kind, doubt = max(min(needed, len(pods)), 1), qualified_kind(job), ""
     if kind == VOLCANO_JOB or schedulers <= Volcano.schedulers:
-        group, naming = _of_volcano(job, pods, minimum), VOLCANO_GROUP
+        group, naming = _volcano_pod_group(job, pods, minimum), VOLCANO_GROUP
         if _has_other_operator(kind):
             queue = group["spec"].get("queue", "default")
             doubt = f"it is not known which PodGroup its operator makes for Volcano's Queue {queue}"
     elif schedulers <= Kai.schedulers:
-        group, naming = _of_kai(job, pods[0], minimum, classes), KAI_GROUP
+        group, naming = _kai_pod_group(job, pods[0], minimum, classes), KAI_GROUP
     else:
         return MadeGang((), pods)
-    return MadeGang([group], [_annotated(pod, naming, group["metadata"]["name"]) for pod in pods], doubt)
+    return MadeGang(
+        [group], [_with_annotation(pod, naming, group["metadata"]["name"]) for pod in pods], doubt
+    )
 
 
 def _has_other_operator(kind: str) -> bool:
@@ -77,8 +79,8 @@ def _has_other_operator(kind: str) -> bool:
     return kind != VOLCANO_JOB and "." in kind.partition(".")[2]
 
 
-def in_queue(group: Manifest) -> Manifest:
-    """`group` after Volcano has let it into its Queue. KAI has no such step."""
+def with_inqueue_phase(group: Manifest) -> Manifest:
+    """Return `group` after Volcano has let it into its Queue. KAI has no such step."""
     return (
         {**group, "status": {"phase": "Inqueue"}}
         if qualified_kind(group) == VOLCANO_POD_GROUP.name
@@ -99,7 +101,7 @@ def queues_of(state: State, job: JobView) -> Iterator[str]:
                 yield from [name] if object_of(state, of_queues, name) else ()
 
 
-def _of_volcano(job: Mapping[str, Any], pods: Sequence[Manifest], minimum: int) -> Manifest:
+def _volcano_pod_group(job: Mapping[str, Any], pods: Sequence[Manifest], minimum: int) -> Manifest:
     first = sorted(pods, key=lambda pod: -(pod["spec"].get("priority") or 0))[:minimum]
     requests = summed(effective_requests(pod["spec"]) for pod in first)
     spec: Manifest = {
@@ -107,17 +109,17 @@ def _of_volcano(job: Mapping[str, Any], pods: Sequence[Manifest], minimum: int) 
         "minResources": {name: quantity_of(name, amount) for name, amount in requests.items()},
     }
     if qualified_kind(job) == VOLCANO_JOB:
-        own = Section(job).at("spec")
-        spec["queue"], spec["priorityClassName"] = own.text("queue"), own.text("priorityClassName")
+        job_spec = Section(job).at("spec")
+        spec["queue"], spec["priorityClassName"] = job_spec.text("queue"), job_spec.text("priorityClassName")
         spec["minTaskMember"] = {
             task.text("name") or f"default{index}": task.number("minAvailable", task.number("replicas", 0))
-            for index, task in enumerate(own.each("tasks"))
+            for index, task in enumerate(job_spec.items_of("tasks"))
         }
-        spec["networkTopology"] = own.at("networkTopology").fields
+        spec["networkTopology"] = job_spec.at("networkTopology").fields
     else:
         pod = Section(pods[0])
         notes = pod.at("metadata", "annotations")
-        named = (each.name for each in named_queues(job) if each.path.endswith(_FOR_OPERATORS))
+        named = (each.name for each in named_queues(job) if each.path.endswith(_OPERATOR_QUEUE_PATHS))
         of_operator = next(named, "") if _has_other_operator(qualified_kind(job)) else ""
         spec["queue"] = of_operator or notes.text("scheduling.volcano.sh/queue-name")
         spec["priorityClassName"] = pod.at("spec").text("priorityClassName")
@@ -125,34 +127,42 @@ def _of_volcano(job: Mapping[str, Any], pods: Sequence[Manifest], minimum: int) 
         if mode or tier:
             highest = int(tier) if tier.isascii() and tier.isdecimal() else 1
             spec["networkTopology"] = {"mode": mode.lower() or "hard", "highestTierAllowed": highest}
-    return _group(VOLCANO_POD_GROUP, job, spec, {})
+    return _pod_group_manifest(VOLCANO_POD_GROUP, job, spec, {})
 
 
-def _of_kai(job: Mapping[str, Any], pod: Manifest, minimum: int, classes: Container[str]) -> Manifest:
-    """The labels of the job go before those of its Pod."""
+def _kai_pod_group(job: Mapping[str, Any], pod: Manifest, minimum: int, classes: Container[str]) -> Manifest:
+    """Build KAI's PodGroup. The labels of the job take precedence over those of its Pod."""
     of_job, of_pod = (Section(each).at("metadata", "labels") for each in (job, pod))
     notes = Section(job).at("metadata", "annotations")
 
-    def label(name: str) -> str:
+    def label_value(name: str) -> str:
         return of_job.text(name) or of_pod.text(name)
 
-    project = label("project") and "-".join(filter(None, (label("project"), of_pod.text(NODE_POOL))))
-    asked = label("priorityClassName") or Section(pod).at("spec").text("priorityClassName")
+    project = label_value("project") and "-".join(
+        filter(None, (label_value("project"), of_pod.text(NODE_POOL)))
+    )
+    priority_class = label_value("priorityClassName") or Section(pod).at("spec").text("priorityClassName")
     topology = {
         "topology": notes.text("kai.scheduler/topology"),
         "requiredTopologyLevel": notes.text(KAI_PLACEMENT),
     }
     spec = {
         "minMember": minimum,
-        "queue": label("kai.scheduler/queue") or project or "default-queue",
-        "priorityClassName": asked if asked in classes else _KAI_PRIORITIES.get(job["kind"], "train"),
-        "preemptibility": label("kai.scheduler/preemptibility"),
+        "queue": label_value("kai.scheduler/queue") or project or "default-queue",
+        "priorityClassName": priority_class
+        if priority_class in classes
+        else _KAI_PRIORITIES.get(job["kind"], "train"),
+        "preemptibility": label_value("kai.scheduler/preemptibility"),
         "topologyConstraint": {name: value for name, value in topology.items() if value},
     }
-    return _group(KAI_POD_GROUP, job, spec, {NODE_POOL: label(NODE_POOL)} if label(NODE_POOL) else {})
+    return _pod_group_manifest(
+        KAI_POD_GROUP, job, spec, {NODE_POOL: label_value(NODE_POOL)} if label_value(NODE_POOL) else {}
+    )
 
 
-def _group(declared: ReadKind, job: Mapping[str, Any], spec: Manifest, labels: Mapping[str, str]) -> Manifest:
+def _pod_group_manifest(
+    declared: ReadKind, job: Mapping[str, Any], spec: Manifest, labels: Mapping[str, str]
+) -> Manifest:
     kind, own = declared.kind, job["metadata"]
     metadata = {
         "name": f"{own['name'][:200]}-{own['uid']}",
@@ -165,6 +175,6 @@ def _group(declared: ReadKind, job: Mapping[str, Any], spec: Manifest, labels: M
     return {"apiVersion": kind.api_version, "kind": kind.name, "metadata": metadata, "spec": set_fields}
 
 
-def _annotated(pod: Manifest, name: str, value: str) -> Manifest:
+def _with_annotation(pod: Manifest, name: str, value: str) -> Manifest:
     annotations = {**(pod["metadata"].get("annotations") or {}), name: value}
     return {**pod, "metadata": {**pod["metadata"], "annotations": annotations}}

@@ -1,4 +1,4 @@
-"""What Kueue's webhooks do to a new job or Pod, and the Workload that it makes for Pods without a job.
+"""The changes of Kueue's webhooks to a new job or Pod, and the Workload for Pods without a job.
 
 Source: Kueue 0.20, jobframework/defaults.go, the Pod webhook, and the default configuration of its manager.
 """
@@ -13,7 +13,7 @@ from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.state import State
 from ganger.domain.workloads.controllers.named_queues import named_queues
-from ganger.domain.workloads.foreign.kueue import GROUP_NAME, GROUP_SIZE, MANAGED
+from ganger.domain.workloads.gang_systems.kueue import GROUP_NAME, GROUP_SIZE, MANAGED
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.pods_of_jobs import owner_reference, qualified_kind
 from ganger.domain.workloads.jobs.reader import FieldPath, JobReader
@@ -22,7 +22,7 @@ from ganger.domain.workloads.queues.kueue.job_workloads import PRIORITY_LABEL
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL, kueue_reading
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD, LOCAL_QUEUE
 from ganger.domain.workloads.validation.manifest_faults import pod_template_paths
-from ganger.domain.workloads.validation.placeholders import values_in
+from ganger.domain.workloads.validation.placeholders import walk_leaf_values
 
 DEFAULT_QUEUE: Final = "default"
 _GATE: Final = "kueue.x-k8s.io/admission"
@@ -31,7 +31,7 @@ _DEFAULT_CLASS: Final = "default"
 _UNMANAGED_NAMESPACES: Final = ("kube-system", "kueue-system")
 
 
-def queue_of(manifest: Mapping[str, Any]) -> str:
+def queue_name_of(manifest: Mapping[str, Any]) -> str:
     return Section(manifest).at("metadata", "labels").text(QUEUE_LABEL)
 
 
@@ -60,7 +60,7 @@ def with_queue_labels(
     them. These need the same quota as the whole job, so the job gets their labels here. Only these are
     added to a job that `has_passed` the real webhooks.
     """
-    metadata, labels = new["metadata"], {} if _makes_jobs(new) else _queue_labels(new)
+    metadata, labels = new["metadata"], {} if _is_repeating_job(new) else _queue_labels(new)
     if metadata.get("ownerReferences") or (has_passed and QUEUE_LABEL in labels):
         return None
     has_default = has_default_queue(state, metadata["namespace"]) and not (
@@ -70,7 +70,7 @@ def with_queue_labels(
         labels[QUEUE_LABEL] = DEFAULT_QUEUE
     elif (reader := readers.get(qualified_kind(new))) and QUEUE_LABEL not in labels:
         paths = () if reader.facts(written).suspended else pod_template_paths(written, readers)
-        of_parts = [_labels_on_way(written, path, has_default=has_default) for path in paths]
+        of_parts = [_outermost_queue_labels(written, path, has_default=has_default) for path in paths]
         if of_parts and all(each == of_parts[0] for each in of_parts):
             labels |= of_parts[0]
     if QUEUE_LABEL in labels and _DEFAULT_CLASS in kueue_reading(state).priorities:
@@ -81,28 +81,28 @@ def with_queue_labels(
     return {**new, "metadata": {**metadata, "labels": others | labels}}
 
 
-def labels_patch(job: Mapping[str, Any], labels: Mapping[str, str]) -> dict[str, Any] | None:
+def queue_labels_patch(job: Mapping[str, Any], labels: Mapping[str, str]) -> dict[str, Any] | None:
     """Return the merge patch that sets `labels` where Kueue reads them; None for Pod templates."""
     patch = {"metadata": {"labels": labels}}
-    if _makes_jobs(job):
+    if _is_repeating_job(job):
         return {"spec": {"jobTemplate": patch}}
     is_in_templates = any(each.key == QUEUE_LABEL for each in named_queues({"spec": job.get("spec")}))
     return None if is_in_templates and not is_managed_kind(job) else patch
 
 
-def is_ignored(new: Mapping[str, Any]) -> bool:
+def is_ignored_by_kueue(new: Mapping[str, Any]) -> bool:
     """Return whether a job or Pod names a queue, but has passed the real webhooks without a stop by Kueue."""
-    values = [(field, value) for *_, field, value in values_in(new, ())]
+    values = [(field, value) for *_, field, value in walk_leaf_values(new, ())]
     fields = {field for field, _ in values}
     is_stopped = ("suspend", True) in values or ("name", _GATE) in values or _SUSPENDING_PARENT in fields
-    is_own = not (new["metadata"].get("ownerReferences") or _makes_jobs(new))
-    return bool(queue_of(new)) and "image" in fields and is_own and not is_stopped
+    is_own = not (new["metadata"].get("ownerReferences") or _is_repeating_job(new))
+    return bool(queue_name_of(new)) and "image" in fields and is_own and not is_stopped
 
 
-def assumed_labels(labelled: Mapping[str, Any], written: Mapping[str, Any]) -> Iterator[str]:
+def describe_assumed_labels(labelled: Mapping[str, Any], written: Mapping[str, Any]) -> Iterator[str]:
     """Yield a sentence for each label of Kueue that a job has, and that its user has not `written` there."""
-    given = {value for *_, key, value in values_in(written) if key == PRIORITY_LABEL}
-    if (queue := queue_of(labelled)) and queue != queue_of(written):
+    given = {value for *_, key, value in walk_leaf_values(written) if key == PRIORITY_LABEL}
+    if (queue := queue_name_of(labelled)) and queue != queue_name_of(written):
         if queue in (each.name for each in named_queues(written)):
             yield f"Only its templates name the LocalQueue {queue}. It is assumed that Kueue queues its Pods."
         else:
@@ -114,24 +114,27 @@ def assumed_labels(labelled: Mapping[str, Any], written: Mapping[str, Any]) -> I
         )
 
 
-def is_admitted_in_parts(labelled: Mapping[str, Any], written: Mapping[str, Any]) -> bool:
+def has_several_workloads(labelled: Mapping[str, Any], written: Mapping[str, Any]) -> bool:
     """Return whether Kueue makes several Workloads for a job, such as one for each Pod of a Deployment."""
-    is_of_parts = queue_of(labelled) not in (queue_of(written), DEFAULT_QUEUE) and not _makes_jobs(labelled)
+    is_of_parts = queue_name_of(labelled) not in (
+        queue_name_of(written),
+        DEFAULT_QUEUE,
+    ) and not _is_repeating_job(labelled)
     return is_of_parts or qualified_kind(labelled) == "Deployment.apps"
 
 
-def _makes_jobs(job: Mapping[str, Any]) -> bool:
+def _is_repeating_job(job: Mapping[str, Any]) -> bool:
     """Return whether Kueue ignores `job`, and sees each of its runs as a new Job."""
     return READER_OF[qualified_kind(job)].repeats
 
 
-def _labels_on_way(job: Mapping[str, Any], path: FieldPath, *, has_default: bool) -> dict[str, str]:
+def _outermost_queue_labels(job: Mapping[str, Any], path: FieldPath, *, has_default: bool) -> dict[str, str]:
     """Return the labels of the outermost part on `path` that has a queue. Kueue ignores those below it."""
     whole: Any = job
     for part in accumulate(path, getitem, initial=whole):
         if part is not job and QUEUE_LABEL in (labels := _queue_labels(part)):
             return labels
-        if has_default and _makes_jobs(job) and part is job["spec"]["jobTemplate"]:
+        if has_default and _is_repeating_job(job) and part is job["spec"]["jobTemplate"]:
             return {**_queue_labels(part), QUEUE_LABEL: DEFAULT_QUEUE}
     return {}
 
@@ -144,30 +147,32 @@ def _queue_labels(part: Any) -> dict[str, str]:
     return {key: str(part[key]) for key in keys if part.get(key)}
 
 
-def gated(pod: Mapping[str, Any]) -> Manifest:
-    """A Pod that names a queue, as the webhook leaves it. It gets the gate only once."""
+def with_admission_gate(pod: Mapping[str, Any]) -> Manifest:
+    """Return a Pod that names a queue as the webhook leaves it. It gets the gate only once."""
     gates = list(pod["spec"].get("schedulingGates") or ())
     gates += [] if {"name": _GATE} in gates else [{"name": _GATE}]
-    return _labelled({**pod, "spec": {**pod["spec"], "schedulingGates": gates}}, {MANAGED: "true"})
+    return _with_labels({**pod, "spec": {**pod["spec"], "schedulingGates": gates}}, {MANAGED: "true"})
 
 
-def group_of(pod: Mapping[str, Any]) -> str:
-    """The name of its group of Pods; empty if it has a Workload of its own."""
+def pod_group_name_of(pod: Mapping[str, Any]) -> str:
+    """Return the name of the Pod's group of Pods; empty if it has a Workload of its own."""
     metadata = Section(pod).at("metadata")
     return metadata.at("annotations").text(GROUP_NAME) or metadata.at("labels").text(GROUP_NAME)
 
 
-def workload_for(state: State, pods: Sequence[Mapping[str, Any]], created: int) -> Manifest:
-    """That of a Pod or of one group of Pods.
+def build_workload(state: State, pods: Sequence[Mapping[str, Any]], created: int) -> Manifest:
+    """Build the Workload of a Pod, or of one group of Pods.
 
     Raises ValueError, with a clause, if it is not known.
     """
-    first, own = pods[0], pods[0]["metadata"]
+    first, first_metadata = pods[0], pods[0]["metadata"]
     size = Section(first).at("metadata", "annotations").text(GROUP_SIZE)
-    if group_of(first) and size.isascii() and size.isdecimal() and len(pods) < int(size):
-        raise ValueError(f"only {len(pods)} of the {size} Pods of its group {group_of(first)} were given")
-    name = group_of(first) or f"pod-{own['name'][:240]}"
-    if f"{own['namespace']}/{name}" in state.groups:
+    if pod_group_name_of(first) and size.isascii() and size.isdecimal() and len(pods) < int(size):
+        raise ValueError(
+            f"only {len(pods)} of the {size} Pods of its group {pod_group_name_of(first)} were given"
+        )
+    name = pod_group_name_of(first) or f"pod-{first_metadata['name'][:240]}"
+    if f"{first_metadata['namespace']}/{name}" in state.groups:
         raise ValueError(f"a Workload or a PodGroup with the name {name} exists already")
     priority, priorities = first["spec"].get("priority") or 0, kueue_reading(state).priorities
     if named := Section(first).at("metadata", "labels").text(PRIORITY_LABEL):
@@ -187,12 +192,15 @@ def workload_for(state: State, pods: Sequence[Mapping[str, Any]], created: int) 
     ]
     metadata = {
         "name": name,
-        "namespace": own["namespace"],
-        "uid": f"{own['uid']}.workload",
+        "namespace": first_metadata["namespace"],
+        "uid": f"{first_metadata['uid']}.workload",
         "creationTimestamp": rfc3339(created),
         "ownerReferences": [owner_reference(pod, pod["metadata"]["uid"]) for pod in pods],
     }
-    kind, spec = KUEUE_WORKLOAD.kind, {"queueName": queue_of(first), "priority": priority, "podSets": sets}
+    kind, spec = (
+        KUEUE_WORKLOAD.kind,
+        {"queueName": queue_name_of(first), "priority": priority, "podSets": sets},
+    )
     status = {"conditions": [{"type": "QuotaReserved", "status": "False", "reason": "Pending"}]}
     return {
         "apiVersion": kind.api_version,
@@ -203,6 +211,6 @@ def workload_for(state: State, pods: Sequence[Mapping[str, Any]], created: int) 
     }
 
 
-def _labelled(manifest: Mapping[str, Any], added: Mapping[str, str]) -> Manifest:
+def _with_labels(manifest: Mapping[str, Any], added: Mapping[str, str]) -> Manifest:
     labels = {**(manifest["metadata"].get("labels") or {}), **added}
     return {**manifest, "metadata": {**manifest["metadata"], "labels": labels}}

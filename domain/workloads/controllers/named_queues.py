@@ -8,10 +8,10 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.domain.workloads.validation.placeholders import values_in
+from ganger.domain.workloads.validation.placeholders import walk_leaf_values
 
 _QUEUE_KEY: Final = re.compile(r"(?:^|/|\.label\.)queue(?:-?name)?$", re.IGNORECASE)
-_ABOUT_OTHER_THINGS: Final = frozenset(
+_IGNORED_FIELDS: Final = frozenset(
     "containers data env initContainers managedFields nodeSelector selector status stringData volumes".split()
 )
 
@@ -31,7 +31,7 @@ def named_queues(manifest: Mapping[str, Any]) -> Iterator[NamedQueue]:
     has the form of YuniKorn, whose webhook sets the scheduler.
     """
     texts = [
-        each for each in values_in(manifest, _ABOUT_OTHER_THINGS) if isinstance(each[3], str) and each[3]
+        each for each in walk_leaf_values(manifest, _IGNORED_FIELDS) if isinstance(each[3], str) and each[3]
     ]
     schedulers = {value for *_, key, value in texts if key in ("schedulerName", "batchScheduler")}
     for path, parent, key, value in texts:

@@ -22,21 +22,21 @@ from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.node_pools import NODE_POOL
 from ganger.domain.workloads.read_kinds.objects import is_kind_read, objects_of_kind
-from ganger.domain.workloads.reporters.karpenter import is_initializing
+from ganger.domain.workloads.reporters.karpenter import is_node_initializing
 
 _ANY_NUMBER: Final = 10**9
 _POOL_LABEL: Final = "karpenter.sh/nodepool"
 _INSTANCE_TYPE: Final = "node.kubernetes.io/instance-type"
 _HOSTNAME: Final = "kubernetes.io/hostname"
-_OF_CLOUDS: Final = re.compile(r"karpenter\.|[^/]*(?:kubernetes\.io|\.aws|amazonaws\.com|azure\.com)/")
+_CLOUD_LABELS: Final = re.compile(r"karpenter\.|[^/]*(?:kubernetes\.io|\.aws|amazonaws\.com|azure\.com)/")
 """The labels that a new node can get from its cloud, although its NodePool does not name them."""
 _CLUSTER_AUTOSCALER: Final = re.compile(r"cluster-autoscaler|ClusterAutoscaler")
 _KARPENTER: Final = re.compile(r"karpenter")
-_OF_HAMI: Final = ("nvidia.com/gpucores", "nvidia.com/gpumem", "nvidia.com/gpumem-percentage")
+_HAMI_RESOURCES: Final = ("nvidia.com/gpucores", "nvidia.com/gpumem", "nvidia.com/gpumem-percentage")
 
 
 class NewNodes(NamedTuple):
-    """A clause on the autoscaler that `may_come` to help, or on the `limit` that keeps it from that.
+    """A clause on the autoscaler that `may_come` to help, or on the `limit` that prevents it.
 
     `way_out` is the instruction that lifts the limit.
     """
@@ -57,48 +57,49 @@ class _Pool(NamedTuple):
     limits: Mapping[str, int]
 
 
-def new_nodes_for(state: State, lacking: Mapping[PodShape, int], *, is_about_taints: bool) -> NewNodes:
+def autoscaler_outlook(state: State, lacking: Mapping[PodShape, int], *, is_about_taints: bool) -> NewNodes:
     """Return what autoscalers may do for Pods, of which so many of each shape must get a new node."""
-    if not all(_may_select(shape, None) for shape in lacking):
+    if not all(_may_select_new_node(shape, None) for shape in lacking):
         return NewNodes()
-    signs = () if is_about_taints else _signs(state)  # without its pools, new nodes are like the old ones
+    # Without its pools, new nodes are like the old ones.
+    signs = () if is_about_taints else _program_name_hints(state)
     if any(map(_CLUSTER_AUTOSCALER.search, signs)):
         return NewNodes("Cluster Autoscaler may add nodes")
     if not is_kind_read(state, NODE_POOL):
         is_there = any(map(_KARPENTER.search, signs))
         return NewNodes("Karpenter may add nodes, and its NodePools were not read" if is_there else "")
     try:
-        pools = list(_pools(state))
+        pools = list(_read_node_pools(state))
     except (KeyError, TypeError, ValueError):
         return NewNodes("Karpenter may add nodes, and one of its NodePools is not understood")
     useful: set[str] = set()
     for shape, number in lacking.items():
-        suitable = [each for each in pools if _suits(each, shape)]
+        suitable = [each for each in pools if _pool_suits_pod(each, shape)]
         if not suitable:
             return NewNodes()
-        if sum(_places(each, shape) for each in suitable) < number:
+        if sum(_pool_pod_capacity(each, shape) for each in suitable) < number:
             limit = (
                 f"spec.limits of NodePool {named([each.name for each in suitable])} allows too few new nodes"
             )
-            rest = number - sum(_places(each, shape) for each in suitable[1:])
-            return NewNodes(limit=limit, way_out=_raised_limits(suitable[0], shape, rest))
-        useful.update(each.name for each in suitable if _places(each, shape))
+            rest = number - sum(_pool_pod_capacity(each, shape) for each in suitable[1:])
+            return NewNodes(limit=limit, way_out=_describe_raised_limits(suitable[0], shape, rest))
+        useful.update(each.name for each in suitable if _pool_pod_capacity(each, shape))
     return NewNodes(f"Karpenter may add nodes to NodePool {named(sorted(useful))}")
 
 
-def of_extenders(state: State, asked: Iterable[str]) -> list[str]:
+def extender_resources(state: State, asked: Iterable[str]) -> list[str]:
     """Return those `asked` resources that no node lists, and that an extender seems to hand out.
 
     Any scheduler counts, since a webhook can send a new Pod to it.
     """
     used = {name for _, name in resources_in_use(state)}
-    if any(re.match("hami-(?:scheduler|device-plugin)", each) for each in _signs(state)):
-        used.update(_OF_HAMI)
+    if any(re.match("hami-(?:scheduler|device-plugin)", each) for each in _program_name_hints(state)):
+        used.update(_HAMI_RESOURCES)
     unlisted = used.intersection(asked) - listed_resources(state)
     return sorted(name for name in unlisted if "/" in name and state.devices.class_for(name) is None)
 
 
-def plenty_on_nodes(state: State, resources: Iterable[str]) -> list[ChangeObject]:
+def unlimited_resource_edits(state: State, resources: Iterable[str]) -> list[ChangeObject]:
     """Return the edits after which no node lacks `resources`."""
     plenty = dict.fromkeys(resources, str(_ANY_NUMBER))
 
@@ -121,7 +122,7 @@ def resources_in_use(state: State) -> frozenset[tuple[str, str]]:
 
 
 @once_per_state
-def _signs(state: State) -> frozenset[str]:
+def _program_name_hints(state: State) -> frozenset[str]:
     """Return the words that can name a program: in labels and taints of nodes, in Pods, and in Events."""
     nodes = map(state.nodes.facts, state.nodes.names())
     running = (pod for pod in state.pods.values() if pod.node is not None and not pod.terminal)
@@ -132,7 +133,7 @@ def _signs(state: State) -> frozenset[str]:
     )
 
 
-def _pools(state: State) -> Iterator[_Pool]:
+def _read_node_pools(state: State) -> Iterator[_Pool]:
     """Yield the NodePools that grow for Pods. One with `replicas` does not."""
     nodes = [state.nodes.facts(name) for name in state.nodes.names()]
     for manifest in objects_of_kind(state, NODE_POOL):
@@ -142,45 +143,47 @@ def _pools(state: State) -> Iterator[_Pool]:
         template, own = spec.at("template"), [each for each in nodes if each.labels.get(_POOL_LABEL) == name]
         labels = {**template.at("metadata", "labels").fields, _POOL_LABEL: name}
         stated = term_of(
-            {"matchExpressions": [each.fields for each in template.at("spec").each("requirements")]}
+            {"matchExpressions": [each.fields for each in template.at("spec").items_of("requirements")]}
         )
         requirements = (*stated.labels, *(equality(*each) for each in labels.items()))
         limits = amounts_of(spec.at("limits").fields)
         left = {
-            resource: limit - sum(_size(each).get(resource, 0) for each in own)
+            resource: limit - sum(_node_size(each).get(resource, 0) for each in own)
             for resource, limit in limits.items()
         }
-        taints = [taint_of(each.fields) for each in template.at("spec").each("taints")]
-        yield _Pool(name, requirements, taints, left, _sizes(requirements, nodes), limits)
+        taints = [taint_of(each.fields) for each in template.at("spec").items_of("taints")]
+        yield _Pool(name, requirements, taints, left, _instance_type_sizes(requirements, nodes), limits)
 
 
-def _sizes(requirements: Iterable[Requirement], nodes: Iterable[NodeFacts]) -> list[Mapping[str, int]]:
+def _instance_type_sizes(
+    requirements: Iterable[Requirement], nodes: Iterable[NodeFacts]
+) -> list[Mapping[str, int]]:
     """Return the sizes of the allowed instance types, if the cluster has a node of each."""
-    seen = {each.labels.get(_INSTANCE_TYPE): each for each in nodes if not is_initializing(each.labels)}
+    seen = {each.labels.get(_INSTANCE_TYPE): each for each in nodes if not is_node_initializing(each.labels)}
     allowed = (each.values for each in requirements if (each.key, each.operator) == (_INSTANCE_TYPE, "In"))
     types = next(allowed, ())
-    return [_size(seen[each]) for each in types] if seen.keys() >= set(types) else []
+    return [_node_size(seen[each]) for each in types] if seen.keys() >= set(types) else []
 
 
-def _size(node: NodeFacts) -> dict[str, int]:
+def _node_size(node: NodeFacts) -> dict[str, int]:
     return {"nodes": 1, **{name: int(amount) for name, amount in node.allocatable.items()}}
 
 
-def _suits(pool: _Pool, shape: PodShape) -> bool:
+def _pool_suits_pod(pool: _Pool, shape: PodShape) -> bool:
     repelling = (each for each in pool.taints if each.effect != "PreferNoSchedule")
-    is_large_enough = not pool.sizes or any(_pods_on(size, shape) for size in pool.sizes)
+    is_large_enough = not pool.sizes or any(_pods_per_node(size, shape) for size in pool.sizes)
     is_tolerated = all(tolerated(each, shape.tolerations) for each in repelling)
-    return is_large_enough and is_tolerated and _may_select(shape, pool.requirements)
+    return is_large_enough and is_tolerated and _may_select_new_node(shape, pool.requirements)
 
 
-def _may_select(shape: PodShape, of_pool: Collection[Requirement] | None) -> bool:
+def _may_select_new_node(shape: PodShape, of_pool: Collection[Requirement] | None) -> bool:
     """Return whether a Pod may select a new node of a pool, or with None, of some pool that was not read."""
 
-    def may_meet(asked: Requirement) -> bool:
+    def may_meet_requirement(asked: Requirement) -> bool:
         if asked.key == _HOSTNAME:
             return asked.operator != "In"
         same = (asked, *(each for each in of_pool or () if each.key == asked.key))
-        if of_pool is not None and len(same) == 1 and not _OF_CLOUDS.match(asked.key):
+        if of_pool is not None and len(same) == 1 and not _CLOUD_LABELS.match(asked.key):
             return selects(same, {})
         values = ("", *(value for each in same for value in each.values))
         is_range = any(each.operator[:2] in ("Gt", "Lt") for each in same)
@@ -188,25 +191,25 @@ def _may_select(shape: PodShape, of_pool: Collection[Requirement] | None) -> boo
 
     terms = [()] if shape.required is None else [each.labels for each in shape.required if not each.fields]
     selector = [equality(*each) for each in shape.node_selector]
-    return any(all(map(may_meet, (*selector, *term))) for term in terms)
+    return any(all(map(may_meet_requirement, (*selector, *term))) for term in terms)
 
 
-def _places(pool: _Pool, shape: PodShape) -> int:
+def _pool_pod_capacity(pool: _Pool, shape: PodShape) -> int:
     """Return how many Pods the new nodes of `pool` can take. Of unknown nodes, the best fit a Pod exactly."""
     if any(pool.left.get(name, 1) <= 0 for name in (CPU, MEMORY, "nodes")):
         return 0
     places = 0
     for size in pool.sizes or [{name: int(amount) for name, amount in shape.requests}]:
         nodes = (max(left, 0) // size[name] for name, left in pool.left.items() if size.get(name))
-        places += min(nodes, default=_ANY_NUMBER) * _pods_on(size, shape)
+        places += min(nodes, default=_ANY_NUMBER) * _pods_per_node(size, shape)
     return places
 
 
-def _raised_limits(pool: _Pool, shape: PodShape, number: int) -> str:
+def _describe_raised_limits(pool: _Pool, shape: PodShape, number: int) -> str:
     """Return the instruction that lets `pool` add nodes for `number` Pods, of the size that takes most."""
     exact = {name: int(amount) for name, amount in shape.requests}
-    size = max(pool.sizes or [exact], key=lambda each: _pods_on(each, shape))
-    nodes = -(-number // _pods_on(size, shape))
+    size = max(pool.sizes or [exact], key=lambda each: _pods_per_node(each, shape))
+    nodes = -(-number // _pods_per_node(size, shape))
     needs = {name: nodes * size.get(name, 0) for name in pool.left}
     lacks = {
         name: max(needs[name], name in (CPU, MEMORY, "nodes")) - left for name, left in pool.left.items()
@@ -219,5 +222,5 @@ def _raised_limits(pool: _Pool, shape: PodShape, number: int) -> str:
     return f"raise spec.limits of NodePool {pool.name} to at least {' and '.join(raised)}"
 
 
-def _pods_on(size: Mapping[str, int], shape: PodShape) -> int:
+def _pods_per_node(size: Mapping[str, int], shape: PodShape) -> int:
     return min((size.get(name, 0) // int(amount) for name, amount in shape.requests), default=_ANY_NUMBER)

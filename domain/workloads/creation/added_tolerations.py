@@ -25,21 +25,21 @@ from ganger.domain.workloads.jobs.registry import readers_in
 _EFFECT: Final = "NoSchedule"
 _MANAGED_BY_KUEUE: Final = "kueue.x-k8s.io/managed"
 """Kueue adds the tolerations of a flavor to such a Pod, and not to its template."""
-_MOST_JOBS: Final = 200
+_MAX_JOBS: Final = 200
 """Only the templates of the jobs with the newest Pods are read."""
 
 
 def added_tolerations(state: State, spec: Mapping[str, Any]) -> list[dict[str, str]]:
-    """Those that a Pod with `spec` would get, and that it needs for a taint of some node."""
-    return [_toleration_for(resource) for resource in _assumed(state, spec)]
+    """Return the tolerations that a Pod with `spec` would get, and that it needs for some node's taint."""
+    return [_toleration_for(resource) for resource in _auto_tolerated_resources(state, spec)]
 
 
-def assumptions(state: State, spec: Mapping[str, Any]) -> tuple[str, ...]:
-    """A sentence for each of `added_tolerations`. It names no Pod, so any tenant may read it."""
+def describe_added_tolerations(state: State, spec: Mapping[str, Any]) -> tuple[str, ...]:
+    """Return a sentence for each of `added_tolerations`. It names no Pod, so any tenant may read it."""
     return tuple(
         f"It is assumed that the cluster adds the toleration for {resource}:{_EFFECT} to Pods that request "
         f"{resource}, since another Pod has it although its template does not."
-        for resource in _assumed(state, spec)
+        for resource in _auto_tolerated_resources(state, spec)
     )
 
 
@@ -47,28 +47,28 @@ def _toleration_for(resource: str) -> dict[str, str]:
     return {"key": resource, "operator": "Exists", "effect": _EFFECT}
 
 
-def _assumed(state: State, spec: Mapping[str, Any]) -> list[str]:
+def _auto_tolerated_resources(state: State, spec: Mapping[str, Any]) -> list[str]:
     found = []
-    for resource in sorted(_requested(spec)):
+    for resource in sorted(_requested_extended_resources(spec)):
         own = _tolerations_in(spec)
-        is_needed = any(not tolerated(taint, own) for taint in _taints(state).get(resource, ()))
-        shown = partial(_is_shown, state, resource)
+        is_needed = any(not tolerated(taint, own) for taint in _no_schedule_taints(state).get(resource, ()))
+        shown = partial(_is_plugin_seen_to_add, state, resource)
         if is_needed and state.cached((__name__, resource), state.position, shown):
             found.append(resource)
     return found
 
 
-def _requested(spec: Mapping[str, Any]) -> set[str]:
+def _requested_extended_resources(spec: Mapping[str, Any]) -> set[str]:
     names = (name for each in containers_of(spec) for side in SIDES for name in stated(each, side))
     return {name for name in names if "/" in name and is_extended_resource(name)}
 
 
 def _tolerations_in(spec: Mapping[str, Any]) -> list[Toleration]:
-    return [toleration_of(each.fields) for each in Section(spec, ("spec",)).each("tolerations")]
+    return [toleration_of(each.fields) for each in Section(spec, ("spec",)).items_of("tolerations")]
 
 
 @once_per_state
-def _taints(state: State) -> Mapping[str, set[Taint]]:
+def _no_schedule_taints(state: State) -> Mapping[str, set[Taint]]:
     """The taints of nodes that the plugin's tolerations can cover, by key."""
     found = defaultdict(set)
     for node in state.nodes.names():
@@ -78,7 +78,8 @@ def _taints(state: State) -> Mapping[str, set[Taint]]:
     return found
 
 
-def _is_shown(state: State, resource: str) -> bool:
+def _is_plugin_seen_to_add(state: State, resource: str) -> bool:
+    """Whether existing Pods show that the plugin adds the toleration for `resource`."""
     added = toleration_of(_toleration_for(resource))
     having, last_without = [], -1
     for pod in list(state.pods.values()):
@@ -93,18 +94,20 @@ def _is_shown(state: State, resource: str) -> bool:
     ]
     tried = set()
     for pod in since:
-        if (found := _job_of(state, readers, pod)) is None or found[1].arrival in tried:
+        if (found := _guess_job_by_name(state, readers, pod)) is None or found[1].arrival in tried:
             continue
-        if _lacks(*found, pod, added):
+        if _template_lacks_toleration(*found, pod, added):
             return True
         tried.add(found[1].arrival)
-        if len(tried) == _MOST_JOBS:
+        if len(tried) == _MAX_JOBS:
             break
     return False
 
 
-def _job_of(state: State, readers: Sequence[JobReader], pod: Pod) -> tuple[JobReader, ReadObject] | None:
-    """A State lacks the owners of Pods. But controllers begin the name of a Pod with that of its job."""
+def _guess_job_by_name(
+    state: State, readers: Sequence[JobReader], pod: Pod
+) -> tuple[JobReader, ReadObject] | None:
+    """Return the job whose name begins that of `pod`, if it is certain. A State lacks the owners of Pods."""
     labels, key = dict(pod.labels), pod.key
     if _MANAGED_BY_KUEUE in labels:
         return None
@@ -117,7 +120,7 @@ def _job_of(state: State, readers: Sequence[JobReader], pod: Pod) -> tuple[JobRe
     return None
 
 
-def _lacks(reader: JobReader, job: ReadObject, pod: Pod, added: Toleration) -> bool:
+def _template_lacks_toleration(reader: JobReader, job: ReadObject, pod: Pod, added: Toleration) -> bool:
     """Whether `pod` was made from the present templates of `job`, and cannot have `added` from them."""
     manifest = job.manifest
     metadata = Section(manifest).at("metadata")
@@ -130,6 +133,6 @@ def _lacks(reader: JobReader, job: ReadObject, pod: Pod, added: Toleration) -> b
         could_give = (
             not spec or spec.get("runtimeClassName") or added in _tolerations_in(spec) for spec in specs
         )
-        return not any(could_give) and any(added.key in _requested(spec) for spec in specs)
+        return not any(could_give) and any(added.key in _requested_extended_resources(spec) for spec in specs)
     except (ValueError, AttributeError, TypeError):
-        return False  # an invalid job shows nothing, and `why` tells what is wrong with it
+        return False  # an invalid job shows nothing, and `why` explains what is wrong with it

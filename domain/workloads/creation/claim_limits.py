@@ -1,4 +1,4 @@
-"""What the ResourceQuotas and LimitRanges of a namespace say to new PersistentVolumeClaims.
+"""The limits that the ResourceQuotas and LimitRanges of a namespace set on new PersistentVolumeClaims.
 
 Source: Kubernetes 1.34, the evaluator of claims in pkg/quota, and PersistentVolumeClaimValidateLimitFunc.
 """
@@ -17,12 +17,12 @@ from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import VolumeRequest, claim_facts
+from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity_message
 from ganger.domain.workloads.creation.missing_pods import MissingPods
-from ganger.domain.workloads.creation.wrong_amounts import wrong_amount
-from ganger.domain.workloads.jobs.viewing import JobView
-from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.read_kinds.objects import objects_of_kind
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
+from ganger.domain.workloads.trimming.declaration import ReadKind
 
 _STORAGE: Final = "storage"
 _CLAIMS: Final = "persistentvolumeclaims"
@@ -37,7 +37,9 @@ class NewClaims(NamedTuple):
     request: VolumeRequest
 
 
-def claims_for(state: State, job: JobView, pods: MissingPods, default_class: str) -> Iterator[NewClaims]:
+def claims_for_missing_pods(
+    state: State, job: JobView, pods: MissingPods, default_class: str
+) -> Iterator[NewClaims]:
     """Yield the claims that missing Pods need. A StatefulSet takes those that earlier Pods have left."""
     for volume in pods.spec.get("volumes") or ():
         if (spec := ((volume.get("ephemeral") or {}).get("volumeClaimTemplate") or {}).get("spec")) is None:
@@ -50,7 +52,7 @@ def claims_for(state: State, job: JobView, pods: MissingPods, default_class: str
             yield NewClaims(volume.get("name") or "", pods.role.number - left, request)
 
 
-def needed_by(claims: Iterable[NewClaims], spare: int) -> Counter[str]:
+def quota_needed_by_claims(claims: Iterable[NewClaims], spare: int) -> Counter[str]:
     """Return the least that `claims` take of a quota, if a job can start without `spare` of its Pods."""
     needed = Counter[str]()
     for _, number, request in claims:
@@ -65,14 +67,14 @@ def _claim_usage(request: VolumeRequest) -> Counter[str]:
     return Counter({**usage, **of_class, f"count/{_CLAIMS}": 1})
 
 
-def counts_claims(quota: Json) -> bool:
+def quota_limits_claims(quota: Json) -> bool:
     """Return whether `quota` limits all claims of its namespace or of a class. Scopes select Pods."""
     spec = quota.get("spec") or {}
     is_about_claims = any(name.endswith((f"requests.{_STORAGE}", _CLAIMS)) for name in spec.get("hard") or ())
     return is_about_claims and not (spec.get("scopes") or spec.get("scopeSelector"))
 
 
-def used_by_claims(before: State, now: State, quota: Json) -> Counter[str]:
+def quota_used_by_claims(before: State, now: State, quota: Json) -> Counter[str]:
     """Return what claims take of `quota` `now`. Its status also counts claims that were not read `before`."""
     prefix = f"{quota['metadata']['namespace']}/"
     seen, present = Counter[str](), Counter[str]()
@@ -94,23 +96,25 @@ def broken_claim_bounds(size: int, limit_range: Json) -> Iterator[BrokenBound]:
 
 def refused_claims(before: State, now: State, keys: Sequence[str]) -> Iterator[tuple[str, Faults]]:
     """Yield the claims with `keys` that an API server refuses, if they are created or grow in order."""
-    growth = {key: _usage_in(now, key) - _usage_in(before, key) for key in keys}
+    growth = {key: _usage_of_claim_key(now, key) - _usage_of_claim_key(before, key) for key in keys}
     for at, key in enumerate(keys):
         namespace, size = key.partition("/")[0], now.volumes.claims[key].request.size
         later = (growth[each] for each in keys[at + 1 :] if each.startswith(f"{namespace}/"))
         found = [
             f"LimitRange {each['metadata']['name']} has the {broken.rule} {broken.bound} for a claim"
-            for each in _readable(now, LIMIT_RANGE, namespace)
+            for each in _valid_objects(now, LIMIT_RANGE, namespace)
             for broken in broken_claim_bounds(size, each)
         ]
         not_yet = sum(later, Counter[str]())
-        for quota in filter(counts_claims, _readable(now, RESOURCE_QUOTA, namespace)):
-            found += _excesses(quota, used_by_claims(before, now, quota) - not_yet, growth[key])
+        for quota in filter(quota_limits_claims, _valid_objects(now, RESOURCE_QUOTA, namespace)):
+            found += _exceeded_quota_messages(
+                quota, quota_used_by_claims(before, now, quota) - not_yet, growth[key]
+            )
         if found and growth[key]:
             yield key, [faults.forbidden(_SIZE_FIELD, text) for text in found]
 
 
-def _excesses(quota: Json, total: Mapping[str, int], asked: Counter[str]) -> Iterator[str]:
+def _exceeded_quota_messages(quota: Json, total: Mapping[str, int], asked: Counter[str]) -> Iterator[str]:
     for name, hard in hard_of(quota).items():
         if asked[name] and total[name] > hard:
             amounts = {"requested": asked[name], "used": total[name] - asked[name], "limited": hard}
@@ -118,9 +122,11 @@ def _excesses(quota: Json, total: Mapping[str, int], asked: Counter[str]) -> Ite
             yield f"exceeded quota: {quota['metadata']['name']}, {', '.join(told)}"
 
 
-def _usage_in(state: State, key: str) -> Counter[str]:
+def _usage_of_claim_key(state: State, key: str) -> Counter[str]:
     return _claim_usage(claim.request) if (claim := state.volumes.claims.get(key)) else Counter()
 
 
-def _readable(state: State, kind: ReadKind, namespace: str) -> Iterator[Json]:
-    return (each for each in objects_of_kind(state, kind, namespace) if not wrong_amount(kind, each))
+def _valid_objects(state: State, kind: ReadKind, namespace: str) -> Iterator[Json]:
+    return (
+        each for each in objects_of_kind(state, kind, namespace) if not invalid_quantity_message(kind, each)
+    )

@@ -1,4 +1,4 @@
-"""The Pods that a job has yet to create, and what its controllers were told when they tried."""
+"""The Pods that a job has yet to create, and the refusals that its controllers got when they tried."""
 
 import re
 from collections.abc import Mapping
@@ -12,11 +12,11 @@ from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.wording import plural
 from ganger.domain.state.state import State
-from ganger.domain.workloads.creation.as_created import as_created
-from ganger.domain.workloads.creation.refusals import CreationRefusal, creation_refusal
-from ganger.domain.workloads.creation.wrong_amounts import wrong_amount
+from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity_message
+from ganger.domain.workloads.creation.refusals import CreationRefusal, parse_creation_refusal
+from ganger.domain.workloads.creation.template_defaults import template_as_created
+from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import PodRole
-from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.domain.workloads.read_kinds.events import events_about
 from ganger.domain.workloads.read_kinds.objects import objects_of_kind
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
@@ -42,54 +42,58 @@ class Creation(NamedTuple):
     refusals: tuple[CreationRefusal, ...] = ()
 
 
-def creation_of(state: State, job: JobView) -> Creation:
-    """Empty for a job that has ended, or has the Pods that it needs."""
+def pending_creation_of(state: State, job: JobView) -> Creation:
+    """Return the missing Pods of `job` and the refusals; empty if it has ended, or has enough Pods."""
     facts = job.parts[0].facts if job.parts else None
     if facts is not None and (facts.succeeded or facts.failed):
         return Creation()
-    if job.wanted is not None and sum(role.number for role in job.missing) <= spare_of(job):
+    if job.wanted is not None and sum(role.number for role in job.missing) <= spare_pod_count(job):
         return Creation()
     pods, unreadable = [], []
-    wrong = _wrong_policy(state, job.ref.namespace) if job.missing else None
+    wrong = _invalid_policy_message(state, job.ref.namespace) if job.missing else None
     for role in job.missing:
         if role.template is None or wrong:
             unreadable.append((role, wrong or "their controller composes them"))
             continue
         try:
-            as_pod(role.template.get("spec") or {})
-            spec = as_created(state, job.ref.namespace, role.template)["spec"]
+            decode_pod_spec(role.template.get("spec") or {})
+            spec = template_as_created(state, job.ref.namespace, role.template)["spec"]
         except (BadRequest, ValueError) as error:
             unreadable.append((role, str(error)))
             continue
         spec["priorityClassName"] = spec.get("priorityClassName") or default_class(state.priority_classes)
         pods.append(MissingPods(role, role.template.get("spec") or {}, spec))
-    return Creation(tuple(pods), tuple(unreadable), _refusals(state, job))
+    return Creation(tuple(pods), tuple(unreadable), _creation_refusals(state, job))
 
 
-def spare_of(job: JobView) -> int:
-    """How many of its Pods a job can start without."""
+def spare_pod_count(job: JobView) -> int:
+    """Return the number of its Pods that a job can start without."""
     return 0 if job.wanted is None or job.needed is None else max(job.wanted - job.needed, 0)
 
 
-def as_pod(spec: Mapping[str, Any]) -> Pod:
-    """Raises BadRequest for a value of the wrong type."""
+def decode_pod_spec(spec: Mapping[str, Any]) -> Pod:
+    """Decode `spec` as a Pod. Raise BadRequest for a value of the wrong type."""
     return decode(Pod, POD, POD.version, {"metadata": {"name": "pod"}, "spec": spec})
 
 
-def _wrong_policy(state: State, namespace: str) -> str | None:
+def _invalid_policy_message(state: State, namespace: str) -> str | None:
     kinds = (RESOURCE_QUOTA, LIMIT_RANGE)
-    faults = (wrong_amount(kind, each) for kind in kinds for each in objects_of_kind(state, kind, namespace))
+    faults = (
+        invalid_quantity_message(kind, each)
+        for kind in kinds
+        for each in objects_of_kind(state, kind, namespace)
+    )
     return next(filter(None, faults), None)
 
 
-def _refusals(state: State, job: JobView) -> tuple[CreationRefusal, ...]:
+def _creation_refusals(state: State, job: JobView) -> tuple[CreationRefusal, ...]:
     created = max((pod.created_us for pod in job.pods), default=0)
     newest = (
-        next(filter(None, map(creation_refusal, events_of_job(state, job, part.uid))), None)
+        next(filter(None, map(parse_creation_refusal, events_of_job(state, job, part.uid))), None)
         for part in job.parts
     )
     words = (part.facts.operator_status for part in job.parts if part.facts and not part.facts.has_ended)
-    in_status = (creation_refusal(word.said) for word in words if word and word.said)
+    in_status = (parse_creation_refusal(word.said) for word in words if word and word.said)
     return (*(each for each in newest if each and each.said.last >= created), *filter(None, in_status))
 
 
@@ -100,13 +104,13 @@ _EXISTS: Final = re.compile(r'([a-z]+)[\w.]* "([^"]+)" already exists$')
 
 
 def events_of_job(state: State, job: JobView, uid: str) -> list[Quoted]:
-    """Those about the object with `uid` in the namespace of `job`, the newest first."""
+    """Return the Events about the object with `uid` in the namespace of `job`, the newest first."""
     every = events_about(state, job.ref.namespace, uid)
-    return [each for each in every if not _is_second_creation(job, each.message)]
+    return [each for each in every if not _is_duplicate_creation(job, each.message)]
 
 
-def _is_second_creation(job: JobView, message: str) -> bool:
-    """A controller with an old cache creates a part of its job twice. Each line is about one object."""
+def _is_duplicate_creation(job: JobView, message: str) -> bool:
+    """Whether each line of `message` is about a part of `job` that a stale controller created twice."""
     if not message.endswith("already exists"):
         return False
     own = {(plural(part.ref.kind).lower(), part.ref.name) for part in job.parts[1:]}

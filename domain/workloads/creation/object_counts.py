@@ -1,4 +1,4 @@
-"""What jobs take of the quotas of objects, such as `count/jobs.batch`.
+"""The usage of jobs under the quotas of objects, such as `count/jobs.batch`.
 
 The API server goes by the status of a quota. On a copy of the cluster no controller renews that status. So
 what a change has added before a job is added to it, and what the change has removed is subtracted.
@@ -15,9 +15,9 @@ from ganger.domain.creation.containers import Json
 from ganger.domain.creation.quotas import hard_of, quota_amounts
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import JobReader
 from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
 
 
@@ -32,10 +32,10 @@ class CountExcess(NamedTuple):
     refused: int
 
 
-def count_excesses(
+def exceeded_object_quotas(
     before: State, now: State, job: JobView, quotas: Mapping[str, Json]
 ) -> Iterator[CountExcess]:
-    """Yield the `quotas`, which are by name, without room for the objects of `job`.
+    """Yield the `quotas`, which are by name, that the objects of `job` would exceed.
 
     `before` is the cluster of which their status speaks.
     """
@@ -58,26 +58,26 @@ def count_excesses(
             seen = [key for key in before.read_objects.get(kind, ()) if key.startswith(f"{namespace}/")]
             status = quota_amounts((manifest.get("status") or {}).get("used")).get(name, len(seen))
             kept = max(status - sum(key not in now.read_objects.get(kind, ()) for key in seen), 0)
-            total = kept + _added_count(before, now, kind, namespace, arrival)
+            total = kept + _count_added_objects(before, now, kind, namespace, arrival)
             if total + needed > hard:
                 used = min(total, max(hard, kept))
                 yield CountExcess(quota, name, hard, used, needed, total - used)
 
 
-def _added_count(before: State, now: State, kind: str, namespace: str, arrival: int) -> int:
+def _count_added_objects(before: State, now: State, kind: str, namespace: str, arrival: int) -> int:
     """Count the objects of `kind` that the new jobs which came before `arrival` are, or make."""
     count = 0
     for name, reader in readers_in(now).items() if arrival else ():
         objects: Mapping[str, ReadObject] = now.read_objects.get(name, {})
         for key in objects.keys() - before.read_objects.get(name, {}).keys():
             if objects[key].arrival < arrival and key.startswith(f"{namespace}/"):
-                count += (name == kind) + _made_objects(reader, objects[key].body).get(kind, 0)
+                count += (name == kind) + _object_counts_of_job(reader, objects[key].body).get(kind, 0)
     return count
 
 
 @lru_cache(maxsize=4096)
-def _made_objects(reader: JobReader, body: bytes) -> Mapping[str, int]:
-    """Return what a submitted job makes. Each later job of a change asks again."""
+def _object_counts_of_job(reader: JobReader, body: bytes) -> Mapping[str, int]:
+    """Return the number of objects of each kind that a submitted job makes. Cached for later jobs."""
     try:
         return reader.facts(json.decode(body)).makes
     except ValueError:  # its own answer says that it is not understood

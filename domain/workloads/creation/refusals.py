@@ -14,7 +14,7 @@ _AMOUNTS: Final = r"(?:[^\s=,]+=[0-9.]+[a-zA-Z]{0,2}[0-9]*,?)+"
 _FIGURES: Final = " ".join(rf"{word}: (?P<{word}>{_AMOUNTS})" for word in ("requested", "used", "limited"))
 
 # A webhook or a policy can say anything, so they come first.
-_WORDS: Final = (
+_REFUSAL_PATTERNS: Final = (
     (Code.CREATION_WEBHOOK_DENIED, r'admission webhook "(?P<name>[^"\s]+)" denied the request'),
     (Code.CREATION_WEBHOOK_FAILED, r'failed calling webhook "(?P<name>[^"\s]+)"'),
     (Code.CREATION_POLICY_DENIED, r"ValidatingAdmissionPolicy '(?P<name>[^'\s]+)'.* denied request"),
@@ -39,7 +39,7 @@ _WORDS: Final = (
 )
 
 _REASONS: Final = re.compile(r"Failed(?:To)?Create\w*|\w*Creat(?:e|ion)\w*Failed")
-_OF_A_POD: Final = re.compile(r'\b(?:pods "[^"]*" is forbidden|Pod "[^"]*" is invalid): ')
+_POD_REFUSED: Final = re.compile(r'\b(?:pods "[^"]*" is forbidden|Pod "[^"]*" is invalid): ')
 
 
 class CreationRefusal(NamedTuple):
@@ -51,19 +51,19 @@ class CreationRefusal(NamedTuple):
 
     @property
     def name(self) -> str:
-        """Of what refuses or is missing; empty if the message has none."""
+        """The name of the object that refuses or is missing; empty if the message has none."""
         return self.words.get("name", "")
 
     def quantities(self, word: str) -> dict[str, str]:
-        """What a quota calls `requested`, `used` or `limited`."""
+        """Return the amounts that a quota's message lists as `requested`, `used` or `limited`."""
         return dict(pair.split("=") for pair in self.words[word].split(",") if pair)
 
 
-def creation_refusal(said: Quoted) -> CreationRefusal | None:
-    """None if an Event or a status is not about something that could not be created."""
-    if not (_REASONS.fullmatch(said.reason) or _OF_A_POD.search(said.message)):
+def parse_creation_refusal(said: Quoted) -> CreationRefusal | None:
+    """Return None if an Event or a status is not about something that could not be created."""
+    if not (_REASONS.fullmatch(said.reason) or _POD_REFUSED.search(said.message)):
         return None
-    for code, pattern in _WORDS:
+    for code, pattern in _REFUSAL_PATTERNS:
         if found := re.search(pattern, said.message):
             words = {name: word for name, word in found.groupdict().items() if word}
             return CreationRefusal(code, said, words)

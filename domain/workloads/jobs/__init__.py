@@ -1,1 +1,1 @@
-"""Jobs: what made Pods, as people know it. Each kind of job has one reader. Start with `reader.py`."""
+"""Jobs: the objects that users submit to make Pods. Each kind has one reader. Start with `reader.py`."""

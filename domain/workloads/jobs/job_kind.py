@@ -1,7 +1,7 @@
 """The document JobKind, which declares a kind of job without Python. docs/own-kinds.md describes its fields.
 
-A log cannot forget, and it keeps what the paths of a declaration lead to. So no path may name a field that
-can have secrets, and text is kept only of Pod templates and of fields whose names say what they are.
+A log cannot forget, and it stores what the paths of a declaration lead to. So no path may name a field that
+can have secrets, and text is stored only of Pod templates and of fields whose names say what they are.
 """
 
 import re
@@ -11,8 +11,8 @@ from typing import Annotated, Any, Final, Literal, TypeAlias
 import msgspec
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.workloads.kept.declaration import Fields, ReadKind, Value, fields, merged_fields
 from ganger.domain.workloads.read_kinds.pod_templates import template_fields
+from ganger.domain.workloads.trimming.declaration import Fields, ReadKind, Value, fields, merged_fields
 
 JOB_KIND: Final = ReadKind(
     Kind(name="JobKind", group="ganger.dev", versions=("v1",), plural="jobkinds", namespaced=False),
@@ -43,7 +43,7 @@ _TEXT_FIELDS: Final = {
 }
 """For each path that leads to text, how the name of its last field may end."""
 _NO_TEXT: Final[Fields] = {}
-"""Keeps a number or a boolean, and empties any text."""
+"""Retains a number or a boolean, and empties any text."""
 _DNS_LABEL: Final = r"[a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?"
 _CRD_NAME: Final = re.compile(rf"{_DNS_LABEL}(?:\.{_DNS_LABEL}){{1,8}}")
 
@@ -51,13 +51,13 @@ _Word = Annotated[str, msgspec.Meta(pattern=rf"^{_DNS_LABEL}\Z")]
 _LabelKey = Annotated[str, msgspec.Meta(pattern=r"^(?:[-a-z0-9.]{1,253}/)?[-\w.]{1,63}\Z")]
 
 
-class _Part(
+class _StrictStruct(
     msgspec.Struct, frozen=True, kw_only=True, rename="camel", forbid_unknown_fields=True, omit_defaults=True
 ):
     pass
 
 
-class RoleDeclaration(_Part, frozen=True, kw_only=True):
+class RoleDeclaration(_StrictStruct, frozen=True, kw_only=True):
     path: str
     template: str
     replicas: str = ""
@@ -69,12 +69,12 @@ class RoleDeclaration(_Part, frozen=True, kw_only=True):
     if_missing: Literal["CannotTell", "Invalid", "Skip"] = "CannotTell"
 
 
-class EndDeclaration(_Part, frozen=True, kw_only=True):
+class EndDeclaration(_StrictStruct, frozen=True, kw_only=True):
     conditions: tuple[str, ...] = ()
     phases: tuple[str, ...] = ()
 
 
-class JobKindSpec(_Part, frozen=True, kw_only=True):
+class JobKindSpec(_StrictStruct, frozen=True, kw_only=True):
     kind: Annotated[str, msgspec.Meta(pattern=r"^[A-Z][A-Za-z0-9]{0,62}\Z")]
     versions: Annotated[tuple[_Word, ...], msgspec.Meta(min_length=1)]
     roles: Annotated[tuple[RoleDeclaration, ...], msgspec.Meta(min_length=1, max_length=32)]
@@ -95,7 +95,7 @@ class JobKindSpec(_Part, frozen=True, kw_only=True):
     unchecked: tuple[str, ...] = ()
 
     @property
-    def declares_ends(self) -> bool:
+    def declares_end_states(self) -> bool:
         return self.succeeded is not None or self.failed is not None
 
 
@@ -103,7 +103,7 @@ class _Metadata(msgspec.Struct, frozen=True):
     name: str
 
 
-class JobKind(_Part, frozen=True, kw_only=True):
+class JobKind(_StrictStruct, frozen=True, kw_only=True):
     api_version: Literal["ganger.dev/v1"]
     kind: Literal["JobKind"]
     metadata: _Metadata
@@ -131,13 +131,13 @@ def read_job_kind(document: Mapping[str, Any]) -> JobKind:
     for field, end in (("succeeded", spec.succeeded), ("failed", spec.failed)):
         if end is not None and end.phases and not spec.phase:
             raise ValueError(f"spec.phase: Required value: spec.{field}.phases needs the path of the phase")
-    if spec.phase and not spec.declares_ends:
+    if spec.phase and not spec.declares_end_states:
         raise ValueError("spec.succeeded: Required value: must say which values of spec.phase end the job")
     for index, path in enumerate(spec.unchecked):
         if not (_PATH.fullmatch(path) and path.startswith(".spec.")) or path.endswith(("*", EACH_ITEM)):
             rule = "must be the path of a field, such as .spec.sidecars or .spec.tasks[*].volumes"
             raise ValueError(f'spec.unchecked[{index}]: Invalid value: "{path:.80}": {rule}')
-    kept_fields_of(spec)
+    retained_fields_of(spec)
     return declaration
 
 
@@ -166,37 +166,37 @@ _CHOICES: Final = {
 }
 
 
-def steps_of(path: str) -> Steps:
+def split_path(path: str) -> Steps:
     """Split a valid path, such as `.spec.tasks[*]`."""
     return tuple(_STEP.findall(path))
 
 
-def kept_fields_of(spec: JobKindSpec) -> Fields:
+def retained_fields_of(spec: JobKindSpec) -> Fields:
     """Return the fields to which the paths of `spec` lead. Raises ValueError if a path breaks a rule."""
-    kept: dict[str, Any] = {"status": {}}
+    retained: dict[str, Any] = {"status": {}}
     if spec.active_deadline_seconds:
-        kept["status"]["startTime"] = Value.PLAIN
+        retained["status"]["startTime"] = Value.PLAIN
     if spec.phase:
-        kept["status"]["message"] = Value.TEXT
-    for field, path, start, value in _paths_in(spec):
+        retained["status"]["message"] = Value.TEXT
+    for field, path, start, value in _declared_paths(spec):
         try:
-            own = _checked_steps(path, field.rpartition(".")[2])
+            own = _parse_path(path, field.rpartition(".")[2])
             steps = own[1:] if own[0] == ROOT else (*start, *own)
             if steps[0] not in ("spec", "status"):
                 raise ValueError("must begin with .spec or .status")
             if field.endswith(".name") and EACH_VALUE in steps:
                 raise ValueError("must be left out after .*, which could lead to text with secrets")
-            _add_field(kept, [step for step in steps if step != EACH_ITEM], value)
+            _add_field(retained, [step for step in steps if step != EACH_ITEM], value)
         except ValueError as error:
             raise ValueError(f'{field}: Invalid value: "{path:.80}": {error}') from None
-    shared: Fields = _with_wildcards_shared(kept)
+    shared: Fields = _with_wildcards_shared(retained)
     return shared
 
 
-def _paths_in(spec: JobKindSpec) -> Iterator[tuple[str, str, Steps, Fields | Value | None]]:
-    """Yield each field that has a path: its name, its path, where that starts, and what is kept there."""
+def _declared_paths(spec: JobKindSpec) -> Iterator[tuple[str, str, Steps, Fields | Value | None]]:
+    """Yield each field that has a path: its name, its path, where that starts, and what is retained there."""
     for index, role in enumerate(spec.roles):
-        place, start = f"spec.roles[{index}]", steps_of(role.path.removeprefix(ROOT))
+        place, start = f"spec.roles[{index}]", split_path(role.path.removeprefix(ROOT))
         yield f"{place}.path", role.path, (), None
         if role.template == ITSELF:
             parts = template_fields(()).items()
@@ -219,10 +219,10 @@ def _paths_in(spec: JobKindSpec) -> Iterator[tuple[str, str, Steps, Fields | Val
     yield from ((f"spec.{field}", path, (), value) for field, path, value in of_job if path)
 
 
-def _checked_steps(path: str, field: str) -> Steps:
+def _parse_path(path: str, field: str) -> Steps:
     if not _PATH.fullmatch(path):
         raise ValueError("must be a path such as .spec.template, .spec.replicaSpecs.* or .spec.tasks[*]")
-    steps = steps_of(path)
+    steps = split_path(path)
     if field != "path" and (EACH_VALUE in steps or EACH_ITEM in steps):
         raise ValueError("must lead to one field: only the path of a role may have .* or [*]")
     if re.search(r"(?:^|[$\]*])\.\*|(?:^|[$\]])\[", path):
@@ -237,7 +237,7 @@ def _checked_steps(path: str, field: str) -> Steps:
 
 
 def _add_field(kept: dict[str, Any], steps: list[str], value: Fields | Value | None) -> None:
-    """Keep `value` at `steps`. With None, that is an object whose fields other paths add."""
+    """Retain `value` at `steps`. With None, that is an object whose fields other paths add."""
     *above, last = steps
     for step in steps if value is None else above:
         inner = kept.setdefault(step, {})
@@ -249,9 +249,9 @@ def _add_field(kept: dict[str, Any], steps: list[str], value: Fields | Value | N
 
 
 def _with_wildcards_shared(kept: Any) -> Any:
-    """Give a field that is named beside `*` what `*` keeps, since a log looks for the name first.
+    """Give a field that is named beside `*` what `*` retains, since a log looks for the name first.
 
-    For the same reason, `*` keeps nothing of the fields in `_NEVER_ROLES`.
+    For the same reason, `*` retains nothing of the fields in `_NEVER_ROLES`.
     """
     if isinstance(kept, Value) or not (shared := kept.get(EACH_VALUE, {})):
         return (

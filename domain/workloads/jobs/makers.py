@@ -1,6 +1,6 @@
-"""What made each Pod and group. A State does not say so, and the manifests in a log are slow to read.
+"""The owners of each Pod and group. A State lacks them, and the manifests in a log are slow to read.
 
-So each manifest is read once, and what it says is kept by its position. A store that goes back gives a
+So each manifest is read once, and its owners are cached by its position. A store that goes back gives a
 position to another event. Its Cluster then makes a new State, so the entries belong to the current State,
 and end with it. An entry also has the uid, since a reader may still ask about a State from before.
 """
@@ -15,7 +15,7 @@ from ganger.domain.state.stored_manifests import MANIFESTS_AT_A_TIME
 from ganger.domain.workloads.jobs.owners import Maker
 
 ManifestsAt: TypeAlias = Callable[[Sequence[int]], Mapping[int, Mapping[str, Any]]]
-_Known: TypeAlias = dict[int, tuple[KeptUid, Maker]]
+_MakerCache: TypeAlias = dict[int, tuple[KeptUid, Maker]]
 
 
 class LoggedCluster(Protocol):
@@ -31,21 +31,24 @@ class Makers(NamedTuple):
     """Reads with `manifests_at` what is not `known`. Positions after `forked_at` are those of a copy."""
 
     manifests_at: ManifestsAt
-    known: _Known
+    known: _MakerCache
     forked_at: int | None = None
 
     @classmethod
     def of(
         cls, cluster: LoggedCluster, manifests_at: ManifestsAt | None = None, forked_at: int | None = None
     ) -> "Makers":
-        """For the States of `cluster`, or for a copy which has its own manifests after `forked_at`."""
-        return cls(manifests_at or cluster.manifests_at, _known_in(cluster.state), forked_at)
+        """Build one for the States of `cluster`, or for a copy with its own manifests after `forked_at`."""
+        return cls(manifests_at or cluster.manifests_at, _maker_cache_of(cluster.state), forked_at)
 
-    def each(self, records: Sequence[Pod | Group]) -> Iterator[tuple[Pod | Group, Maker]]:
-        """`records`, each with what made it."""
+    def with_makers(self, records: Sequence[Pod | Group]) -> Iterator[tuple[Pod | Group, Maker]]:
+        """Yield each of `records` with its Maker: its owners and the labels that name its job."""
         shared: dict[Maker, Maker] = {}
         for start in range(0, len(records), MANIFESTS_AT_A_TIME):
-            page = [(record, self._known(record)) for record in records[start : start + MANIFESTS_AT_A_TIME]]
+            page = [
+                (record, self._cached_maker(record))
+                for record in records[start : start + MANIFESTS_AT_A_TIME]
+            ]
             unread = [record.manifest for record, maker in page if maker is None]
             manifests = self.manifests_at(unread) if unread else {}
             for record, maker in page:
@@ -58,7 +61,7 @@ class Makers(NamedTuple):
                     self.known[record.manifest] = record.kept_uid, read
                 yield record, read
 
-    def _known(self, record: Pod | Group) -> Maker | None:
+    def _cached_maker(self, record: Pod | Group) -> Maker | None:
         uid, maker = self.known.get(record.manifest, (None, None))
         return maker if uid == record.kept_uid and self._is_logged(record) else None
 
@@ -66,15 +69,15 @@ class Makers(NamedTuple):
         return self.forked_at is None or record.manifest <= self.forked_at
 
 
-def _known_in(state: State) -> _Known:
+def _maker_cache_of(state: State) -> _MakerCache:
     """The entries of the current State of a cluster: at most two for each of its Pods and groups.
 
     Beyond that, only those of present objects stay. Other threads may change `state` meanwhile.
     """
-    known: _Known = state.cached(Makers, None, dict)
+    cache: _MakerCache = state.cached(Makers, None, dict)
     kinds: tuple[Mapping[str, Pod | Group], ...] = state.pods, state.groups, state.composites
-    if len(known) > 2 * sum(map(len, kinds)):
+    if len(cache) > 2 * sum(map(len, kinds)):
         present = {record.manifest for records in kinds for record in list(records.values())}
-        for position in set(known) - present:
-            known.pop(position, None)
-    return known
+        for position in set(cache) - present:
+            cache.pop(position, None)
+    return cache

@@ -19,8 +19,8 @@ _TYPES: Final[Mapping[type, str]] = {
 }
 
 
-def dotted(path: FieldPath) -> str:
-    """`spec.tasks[0].template`."""
+def format_path(path: FieldPath) -> str:
+    """Format `path` as in `spec.tasks[0].template`."""
     return "".join(f"[{step}]" if isinstance(step, int) else f".{step}" for step in path).removeprefix(".")
 
 
@@ -31,74 +31,76 @@ class Section(NamedTuple):
     path: FieldPath = ()
 
     def at(self, *names: str) -> "Section":
-        """The object below; an empty one if it is left out."""
+        """Return the nested object at `names`; an empty one if it is left out."""
         found = self
         for name in names:
-            found = Section(found._typed(name, dict) or {}, (*found.path, name))
+            found = Section(found._typed_field(name, dict) or {}, (*found.path, name))
         return found
 
-    def each(self, name: str) -> list["Section"]:
-        """The objects of a list."""
-        items = self._typed(name, list) or []
+    def items_of(self, name: str) -> list["Section"]:
+        """Return the objects of the list `name`."""
+        items = self._typed_field(name, list) or []
         if not all(isinstance(item, dict) for item in items):
-            raise ValueError(f"{dotted((*self.path, name))}: Invalid value: must be a list of objects")
+            raise ValueError(f"{format_path((*self.path, name))}: Invalid value: must be a list of objects")
         return [Section(item, (*self.path, name, index)) for index, item in enumerate(items)]
 
-    def required(self, name: str) -> list["Section"]:
-        """The objects of a list that must not be empty."""
-        if not (items := self.each(name)):
-            raise ValueError(f"{dotted((*self.path, name))}: Required value")
+    def required_items(self, name: str) -> list["Section"]:
+        """Return the objects of the list `name`, which must not be empty."""
+        if not (items := self.items_of(name)):
+            raise ValueError(f"{format_path((*self.path, name))}: Required value")
         return items
 
     def text(self, name: str) -> str:
-        return self._typed(name, str) or ""
+        return self._typed_field(name, str) or ""
 
     def number(self, name: str, default: _T) -> int | _T:
-        value = self._typed(name, int)
+        value = self._typed_field(name, int)
         if value is not None and not 0 <= value <= _LARGEST:
-            raise self.invalid(name, "must be at least 0" if value < 0 else "is too large")
+            raise self.invalid_value_error(name, "must be at least 0" if value < 0 else "is too large")
         return default if value is None else value
 
     def time(self, name: str) -> int | None:
-        """In microseconds."""
+        """Return the time in the field `name`, in microseconds."""
         text = self.text(name)
         try:
             return parse_rfc3339(text) if text else None
         except ValueError:
-            raise self.invalid(name, "must be a time as in RFC 3339") from None
+            raise self.invalid_value_error(name, "must be a time as in RFC 3339") from None
 
-    def if_true(self, name: str) -> FieldPath:
+    def path_if_true(self, name: str) -> FieldPath:
         """The path of a field if it is true, else an empty one."""
-        return (*self.path, name) if self._typed(name, bool) else ()
+        return (*self.path, name) if self._typed_field(name, bool) else ()
 
-    def if_zero(self, name: str) -> FieldPath:
+    def path_if_zero(self, name: str) -> FieldPath:
         """The path of a field if it is 0, else an empty one."""
         return (*self.path, name) if self.number(name, None) == 0 else ()
 
-    def manager(self, *usual: str) -> str:
-        """Its `managedBy`, unless that names a `usual` controller."""
+    def other_manager(self, *usual: str) -> str:
+        """Return `managedBy`; empty if that names a `usual` controller."""
         named = self.text("managedBy")
         return "" if named in usual else named
 
-    def after_start(self, seconds: int | None) -> int | None:
+    def time_after_start(self, seconds: int | None) -> int | None:
         """Return the time at which so many `seconds` have passed since the `startTime` of this status."""
         start = self.time("startTime")
         return None if start is None or seconds is None else start + seconds * SECOND
 
-    def condition(self, by: str, *types: str) -> Quoted | None:
-        """The first of the `conditions` of these types that is true, as what the program `by` said."""
-        true = {each.text("type"): each for each in self.each("conditions") if each.text("status") == "True"}
+    def first_true_condition(self, by: str, *types: str) -> Quoted | None:
+        """Quote the first true condition of these types, as a report of the program `by`."""
+        true = {
+            each.text("type"): each for each in self.items_of("conditions") if each.text("status") == "True"
+        }
         for name in types:
             if (found := true.get(name)) is not None:
-                return found.quoted(by, found.text("reason") or name, found.text("message"))
+                return found.quote_status(by, found.text("reason") or name, found.text("message"))
         return None
 
-    def quoted(self, by: str, reason: str, message: str, time: str = "lastTransitionTime") -> Quoted:
-        """What `by` said at the moment in the field `time`."""
+    def quote_status(self, by: str, reason: str, message: str, time: str = "lastTransitionTime") -> Quoted:
+        """Return a report of the program `by`, dated by the field `time`."""
         since = self.time(time) or 0
         return Quoted(by=by, reason=reason, message=message, since=since, last=since)
 
-    def role(
+    def pod_role(
         self,
         name: str,
         number: int,
@@ -108,25 +110,24 @@ class Section(NamedTuple):
     ) -> PodRole:
         """The Pods of the template in `field`, to which their controller adds `marks` and `labels`."""
         template = self.at(field)
-        template.at("spec").required("containers")
+        template.at("spec").required_items("containers")
         metadata = template.at("metadata")
         labelled = {**metadata.fields, "labels": {**metadata.at("labels").fields, **labels, **marks}}
         whole = {**template.fields, "metadata": labelled}
         return PodRole(name, number, whole, template.path, tuple(marks.items()))
 
-    def invalid(self, name: str, rule: str) -> ValueError:
+    def invalid_value_error(self, name: str, rule: str) -> ValueError:
         value = self.fields[name]
         shown = "" if isinstance(value, dict | list) else f"{value!r:.60}: "
-        return ValueError(f"{dotted((*self.path, name))}: Invalid value: {shown}{rule}")
+        return ValueError(f"{format_path((*self.path, name))}: Invalid value: {shown}{rule}")
 
-    def _typed(self, name: str, expected: type[_T]) -> _T | None:
+    def _typed_field(self, name: str, expected: type[_T]) -> _T | None:
         value = self.fields.get(name)
         if value is not None and type(value) is not expected:
-            raise self.invalid(name, f"must be {_TYPES[expected]}")
+            raise self.invalid_value_error(name, f"must be {_TYPES[expected]}")
         return value
 
 
-def sections_of(manifest: Mapping[str, Any]) -> tuple[str, Section, Section]:
-    """The name, the spec and the status of an object."""
+def name_spec_and_status(manifest: Mapping[str, Any]) -> tuple[str, Section, Section]:
     whole = Section(manifest)
     return whole.at("metadata").text("name"), whole.at("spec"), whole.at("status")

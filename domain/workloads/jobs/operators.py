@@ -1,7 +1,7 @@
-"""How the operators of jobs are named, and which namespaces they watch.
+"""The names of the operators of jobs, and the namespaces that they watch.
 
 No field ties an operator to its kind, so the name of its Deployment must. Arguments and variables can have
-secrets. So they are interpreted when the Deployment is read, and only the names of the namespaces are kept.
+secrets. So they are interpreted when the Deployment is read, and only the names of the namespaces are stored.
 
 Sources: the flags in the main programs of these operators, and WATCH_NAMESPACE of the Operator SDK.
 """
@@ -34,7 +34,7 @@ class Operator(NamedTuple):
     variable: str = ""
     overruled_by: str = ""
 
-    def has_name(self, name: str) -> bool:
+    def matches_name(self, name: str) -> bool:
         return re.search(rf"\b(?:{self.named})\b", name) is not None
 
 
@@ -71,14 +71,14 @@ class _Container(msgspec.Struct, rename="camel"):
     env_from: list[Any] = []
 
 
-def is_like_operator(name: str) -> bool:
+def looks_like_operator(name: str) -> bool:
     """Whether a Pod or a Deployment may be an operator. The server of an operator's webhooks is none."""
     return _LIKE_OPERATOR.search(name) is not None and "webhook" not in name
 
 
 def watched_namespaces(name: str, text: bytes | msgspec.Raw) -> dict[str, Any]:
     """The field `WATCHED` for the Deployment `name`, whose JSON is `text`; empty if it is not known."""
-    if not is_like_operator(name):
+    if not looks_like_operator(name):
         return {}
     deployment = msgspec.json.decode(text)
     try:
@@ -86,47 +86,49 @@ def watched_namespaces(name: str, text: bytes | msgspec.Raw) -> dict[str, Any]:
         containers = msgspec.convert(deployment["spec"]["template"]["spec"]["containers"], list[_Container])
     except (KeyError, TypeError, msgspec.ValidationError):
         return {}  # no API server has accepted it, so it says nothing about a program that runs
-    operator = next((each for each in OPERATORS.values() if each.flags and each.has_name(name)), _ANY_OTHER)
-    values = [value for each in containers for value in _setting(operator, each, home)]
+    operator = next(
+        (each for each in OPERATORS.values() if each.flags and each.matches_name(name)), _ANY_OTHER
+    )
+    values = [value for each in containers for value in _namespace_settings(operator, each, home)]
     if not values:
-        return {WATCHED: []} if operator is not _ANY_OTHER and _shows_all_settings(containers) else {}
+        return {WATCHED: []} if operator is not _ANY_OTHER and _are_all_settings_visible(containers) else {}
     names = sorted({each.strip(' "') for value in values for each in value.split(",")})
     if not all(map(_NAMESPACE.fullmatch, filter(None, names))):
         return {}
     return {WATCHED: [] if "" in names else names}
 
 
-def _shows_all_settings(containers: Sequence[_Container]) -> bool:
-    """A dump has no arguments. A shell or a ConfigMap can add settings."""
+def _are_all_settings_visible(containers: Sequence[_Container]) -> bool:
+    """Whether no setting is hidden: a dump has no arguments, and a shell or a ConfigMap can add some."""
     words = [word for each in containers for word in (*each.command, *each.args)]
     return bool(words) and "-c" not in words and not any(each.env_from for each in containers)
 
 
-def _setting(operator: Operator, container: _Container, home: str) -> list[str]:
+def _namespace_settings(operator: Operator, container: _Container, home: str) -> list[str]:
     """The values that choose the namespaces, as they are written."""
-    variables = {each.name: _value_of(each, home) for each in container.env}
+    variables = {each.name: _env_value(each, home) for each in container.env}
     words = [
         _REFERENCE.sub(lambda found: variables.get(found[1], _UNKNOWN), word)
         for word in (*container.command, *container.args)
     ]
 
-    def given(flags: Sequence[str], variable: str, bare: str | None = None) -> list[str]:
+    def flag_or_env_values(flags: Sequence[str], variable: str, bare: str | None = None) -> list[str]:
         return _flag_values(words, flags, bare) or ([variables[variable]] if variable in variables else [])
 
     if operator.overruled_by and any(_flag_values(words, [operator.overruled_by])):
         return [_UNKNOWN]
-    values = given(operator.flags, operator.variable)
+    values = flag_or_env_values(operator.flags, operator.variable)
     if operator is not _ARGO:
         return values
     # Argo ignores --managed-namespace without --namespaced, which alone means its own namespace.
-    switch = ["false", *given(["namespaced"], "ARGO_NAMESPACED", bare="true")][-1]
+    switch = ["false", *flag_or_env_values(["namespaced"], "ARGO_NAMESPACED", bare="true")][-1]
     if switch == _UNKNOWN:
         return [_UNKNOWN]
     return [home, *filter(None, values)][-1:] if switch.lower() in _TRUE else []
 
 
-def _value_of(variable: _Variable, home: str) -> str:
-    """A dump leaves out each `value`, so a missing value is not an empty one."""
+def _env_value(variable: _Variable, home: str) -> str:
+    """Return the variable's value, or `_UNKNOWN`: a dump leaves out each `value`, so none is not empty."""
     if (variable.value_from or {}).get("fieldRef", {}).get("fieldPath") == "metadata.namespace":
         return home
     return _UNKNOWN if variable.value is None else variable.value

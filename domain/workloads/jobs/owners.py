@@ -1,6 +1,6 @@
-"""What the metadata of an object says of the job that made it.
+"""The job that made an object, as far as the object's metadata shows it.
 
-An owner reference names only the next owner. Where that was not read, a label or its name tells the one
+An owner reference names only the next owner. Where that was not read, a label or its name gives the one
 above it, as the Pods of a Job name their JobSet.
 """
 
@@ -15,19 +15,21 @@ from ganger.domain.workloads.jobs.registry import READERS
 TEMPLATE_HASH: Final = "pod-template-hash"
 VOLCANO_JOB: Final = "Job.batch.volcano.sh"
 
-_WORDS: Final = {
+_KIND_WORD_OF_READER: Final = {
     reader: "vcjob" if reader.declared.name == VOLCANO_JOB else reader.declared.kind.singular
     for reader in READERS
 }
-_LABELS: Final = {word: reader.name_label for reader, word in _WORDS.items() if reader.name_label}
+_LABELS: Final = {
+    word: reader.name_label for reader, word in _KIND_WORD_OF_READER.items() if reader.name_label
+}
 _SHORT: Final = {
     "ds": "daemonset",
-    **{short: word for reader, word in _WORDS.items() for short in reader.declared.kind.short},
+    **{short: word for reader, word in _KIND_WORD_OF_READER.items() for short in reader.declared.kind.short},
 }
-KIND_WORDS: Final = frozenset({*_WORDS.values(), *_SHORT.values()})
-"""The well-known kinds of job, as `kind_word` gives them."""
+KIND_WORDS: Final = frozenset({*_KIND_WORD_OF_READER.values(), *_SHORT.values()})
+"""The well-known kinds of job, as `normalize_kind` gives them."""
 
-_TELLING: Final = (*sorted(set(_LABELS.values())), JOB_UID, TEMPLATE_HASH)
+_JOB_LABELS: Final = (*sorted(set(_LABELS.values())), JOB_UID, TEMPLATE_HASH)
 _LABELLED_ABOVE: Final = {
     reader.labelled_child: (reader.declared.name, reader.name_label)
     for reader in READERS
@@ -40,7 +42,7 @@ _NAMED_ABOVE: Final = tuple(
 )
 
 
-class Owner(NamedTuple):
+class OwnerRef(NamedTuple):
     """An object in the namespace of what it owns. `qualified` is its kind, with the API group if known."""
 
     qualified: str
@@ -55,7 +57,7 @@ class Owner(NamedTuple):
 class Maker(NamedTuple):
     """The `owners` of an object, its controller first, and those of its `labels` that name a job."""
 
-    owners: tuple[Owner, ...]
+    owners: tuple[OwnerRef, ...]
     labels: tuple[tuple[str, str], ...]
 
     @classmethod
@@ -66,66 +68,69 @@ class Maker(NamedTuple):
             metadata.get("ownerReferences") or (), key=lambda each: not each.get("controller")
         )
         return cls(
-            tuple(_owner(each) for each in references if each["kind"] != "Node"),
-            tuple((key, labels[key]) for key in _TELLING if key in labels),
+            tuple(_parse_owner_reference(each) for each in references if each["kind"] != "Node"),
+            tuple((key, labels[key]) for key in _JOB_LABELS if key in labels),
         )
 
-    def above(self, owner: Owner) -> Owner | None:
-        """What has made `owner`, if the labels say so."""
+    def parent_by_labels(self, owner: OwnerRef) -> OwnerRef | None:
+        """Return the owner of `owner`, if the labels name it."""
         labels = dict(self.labels)
         if owner.kind == "ReplicaSet" and TEMPLATE_HASH in labels:
-            return Owner("Deployment.apps", owner.name.removesuffix(f"-{labels[TEMPLATE_HASH]}"))
+            return OwnerRef("Deployment.apps", owner.name.removesuffix(f"-{labels[TEMPLATE_HASH]}"))
         kind, label = _LABELLED_ABOVE.get(owner.kind, ("", ""))
-        return Owner(kind, sanitize_name(labels[label])) if label in labels else None
+        return OwnerRef(kind, sanitize_name(labels[label])) if label in labels else None
 
-    def names(self, word: str) -> Iterator[str]:
-        """The names of the jobs of one kind that may have made the object. `word` is from `kind_word`."""
+    def job_names(self, word: str) -> Iterator[str]:
+        """The names of the jobs of one kind that may have made the object.
+
+        `word` is from `normalize_kind`.
+        """
         if (labelled := dict(self.labels).get(_LABELS.get(word, ""))) is not None:
             yield labelled
         for owner in self.owners:
             if owner.kind.lower() == ("job" if word == "vcjob" else word):
                 yield owner.name
             elif word in ("deployment", "cronjob") or (word, owner.kind) == ("rayjob", "RayCluster"):
-                above = (self.above(owner), *named_above(owner))
+                above = (self.parent_by_labels(owner), *parents_by_name(owner))
                 yield from (each.name for each in above if each and each.kind.lower() == word)
 
-    def has_name(self, name: str) -> bool:
+    def has_job_named(self, name: str) -> bool:
         """Whether a job of any kind with this name may have made the object."""
         words = {*_LABELS, "cronjob", "deployment", *(owner.kind.lower() for owner in self.owners)}
-        return any(name in self.names(word) for word in words)
+        return any(name in self.job_names(word) for word in words)
 
-    def subject(self, namespace: str) -> str | None:
+    def job_subject(self, namespace: str) -> str | None:
         """The job as people know it: `Job/default/llama`. None if nothing owns the object."""
         if not self.owners:
             return None
-        owner = self.above(self.owners[0]) or self.owners[0]
+        owner = self.parent_by_labels(self.owners[0]) or self.owners[0]
         return f"{owner.kind}/{namespace}/{owner.name}"
 
 
-def _owner(reference: Mapping[str, Any]) -> Owner:
+def _parse_owner_reference(reference: Mapping[str, Any]) -> OwnerRef:
     kind, group = (
         sanitize_owner_kind(reference["kind"]),
         (reference.get("apiVersion") or "").rpartition("/")[0],
     )
-    return Owner(
+    return OwnerRef(
         f"{kind}.{group}" if group else kind, sanitize_name(reference["name"]), reference.get("uid") or ""
     )
 
 
-def named_above(owner: Owner) -> Iterator[Owner]:
-    """What may have made `owner`, to judge by its name."""
+def parents_by_name(owner: OwnerRef) -> Iterator[OwnerRef]:
+    """Yield the possible owners of `owner`, to judge by its name."""
     for below, kind, pattern in _NAMED_ABOVE:
         if below == owner.kind and (found := pattern.fullmatch(owner.name)):
-            yield Owner(kind, found[1])
+            yield OwnerRef(kind, found[1])
 
 
-def owner_of(metadata: Mapping[str, Any]) -> str | None:
+def owning_job_of(metadata: Mapping[str, Any]) -> str | None:
     """The job that made a Pod or a group, by its metadata alone: `Job/default/llama`."""
     maker = Maker.of(metadata)
-    return maker.subject(metadata["namespace"]) if maker.owners else None
+    return maker.job_subject(metadata["namespace"]) if maker.owners else None
 
 
-def kind_word(text: str) -> str:
+def normalize_kind(text: str) -> str:
     """The kind that `text` means, such as `pytorchjob` for `PyTorchJobs`. Volcano's Job is `vcjob`."""
     word, _, group = text.lower().partition(".")
     word = _SHORT.get(word, word)

@@ -1,4 +1,4 @@
-"""Who owns what in one namespace of a State: an index that is built once for each position."""
+"""The owners of the objects in one namespace of a State: an index that is built once for each position."""
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
@@ -19,16 +19,16 @@ from ganger.domain.workloads.jobs.makers import Makers
 from ganger.domain.workloads.jobs.owners import (
     VOLCANO_JOB,
     Maker,
-    Owner,
-    kind_word,
-    named_above,
+    OwnerRef,
+    normalize_kind,
+    parents_by_name,
 )
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.other_kinds import job_kinds_in
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 
-_DEEPEST: Final = 16
+_MAX_DEPTH: Final = 16
 """No real job has so many levels."""
 
 _NOT_CREATED: Final = b'"reason":"FailedCreate'
@@ -40,7 +40,7 @@ class JobNode:
     `records` are the Pods and groups that it owns directly. `is_in_cycle`: its owners lead back to it.
     """
 
-    def __init__(self, ref: Ref, owner: Owner, read: ReadObject | None) -> None:
+    def __init__(self, ref: Ref, owner: OwnerRef, read: ReadObject | None) -> None:
         self.ref = ref
         self.owner = owner
         self.read = read
@@ -50,18 +50,18 @@ class JobNode:
         self.is_in_cycle = False
 
     @property
-    def line(self) -> list["JobNode"]:
-        """Itself and all above it."""
-        return [self] if self.parent is None else [self, *self.parent.line]
+    def owner_chain(self) -> list["JobNode"]:
+        """This node and all its ancestors, upward."""
+        return [self] if self.parent is None else [self, *self.parent.owner_chain]
 
-    def below(self) -> Iterator["JobNode"]:
-        """Itself and all below it."""
+    def subtree(self) -> Iterator["JobNode"]:
+        """Yield this node and all its descendants."""
         yield self
         for child in self.children:
-            yield from child.below()
+            yield from child.subtree()
 
 
-class OwnerLines:
+class OwnerChains:
     """The jobs above single objects of a namespace. It looks only at the owners of what it is asked about.
 
     `read` gives the object of a job by its kind and name, and `maker_of` the maker of a Pod by its subject.
@@ -78,21 +78,21 @@ class OwnerLines:
         self._maker_of = maker_of
         self._nodes: dict[tuple[str, str, bool], JobNode] = {}
 
-    def owning(self, maker: Maker, depth: int = 0) -> JobNode | None:
+    def owning_job(self, maker: Maker, depth: int = 0) -> JobNode | None:
         """The job that owns an object. A Pod that owns others, as a Spark driver does, stands for its job."""
         owner = maker.owners[0] if maker.owners else None
-        if depth > _DEEPEST:
+        if depth > _MAX_DEPTH:
             return None
         if owner is not None and owner.qualified != POD.name:
-            return self._node(owner, maker, depth)
+            return self._get_or_create_node(owner, maker, depth)
         pod = None if owner is None else self._maker_of(f"{POD.name}/{self._namespace}/{owner.name}")
-        if pod is not None and (node := self.owning(pod, depth + 1)) is not None:
+        if pod is not None and (node := self.owning_job(pod, depth + 1)) is not None:
             return node
         labelled = Maker((), maker.labels)
         for kind in READER_OF if maker.labels else ():
-            for name in labelled.names(kind_word(kind)):
+            for name in labelled.job_names(normalize_kind(kind)):
                 if self._read((kind, name)) and not self._is_orphan(maker):
-                    return self._node(Owner(kind, name), maker, depth)
+                    return self._get_or_create_node(OwnerRef(kind, name), maker, depth)
         return None
 
     def _is_orphan(self, maker: Maker) -> bool:
@@ -101,7 +101,7 @@ class OwnerLines:
         job = self._read(("Job.batch", labels.get(JOB_NAME, "")))
         return job is not None and job.uid not in (labels.get(JOB_UID, job.uid), job.key, "")
 
-    def _node(self, owner: Owner, below: Maker, depth: int) -> JobNode:
+    def _get_or_create_node(self, owner: OwnerRef, below: Maker, depth: int) -> JobNode:
         """The node of `owner`, with those above it. `below` is the maker of something that it owns."""
         if "." not in owner.qualified:
             kinds = (kind for kind in READER_OF if kind.startswith(f"{owner.kind}."))
@@ -115,25 +115,25 @@ class OwnerLines:
         is_ambiguous = owner.qualified == VOLCANO_JOB and self._read(("Job.batch", owner.name))
         ref = Ref(owner.qualified if is_ambiguous else owner.kind, self._namespace, owner.name)
         node = self._nodes[key] = JobNode(ref, owner._replace(uid=read.uid) if read else owner, read)
-        parent = self._parent(node, below, depth + 1)
-        if parent is not None and node in parent.line:
-            for each in parent.line:
+        parent = self._find_parent(node, below, depth + 1)
+        if parent is not None and node in parent.owner_chain:
+            for each in parent.owner_chain:
                 each.is_in_cycle = True
-        elif parent is not None and len(parent.line) < _DEEPEST:
+        elif parent is not None and len(parent.owner_chain) < _MAX_DEPTH:
             node.parent = parent
             parent.children.append(node)
         return node
 
-    def _parent(self, node: JobNode, below: Maker, depth: int) -> JobNode | None:
+    def _find_parent(self, node: JobNode, below: Maker, depth: int) -> JobNode | None:
         if node.read is not None:
             maker = Maker.of(node.read.manifest["metadata"])
-            return self.owning(maker, depth) if maker.owners else None
-        named = (each for each in named_above(node.owner) if self._read((each.qualified, each.name)))
-        above = below.above(node.owner) or next(named, None)
-        return None if above is None else self._node(above, below, depth)
+            return self.owning_job(maker, depth) if maker.owners else None
+        named = (each for each in parents_by_name(node.owner) if self._read((each.qualified, each.name)))
+        above = below.parent_by_labels(node.owner) or next(named, None)
+        return None if above is None else self._get_or_create_node(above, below, depth)
 
 
-class Ownership(OwnerLines):
+class Ownership(OwnerChains):
     """The jobs of a namespace as trees. `node_of` has the direct owner of each Pod and group, by subject.
 
     `refused` are the jobs that only an Event names, which says that they could not make a Pod.
@@ -144,24 +144,24 @@ class Ownership(OwnerLines):
         namespace: str,
         read: Mapping[tuple[str, str], ReadObject],
         made: Mapping[str, "_MadeRecord"],
-        refused: Sequence[Owner],
+        refused: Sequence[OwnerRef],
     ) -> None:
         self.node_of: dict[str, JobNode] = {}
         self.members: dict[str, list[Pod]] = {}
         """The Pods that name each PodGroup, also those that have ended."""
         super().__init__(namespace, read.get, lambda pod: made[pod].maker if pod in made else None)
         for (kind, name), found in sorted(read.items()):
-            self._node(Owner(kind, name, found.uid), Maker((), ()), 0)
+            self._get_or_create_node(OwnerRef(kind, name, found.uid), Maker((), ()), 0)
         self.add(made.values())
         known = {node.owner.uid for node in self._nodes.values()}
         for owner in refused:
             if owner.uid not in known:
-                self._node(owner, Maker((), ()), 0)
+                self._get_or_create_node(owner, Maker((), ()), 0)
         self.jobs: dict[Ref, JobNode] = {}
         """An object that was read hides what is left of an earlier one with its name."""
         for node in sorted(self._nodes.values(), key=lambda each: each.read is None):
             self.jobs.setdefault(node.ref, node)
-        self._maker_of = lambda _: None  # it would keep `made` in memory
+        self._maker_of = lambda _: None  # it would retain `made` in memory
 
     def add(self, made: Iterable[tuple[Pod | Group, Maker]]) -> None:
         """File Pods and groups under their owners."""
@@ -170,7 +170,7 @@ class Ownership(OwnerLines):
             if isinstance(record, Pod) and record.group is not None:
                 self.members.setdefault(record.group, []).append(record)
             if maker not in direct:
-                direct[maker] = self.owning(maker)
+                direct[maker] = self.owning_job(maker)
             if (node := direct[maker]) is not None:
                 node.records.append(record)
                 self.node_of[record.subject] = node
@@ -195,11 +195,13 @@ class _Namespaces:
             for found in list(state.read_objects.get(kind, {}).values()):
                 namespace, _, name = found.key.partition("/")
                 self.read[namespace][kind, name] = found
-        self.refused: dict[str, list[Owner]] = defaultdict(list)
+        self.refused: dict[str, list[OwnerRef]] = defaultdict(list)
         read_kinds = {POD.name, *(kind.partition(".")[0] for kind in state.read_objects)}
         for found in list(state.read_objects.get(KUBE_EVENT.name, {}).values()):
             if _NOT_CREATED in found.body and (about := found.manifest["about"])["kind"] not in read_kinds:
-                owner = Owner(sanitize_owner_kind(about["kind"]), sanitize_name(about["name"]), about["uid"])
+                owner = OwnerRef(
+                    sanitize_owner_kind(about["kind"]), sanitize_name(about["name"]), about["uid"]
+                )
                 self.refused[found.key.partition("/")[0]].append(owner)
 
 
@@ -211,40 +213,42 @@ _namespaces: Final = once_per_state(_Namespaces)
 
 
 @contextmanager
-def index_kept_across(state: State, makers: Makers, events: Iterable[Payload]) -> Iterator[None]:
-    """Keep the index of a copy of a cluster, while its `state` gets the `events` of a job that it has read.
+def preserve_ownership_index(state: State, makers: Makers, events: Iterable[Payload]) -> Iterator[None]:
+    """Preserve the index of a copy of a cluster, while its `state` gets the `events` of a job it has read.
 
     If they only add objects, those are filed, so that many jobs do not cost one index each. No other thread
     may use `state`.
     """
-    known = _namespaces(state)
+    namespaces = _namespaces(state)
     yield
-    kinds = list(zip(known.filed, _records_by_kind(state), strict=True))
+    kinds = list(zip(namespaces.filed, _records_by_kind(state), strict=True))
     if all(isinstance(each, Added | PodAdded) for each in events) and all(
         all(map(is_, before, after)) for before, after in kinds
     ):
-        known.filed = [after for _, after in kinds]
+        namespaces.filed = [after for _, after in kinds]
         for record in (record for before, after in kinds for record in after[len(before) :]):
-            known.records[record.namespace].append(record)
-            if record.namespace in known.indexes:
-                known.indexes[record.namespace].add(makers.each([record]))
-        state.cached(_Namespaces, state.position, lambda: known)
+            namespaces.records[record.namespace].append(record)
+            if record.namespace in namespaces.indexes:
+                namespaces.indexes[record.namespace].add(makers.with_makers([record]))
+        state.cached(_Namespaces, state.position, lambda: namespaces)
 
 
 def ownership_in(state: State, makers: Makers, namespace: str) -> Ownership:
     """The index of a namespace. Only the manifests of that namespace are read for it."""
-    known = _namespaces(state)
-    if namespace not in known.indexes:
-        made = makers.each(known.records.get(namespace, ()))
+    namespaces = _namespaces(state)
+    if namespace not in namespaces.indexes:
+        made = makers.with_makers(namespaces.records.get(namespace, ()))
         by_subject = {record.subject: _MadeRecord(record, maker) for record, maker in made}
-        known.indexes[namespace] = Ownership(
-            namespace, known.read.get(namespace, {}), by_subject, sorted(known.refused.get(namespace, ()))
+        namespaces.indexes[namespace] = Ownership(
+            namespace,
+            namespaces.read.get(namespace, {}),
+            by_subject,
+            sorted(namespaces.refused.get(namespace, ())),
         )
-    return known.indexes[namespace]
+    return namespaces.indexes[namespace]
 
 
-def records_in(state: State, namespace: str) -> Sequence[Pod | Group]:
-    """The groups and the Pods of a namespace."""
+def pods_and_groups_in(state: State, namespace: str) -> Sequence[Pod | Group]:
     return _namespaces(state).records.get(namespace, ())
 
 

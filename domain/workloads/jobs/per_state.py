@@ -1,4 +1,4 @@
-"""What all jobs of a State ask for is computed once, and is kept until the State changes or is gone."""
+"""A cache for values that all jobs of a State need. It lasts until the State changes or is gone."""
 
 from collections.abc import Callable
 from functools import wraps
@@ -11,10 +11,13 @@ _T = TypeVar("_T")
 
 
 def once_per_state(compute: Callable[Concatenate[State, _P], _T]) -> Callable[Concatenate[State, _P], _T]:
-    """Further arguments must make no difference to the result. It is shared, so it must not be changed."""
+    """Cache the result of `compute` for each State and position.
+
+    Further arguments must make no difference to the result. It is shared, so it must not be changed.
+    """
 
     @wraps(compute)
-    def kept(state: State, /, *args: _P.args, **kwargs: _P.kwargs) -> _T:
+    def cached_compute(state: State, /, *args: _P.args, **kwargs: _P.kwargs) -> _T:
         return state.cached(compute, state.position, lambda: compute(state, *args, **kwargs))
 
-    return kept
+    return cached_compute

@@ -10,17 +10,17 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.kube.uids import uid_for_name
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.reader import (
+    ExclusiveDomains,
     JobFacts,
     JobReader,
-    OwnDomains,
     PodNaming,
     PodRole,
     is_active,
-    unfilled,
+    unfilled_roles,
 )
 from ganger.domain.workloads.jobs.registry import READER_OF
 
-MOST_PODS: Final = 20_000
+MAX_PODS: Final = 20_000
 
 MADE_FOR_ROLE: Final = "ganger.dev/role"
 """The label of a Pod that ganger has made in a copy of a cluster. Its value is the name of the Pod's role.
@@ -32,12 +32,12 @@ _REQUIRED: Final = "requiredDuringSchedulingIgnoredDuringExecution"
 
 
 def qualified_kind(manifest: Mapping[str, Any]) -> str:
-    """`Job.batch`, `ResourceQuota`."""
+    """Return the kind with its API group: `Job.batch`, `ResourceQuota`."""
     group = str(manifest.get("apiVersion")).rpartition("/")[0]
     return ".".join(filter(None, (str(manifest.get("kind")), group)))
 
 
-def name_in(manifest: Mapping[str, Any]) -> str:
+def manifest_name(manifest: Mapping[str, Any]) -> str:
     """The name of an object that is not created yet. Raises BadRequest if it has none."""
     metadata = manifest.get("metadata")
     name = metadata.get("name") or metadata.get("generateName") if isinstance(metadata, dict) else None
@@ -46,21 +46,21 @@ def name_in(manifest: Mapping[str, Any]) -> str:
     return name.rstrip("-")
 
 
-def facts_in(reader: JobReader, manifest: Mapping[str, Any]) -> JobFacts:
-    """Raises BadRequest if `manifest` is no valid job."""
+def read_job_facts(reader: JobReader, manifest: Mapping[str, Any]) -> JobFacts:
+    """Return the facts of a job. Raise BadRequest if `manifest` is no valid job."""
     try:
         return reader.facts(manifest)
     except ValueError as error:
-        raise BadRequest(f'{manifest["kind"]} "{name_in(manifest)}" is invalid: {error}') from error
+        raise BadRequest(f'{manifest["kind"]} "{manifest_name(manifest)}" is invalid: {error}') from error
 
 
 def owner_reference(manifest: Mapping[str, Any], uid: str) -> dict[str, Any]:
-    """What a Pod of the job `manifest` has in `ownerReferences`."""
+    """Return the entry that a Pod of the job `manifest` has in `ownerReferences`."""
     kind = {name: manifest[name] for name in ("apiVersion", "kind")}
-    return {**kind, "name": name_in(manifest), "uid": uid, "controller": True}
+    return {**kind, "name": manifest_name(manifest), "uid": uid, "controller": True}
 
 
-def pods_in_place_of(manifest: dict[str, Any]) -> list[dict[str, Any]]:
+def expand_job_to_pods(manifest: dict[str, Any]) -> list[dict[str, Any]]:
     """The Pods of a job, with the same names every time. Any other object stands for itself.
 
     A suspended job has none. Raises BadRequest if the job is invalid, or does not say what its Pods are.
@@ -68,25 +68,27 @@ def pods_in_place_of(manifest: dict[str, Any]) -> list[dict[str, Any]]:
     reader = READER_OF.get(qualified_kind(manifest))
     if reader is None:
         return [manifest]
-    title, facts = f'{manifest["kind"]} "{name_in(manifest)}"', facts_in(reader, manifest)
+    title, facts = f'{manifest["kind"]} "{manifest_name(manifest)}"', read_job_facts(reader, manifest)
     if any(role.template is None for role in facts.roles):
         raise BadRequest(f"{title} does not say what its Pods request: give the Pods instead")
-    if (number := sum(role.number for role in facts.roles)) > MOST_PODS:
-        raise BadRequest(f"{title} has {number:,} Pods: must have at most {MOST_PODS:,}")
-    owner = owner_reference(manifest, uid_for_name(f"{qualified_kind(manifest)}/{name_in(manifest)}"))
+    if (number := sum(role.number for role in facts.roles)) > MAX_PODS:
+        raise BadRequest(f"{title} has {number:,} Pods: must have at most {MAX_PODS:,}")
+    owner = owner_reference(manifest, uid_for_name(f"{qualified_kind(manifest)}/{manifest_name(manifest)}"))
     place = {"namespace": manifest["metadata"]["namespace"]} if manifest["metadata"].get("namespace") else {}
-    maker = PodMaker(name_in(manifest), {**place, "ownerReferences": [owner]})
-    roles = () if facts.suspended else in_order_of_creation(facts.roles, facts)
+    maker = PodMaker(manifest_name(manifest), {**place, "ownerReferences": [owner]})
+    roles = () if facts.suspended else roles_in_creation_order(facts.roles, facts)
     pods = []
     for role in roles:
-        prefix = f"{name_in(manifest)}-{role.name.lower()}" if len(roles) > 1 else name_in(manifest)
+        prefix = (
+            f"{manifest_name(manifest)}-{role.name.lower()}" if len(roles) > 1 else manifest_name(manifest)
+        )
         for index, pod in enumerate(maker.pods_of(role, role.template or {})):
             pod["metadata"]["name"] = f"{prefix}-{index}"  # stored clusters have Pods under these names
             pods.append(deepcopy(pod))
     return pods
 
 
-def in_order_of_creation(roles: Iterable[PodRole], facts: JobFacts | None) -> list[PodRole]:
+def roles_in_creation_order(roles: Iterable[PodRole], facts: JobFacts | None) -> list[PodRole]:
     """Sort the `roles` of a job as its controller creates their Pods."""
     later = facts.order.later if facts and facts.order and not facts.order.needs_only_node else ()
     return sorted(roles, key=lambda role: role.name in later)
@@ -107,11 +109,11 @@ class PodMaker:
     def pods_of(self, role: PodRole, template: Mapping[str, Any]) -> Iterator[dict[str, Any]]:
         """Yield the Pods of `role` from `template`. They share parts of it, so do not change them."""
         metadata = template.get("metadata") or {}
-        placed = in_domains(role.domains, metadata.get("labels") or {}, template.get("spec") or {})
+        placed = with_domain_affinity(role.domains, metadata.get("labels") or {}, template.get("spec") or {})
         for (name, own), (labels, spec) in islice(
-            zip(self._free_places(role), placed, strict=False), role.number
+            zip(self._missing_names_and_labels(role), placed, strict=False), role.number
         ):
-            named = {"name": self._unused(name), "labels": {**own, **labels}}
+            named = {"name": self._take_unused_name(name), "labels": {**own, **labels}}
             yield {
                 "apiVersion": "v1",
                 "kind": "Pod",
@@ -119,7 +121,7 @@ class PodMaker:
                 "spec": spec,
             }
 
-    def _free_places(self, role: PodRole) -> Iterator[tuple[str, dict[str, str]]]:
+    def _missing_names_and_labels(self, role: PodRole) -> Iterator[tuple[str, dict[str, str]]]:
         """Yield the name and the own labels of each Pod of `role` that does not exist, without end."""
         prefix = self._name if role.name == "main" else f"{self._name}-{role.name.lower()}"
         naming = role.naming or PodNaming(f"{prefix}-{{index}}")
@@ -140,7 +142,7 @@ class PodMaker:
             else:
                 yield name, {key: value for (key, _), value in zip(naming.labels, values, strict=True)}
 
-    def _unused(self, wanted: str) -> str:
+    def _take_unused_name(self, wanted: str) -> str:
         """Return the name `wanted`, with a suffix if a Pod has it already."""
         names = chain([wanted], (f"{wanted}-{number}" for number in count(2)))
         place = self._metadata.get("namespace")
@@ -151,23 +153,24 @@ class PodMaker:
         return name
 
 
-def made_by_ganger(pods: Iterable[Pod]) -> list[Pod]:
+def pods_made_by_ganger(pods: Iterable[Pod]) -> list[Pod]:
     """Return those of `pods` that have the label MADE_FOR_ROLE."""
     return [pod for pod in pods if any(label == MADE_FOR_ROLE for label, _ in pod.labels)]
 
 
-def left_beside(missing: Sequence[PodRole], made: Sequence[Pod]) -> list[PodRole]:
+def roles_still_missing(missing: Sequence[PodRole], made: Sequence[Pod]) -> list[PodRole]:
     """Return what is left of the `missing` Pods beside those that ganger has `made`."""
     marked = [role._replace(marks=((MADE_FOR_ROLE, role.name.lower()),)) for role in missing]
     return [
-        role._replace(number=left.number) for role, left in zip(missing, unfilled(marked, made), strict=True)
+        role._replace(number=left.number)
+        for role, left in zip(missing, unfilled_roles(marked, made), strict=True)
     ]
 
 
-def in_domains(
-    domains: OwnDomains | None, labels: Mapping[str, str], spec: Mapping[str, Any]
+def with_domain_affinity(
+    domains: ExclusiveDomains | None, labels: Mapping[str, str], spec: Mapping[str, Any]
 ) -> Iterator[tuple[Mapping[str, str], Mapping[str, Any]]]:
-    """The labels and the spec of each missing Pod of a role, without end.
+    """Yield the labels and the spec of each missing Pod of a role, with its unit's affinity, without end.
 
     Sources: pod_webhook.go of JobSet 0.12 and of LeaderWorkerSet 0.10. They give the first Pod of a unit
     these terms, and the others a nodeSelector for its domain, which has the same effect.
@@ -178,9 +181,9 @@ def in_domains(
     new = ((f"{domains.family[:40]}-new-{index}", max(domains.size, 1)) for index in count())
     alike = {domains.priority_label: str(spec.get("priority") or 0)} if domains.priority_label else {}
     for key, number in chain(domains.begun, new):
-        own = _among(domains.label, key)
+        own = _label_in_expression(domains.label, key)
         others = [{"key": domains.label, "operator": "Exists"}, {**own, "operator": "NotIn"}]
-        others += (_among(*each) for each in alike.items())
+        others += (_label_in_expression(*each) for each in alike.items())
         affinity = dict(spec.get("affinity") or {})
         for field, expressions in (("podAffinity", [own]), ("podAntiAffinity", others)):
             term = {"labelSelector": {"matchExpressions": expressions}, "topologyKey": domains.topology}
@@ -190,5 +193,5 @@ def in_domains(
         yield from repeat(({**labels, **alike, domains.label: key}, {**spec, "affinity": affinity}), number)
 
 
-def _among(label: str, value: str) -> dict[str, Any]:
+def _label_in_expression(label: str, value: str) -> dict[str, Any]:
     return {"key": label, "operator": "In", "values": [value]}

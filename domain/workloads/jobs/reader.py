@@ -13,15 +13,15 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.operators import OPERATORS, Operator
-from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.trimming.declaration import ReadKind
 
 UNKNOWN_CONTROLLER: Final = "its controller"
 
 FieldPath = tuple[str | int, ...]
-"""The way to a field of an object: `("spec", "template")`."""
+"""The path of a field of an object: `("spec", "template")`."""
 
 
-class OwnDomains(NamedTuple):
+class ExclusiveDomains(NamedTuple):
     """Pods with the same value of `label` form a `unit`, which has one domain of `topology` to itself.
 
     A unit has `size` Pods of the role. `begun` are the units that exist, each with how many it lacks.
@@ -39,7 +39,7 @@ class OwnDomains(NamedTuple):
 
 
 class PodNaming(NamedTuple):
-    """How a controller tells the Pods of a role apart: by their `name`, and by the values of `labels`.
+    """The `name` and the values of `labels` by which a controller distinguishes the Pods of a role.
 
     In these, `{unit}` is the number of a unit of `size` Pods, such as a Job of a JobSet, and `{index}` that
     of a Pod in its unit, which counts from `first`. With a `size` of 0, there is only one unit.
@@ -55,7 +55,7 @@ class PodRole(NamedTuple):
     """A `number` of Pods that are made from one `template`, a PodTemplateSpec.
 
     `path` leads to the template in the object of the job, and is empty if its controller composes it.
-    `marks` are the labels that tell its Pods from those of other roles. The template has them, too.
+    `marks` are the labels that distinguish its Pods from those of other roles. The template has them, too.
     Without `naming`, its Pods are called `JOB-ROLE-INDEX`, or `JOB-INDEX` for the role `main`.
     """
 
@@ -64,11 +64,11 @@ class PodRole(NamedTuple):
     template: Mapping[str, Any] | None
     path: FieldPath = ()
     marks: tuple[tuple[str, str], ...] = ()
-    domains: OwnDomains | None = None
+    domains: ExclusiveDomains | None = None
     naming: PodNaming | None = None
 
 
-class Order(NamedTuple):
+class CreationOrder(NamedTuple):
     """The `rule` by which the Pods of the roles in `later` are made only when others are ready.
 
     With `needs_only_node`, it is enough that those are bound. `way_out` is how its user ends the rule.
@@ -80,8 +80,8 @@ class Order(NamedTuple):
     needs_only_node: bool = False
 
 
-class Progress(enum.Enum):
-    """How far a job that has not ended has come, by its own status."""
+class OperatorProgress(enum.Enum):
+    """The progress of a job that has not ended, by its own status."""
 
     WAITS = enum.auto()
     """It does not go on now, whatever its Pods do."""
@@ -93,19 +93,19 @@ class Progress(enum.Enum):
 
 
 class OperatorStatus(NamedTuple):
-    """What the status of a job says. `meaning` is that as a clause. `awaited` is a job that it waits for.
+    """The report in a job's status. `meaning` is that as a clause. `awaited` is a job that it waits for.
 
     It `is_fault` if waiting does not end it.
     """
 
-    progress: Progress
+    progress: OperatorProgress
     meaning: str
     said: Quoted | None = None
     awaited: Ref | None = None
     is_fault: bool = False
 
 
-class RollingUpdate(NamedTuple):
+class RollingUpdateLimits(NamedTuple):
     """While its Pods are replaced, at most `unavailable` of its `replicas` may be down."""
 
     replicas: int
@@ -113,7 +113,7 @@ class RollingUpdate(NamedTuple):
 
 
 class JobFacts(NamedTuple):
-    """What the object of a job says.
+    """The facts that a reader takes from the object of a job.
 
     - `roles`: the Pods that the job wants now, or would want if it were not suspended.
     - `minimum`: how many Pods are enough to start; None for all. `minimum_at` is the path of the field that
@@ -145,14 +145,14 @@ class JobFacts(NamedTuple):
     zero: FieldPath = ()
     deadline: int | None = None
     manager: str = ""
-    order: Order | None = None
+    order: CreationOrder | None = None
     minimum_at: FieldPath = ()
     operator_status: OperatorStatus | None = None
     resume: str = ""
     restarts: bool = False
     makes: Mapping[str, int] = {}
     is_autoscaled: bool = False
-    rolling: RollingUpdate | None = None
+    rolling: RollingUpdateLimits | None = None
     locks: tuple[str, ...] = ()
     unchecked: tuple[str, ...] = ()
     blocked: Quoted | None = None
@@ -162,7 +162,7 @@ class JobFacts(NamedTuple):
     assumed: tuple[str, ...] = ()
     absent: Ref | None = None
 
-    def says(self, *progress: Progress) -> bool:
+    def reports_progress(self, *progress: OperatorProgress) -> bool:
         return (
             self.operator_status is not None
             and self.operator_status.progress in progress
@@ -170,7 +170,7 @@ class JobFacts(NamedTuple):
         )
 
     @property
-    def excess_minimum(self) -> tuple[str, ...]:
+    def excess_minimum_clauses(self) -> tuple[str, ...]:
         """A clause if it needs more Pods than it wants. What its operator does then is not known."""
         number, least = sum(role.number for role in self.roles), self.minimum or 0
         clause = (
@@ -202,7 +202,7 @@ class JobPart(NamedTuple):
         return None if self.reader is None else self.reader.declared
 
     @property
-    def misses_declaration(self) -> bool:
+    def violates_job_kind(self) -> bool:
         """Whether it was read, and does not match the JobKind that a user has written for it."""
         return bool(self.reader and self.reader.is_of_user and self.manifest and self.facts is None)
 
@@ -222,7 +222,7 @@ class JobReader(ABC):
     controller: str
 
     named_kinds: tuple[ReadKind, ...] = ()
-    """The kinds of the objects that a job names, and that `completed` reads."""
+    """The kinds of the objects that a job names, and that `with_named_objects` reads."""
 
     name_label: str = ""
     """The label by which Pods name such a job, which need not own them directly."""
@@ -240,7 +240,7 @@ class JobReader(ABC):
     """Further labels that its controller sets on Pods, and that answers rely on."""
 
     is_service: bool = False
-    """Whether it keeps its Pods for as long as it exists, and so may have had others before."""
+    """Whether it runs Pods for as long as it exists, and so may have had others before."""
 
     has_lone_replicas: bool = False
     """Whether each of its Pods does its work without the others."""
@@ -249,7 +249,7 @@ class JobReader(ABC):
     """Whether each of its children is a run of its own."""
 
     has_general_status: bool = False
-    """Whether its status is read by the conventions of Kubernetes alone, so that its Events may say more."""
+    """Whether its status is read by the conventions of Kubernetes alone, so that its Events may add more."""
 
     is_of_user: bool = False
     """Whether a user has declared the kind. If a job does not match, the declaration may be wrong."""
@@ -264,10 +264,13 @@ class JobReader(ABC):
     """Whether its controller makes a new Pod for one that has succeeded."""
 
     ends: bool | None = None
-    """Whether such a job ends by itself, whatever the restartPolicy of its Pods says. None: its Pods tell."""
+    """Whether such a job ends by itself, whatever the restartPolicy of its Pods says.
+
+    None: its Pods decide.
+    """
 
     can_be_queued: bool = True
-    """Whether its suspension stops all of it, so that Kueue can hold it that way."""
+    """Whether its suspension stops all of it, so that Kueue can gate it that way."""
 
     rolls_out: bool = False
     """Whether its controller replaces the Pods that run when its template changes."""
@@ -291,15 +294,15 @@ class JobReader(ABC):
     """Matches `REASON MESSAGE` of a Warning Event that is harmless, or only repeats a Pod or a scheduler."""
 
     in_the_way: str = ""
-    """What its user must delete before a change of its template starts it."""
+    """The objects that its user must delete before a change of its template starts it."""
 
     @abstractmethod
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        """Raises ValueError, with field and rule, if the object is not what its kind says."""
+        """Parse a job's object. Raise ValueError, with field and rule, if it does not match its kind."""
 
     @property
     def public_keys(self) -> tuple[str, ...]:
-        """The keys of labels and annotations, and the names of controllers, that redaction keeps."""
+        """The keys of labels and annotations, and the names of controllers, that redaction preserves."""
         return (self.name_label, *self.public_labels, *self.managers, *self.declared.annotations)
 
     def operator(self, manifest: Mapping[str, Any] | None) -> Operator | None:
@@ -308,23 +311,23 @@ class JobReader(ABC):
             return None
         return OPERATORS.get(self.controller) or Operator(re.escape(self.controller))
 
-    def kueue_faults(self, manifest: Mapping[str, Any], queue: str) -> Iterable[FieldError]:
+    def kueue_webhook_errors(self, manifest: Mapping[str, Any], queue: str) -> Iterable[FieldError]:
         """Return why Kueue's webhook refuses a job as its user wrote it. Its `queue` may be empty."""
         return ()
 
-    def completed(self, manifest: Mapping[str, Any], state: State) -> Mapping[str, Any]:
+    def with_named_objects(self, manifest: Mapping[str, Any], state: State) -> Mapping[str, Any]:
         """Return a job that has no children yet, with what `facts` needs of the objects that it names."""
         return manifest
 
-    def current(self, children: Sequence[JobChild]) -> Sequence[JobChild]:
-        """Those of its children that count. The others are history, as are their Pods."""
+    def current_children(self, children: Sequence[JobChild]) -> Sequence[JobChild]:
+        """Return the children that count. The others are history, as are their Pods."""
         return children
 
-    def reserved(self, manifest: Mapping[str, Any], facts: JobFacts) -> Sequence[PodRole]:
+    def roles_for_quota(self, manifest: Mapping[str, Any], facts: JobFacts) -> Sequence[PodRole]:
         """The Pods for which a queue reserves quota at once, also those that the job wants only later."""
         return facts.roles
 
-    def missing(
+    def missing_pods(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole] | None:
         """The Pods that an object which has not ended lacks; None if that is not known.
@@ -332,7 +335,7 @@ class JobReader(ABC):
         `pods` include those of its `children`. Raises ValueError as `facts` does.
         """
         done = () if self.replaces_succeeded else (pod for pod in pods if pod.phase == "Succeeded")
-        return unfilled(facts.roles, [*filter(is_active, pods), *done])
+        return unfilled_roles(facts.roles, [*filter(is_active, pods), *done])
 
 
 def is_active(pod: Pod) -> bool:
@@ -340,8 +343,8 @@ def is_active(pod: Pod) -> bool:
     return not pod.terminal and pod.deletion is None
 
 
-def unfilled(roles: Sequence[PodRole], pods: Sequence[Pod]) -> list[PodRole]:
-    """What is left of `roles` beside `pods`. A Pod that shows no role takes the first free place."""
+def unfilled_roles(roles: Sequence[PodRole], pods: Sequence[Pod]) -> list[PodRole]:
+    """Return `roles`, each reduced by its `pods`. A Pod that shows no role takes the first free place."""
     taken = Counter(role_index(roles, pod) for pod in pods)
     left = []
     for index, role in enumerate(roles):

@@ -71,12 +71,12 @@ def readers_with(declarations: Iterable[JobKind]) -> Readers:
 def readers_in(state: State) -> Readers:
     """Return the built-in readers, and those of the kinds that the log of `state` declares."""
     logged = state.read_objects.get(JOB_KIND.name)
-    return _readers_of_bodies(*(each.body for each in list(logged.values()))) if logged else READER_OF
+    return _parse_declared_readers(*(each.body for each in list(logged.values()))) if logged else READER_OF
 
 
 @lru_cache(maxsize=32)
-def _readers_of_bodies(*bodies: bytes) -> Readers:
-    """A declaration that was redacted, or is of a later release, leaves its kind to the general reader."""
+def _parse_declared_readers(*bodies: bytes) -> Readers:
+    """Return all readers. A redacted or newer declaration leaves its kind to the general reader."""
     declarations = []
     for body in bodies:
         with suppress(ValueError):

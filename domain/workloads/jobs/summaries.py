@@ -1,4 +1,4 @@
-"""What a log says of a job to the fold, which knows no kind of job. `domain/state/wanted_pods.py` reads it.
+"""The summary of a job in the log, for the fold, which knows no kind of job (`state/wanted_pods.py`).
 
 So a change of a reader never changes the State that an older log folds to.
 """
@@ -17,7 +17,7 @@ from ganger.domain.workloads.jobs.readers.declared import DeclaredReader
 
 
 class ReadJob(NamedTuple):
-    """The kept fields of a job, what they say (None if they are invalid), and the `body` for the log."""
+    """The trimmed manifest of a job, its facts (None if it is invalid), and the `body` for the log."""
 
     reader: JobReader
     manifest: Mapping[str, Any]
@@ -26,9 +26,9 @@ class ReadJob(NamedTuple):
 
 
 @lru_cache(maxsize=256)
-def read_job(reader: JobReader, kept: bytes) -> ReadJob:
-    """Most changes of a job leave its `kept` fields as they were, so the result is shared."""
-    manifest, facts = msgspec.json.decode(kept), None
+def read_job(reader: JobReader, trimmed: bytes) -> ReadJob:
+    """Parse a job. Cached, since most changes of a job leave its `trimmed` manifest as it was."""
+    manifest, facts = msgspec.json.decode(trimmed), None
     with suppress(ValueError):  # the log has an invalid job too, and `why` names the field
         facts = reader.facts(manifest)
     return ReadJob(reader, manifest, facts, canonical_json(with_summary(reader, manifest, facts)))

@@ -10,9 +10,9 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.makers import ManifestsAt
 from ganger.domain.workloads.jobs.per_state import once_per_state
-from ganger.domain.workloads.kept.declaration import ReadKind
 from ganger.domain.workloads.read_kinds.objects import objects_of_kind
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
+from ganger.domain.workloads.trimming.declaration import ReadKind
 
 
 class GangQueueReader(ABC):
@@ -25,39 +25,43 @@ class GangQueueReader(ABC):
     """The scheduling gates that its scheduler lifts itself."""
 
     def __init__(self) -> None:
-        self.read = once_per_state(self._read)
+        self.read = once_per_state(self._read_queues_and_gangs)
         """All queues and gangs. They are read once for a State, however many jobs are asked about."""
 
     @abstractmethod
-    def queue(self, manifest: Mapping[str, Any]) -> GangQueue:
-        """Raises ValueError if a field is wrong."""
+    def parse_queue(self, manifest: Mapping[str, Any]) -> GangQueue:
+        """Parse the manifest of a Queue. Raise ValueError if a field is wrong."""
 
     @abstractmethod
-    def completed(self, state: State, gang: QueuedGang, manifest: Mapping[str, Any]) -> QueuedGang:
+    def with_pod_group_fields(
+        self, state: State, gang: QueuedGang, manifest: Mapping[str, Any]
+    ) -> QueuedGang:
         """`gang` with what the `manifest` of its PodGroup adds."""
 
     @abstractmethod
-    def assumed(self, tree: GangQueues) -> str:
-        """What is assumed of the configuration of its scheduler."""
+    def describe_assumed_config(self, tree: GangQueues) -> str:
+        """Return a clause on the configuration that its scheduler is assumed to have."""
 
-    def requests(
+    def counted_requests(
         self, state: State, pods: Sequence[Pod], manifests_at: ManifestsAt
     ) -> tuple[dict[str, ByResource], bool]:
-        """What a queue counts of each Pod, by its key, and whether it counts more that is not known."""
+        """Return what a queue counts of each Pod, by key, and whether it also counts unknown amounts."""
         return {pod.key: {name: int(n) for name, n in pod.spec.shape.requests} for pod in pods}, False
 
-    def _read(self, state: State, manifests_at: ManifestsAt) -> GangQueues:
+    def _read_queues_and_gangs(self, state: State, manifests_at: ManifestsAt) -> GangQueues:
         queues, problems, is_partial = {}, {}, lacks_other_namespaces(state)
         for manifest in objects_of_kind(state, self.queue_kind):
             try:
-                queue = self.queue(manifest)
+                queue = self.parse_queue(manifest)
                 queues[queue.name] = queue if is_partial else queue._replace(reported={})
             except ValueError as error:
                 problems[manifest["metadata"]["name"]] = str(error)
         groups = (*state.groups.values(), *state.composites.values())
         roots = {each.uid: each for each in groups if each.foreign and each.parent is None}
         gangs = {
-            root.uid: self.completed(state, self._gang(state, root, manifest, manifests_at), manifest)
+            root.uid: self.with_pod_group_fields(
+                state, self._build_queued_gang(state, root, manifest, manifests_at), manifest
+            )
             for manifest in objects_of_kind(state, self.group_kind)
             if (root := roots.get(manifest["metadata"]["uid"])) is not None
         }
@@ -69,14 +73,14 @@ class GangQueueReader(ABC):
         cluster = summed({name: int(amount) for name, amount in each.items()} for each in nodes)
         return GangQueues(queues, gangs, cluster if nodes and not state.absent else None, problems)
 
-    def _gang(
+    def _build_queued_gang(
         self, state: State, root: Group, manifest: Mapping[str, Any], manifests_at: ManifestsAt
     ) -> QueuedGang:
         leaves = state.leaves_of(root.kind, root.key)
         bound = state.bound_below(root.kind, root.key)
-        pending = [pod for key in leaves for pod in pending_in(state, key)]
-        requests, is_uncounted = self.requests(state, [*bound, *pending], manifests_at)
-        step = list(_needed(state, state.forest.tree(root))) or pending[:1]
+        pending = [pod for key in leaves for pod in pending_pods_of(state, key)]
+        requests, is_uncounted = self.counted_requests(state, [*bound, *pending], manifests_at)
+        step = list(_pods_needed_for_minimum(state, state.forest.tree(root))) or pending[:1]
         metadata = manifest["metadata"]
         owner = next(iter(metadata.get("ownerReferences") or ()), {"kind": "PodGroup", **metadata})
         return QueuedGang(
@@ -97,20 +101,20 @@ class GangQueueReader(ABC):
         )
 
 
-def pending_in(state: State, group: str) -> list[Pod]:
+def pending_pods_of(state: State, group: str) -> list[Pod]:
     """The Pods of a PodGroup that wait for a node."""
     members = state.members_of(group)
     return [state.pods[key] for key in sorted((*members.pending, *members.foreign))]
 
 
-def _needed(state: State, tree: Tree) -> Iterator[Pod]:
+def _pods_needed_for_minimum(state: State, tree: Tree) -> Iterator[Pod]:
     """The Pods that a group lacks on nodes for its minimum. Of subgroups, those that lack the fewest."""
     group = tree.group
     if tree.children:
-        for pods in sorted((list(_needed(state, each)) for each in tree.children), key=len)[
+        for pods in sorted((list(_pods_needed_for_minimum(state, each)) for each in tree.children), key=len)[
             : group.min_count
         ]:
             yield from pods
     else:
         lacking = group.min_count - len(state.members_of(group.key).bound)
-        yield from pending_in(state, group.key)[: max(lacking, 0)]
+        yield from pending_pods_of(state, group.key)[: max(lacking, 0)]

@@ -18,7 +18,6 @@ from ganger.domain.quota.kai import GPU, is_preemptible
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.makers import ManifestsAt
-from ganger.domain.workloads.kept.kept_objects import Kept, Quantity
 from ganger.domain.workloads.queues.gang_queues import GangQueueReader
 from ganger.domain.workloads.read_kinds.gang_queues import (
     KAI_LAST_EVICTION,
@@ -26,10 +25,11 @@ from ganger.domain.workloads.read_kinds.gang_queues import (
     KAI_POD_GROUP,
     KAI_QUEUE,
 )
+from ganger.domain.workloads.trimming.trimmed_objects import Quantity, Trimmed
 
 GPUS: Final = ("nvidia.com/gpu", "amd.com/gpu")
 UNITS: Final = {GPU: 1000, CPU: 1, MEMORY: 10**6}
-"""What 1 in the spec of a Queue is in the amounts of the rules."""
+"""The amount in the rules' units that 1 stands for in the spec of a Queue."""
 
 NODE_POOL: Final = "kai.scheduler/node-pool"
 """A shard of KAI's scheduler sees only the objects that have its value in this label."""
@@ -40,13 +40,13 @@ _UNLIMITED: Final = -1
 _MIG: Final = re.compile(r"nvidia\.com/mig-([0-9]+)g\.[0-9]+gb")
 
 
-class _KaiBounds(Kept):
+class _KaiBounds(Trimmed):
     limit: Decimal = Decimal(0)
     over_quota_weight: Decimal = Decimal(0)
     quota: Decimal = Decimal(0)
 
 
-class _KaiQueueSpec(Kept):
+class _KaiQueueSpec(Trimmed):
     parent_queue: str = ""
     preempt_min_runtime: str | None = None
     priority: int = 100
@@ -54,11 +54,11 @@ class _KaiQueueSpec(Kept):
     resources: dict[str, _KaiBounds] = msgspec.field(default_factory=dict)
 
 
-class _KaiQueueStatus(Kept):
+class _KaiQueueStatus(Trimmed):
     allocated: dict[str, Quantity] = msgspec.field(default_factory=dict)
 
 
-class _KaiQueue(Kept):
+class _KaiQueue(Trimmed):
     spec: _KaiQueueSpec = msgspec.field(default_factory=_KaiQueueSpec)
     status: _KaiQueueStatus = msgspec.field(default_factory=_KaiQueueStatus)
 
@@ -68,63 +68,70 @@ class KaiQueueReader(GangQueueReader):
     queue_kind = KAI_QUEUE
     group_kind = KAI_POD_GROUP
 
-    def queue(self, manifest: Mapping[str, Any]) -> GangQueue:
-        """A figure that is absent is 0."""
+    def parse_queue(self, manifest: Mapping[str, Any]) -> GangQueue:
+        """Parse a Queue of KAI. A figure that is absent is 0."""
         queue = msgspec.convert(manifest, _KaiQueue)
         bounds = {name: queue.spec.resources.get(name, _KaiBounds()) for name in UNITS}
         allocated = {name: str(amount) for name, amount in queue.status.allocated.items()}
         return GangQueue(
             manifest["metadata"]["name"],
             queue.spec.parent_queue or None,
-            _bounded("limit", {name: each.limit for name, each in bounds.items()}),
-            _bounded("quota", {name: each.quota for name, each in bounds.items()}),
-            reported=_counted(
+            _parse_bounds("limit", {name: each.limit for name, each in bounds.items()}),
+            _parse_bounds("quota", {name: each.quota for name, each in bounds.items()}),
+            reported=_nonzero_queue_amounts(
                 amounts_of(allocated),
-                _quota_of_devices({name: milli(each) for name, each in allocated.items()}),
+                _gpu_quota_of_devices({name: milli(each) for name, each in allocated.items()}),
             ),
-            pool=_pool(manifest),
-            weights={name: _weight(name, each.over_quota_weight) for name, each in bounds.items()},
+            pool=_node_pool_of(manifest),
+            weights={name: _parse_weight(name, each.over_quota_weight) for name, each in bounds.items()},
             priority=queue.spec.priority,
             created=manifest["metadata"].get("creationTimestamp") or "",
-            preempt_after=_runtime("preemptMinRuntime", queue.spec.preempt_min_runtime),
-            reclaim_after=_runtime("reclaimMinRuntime", queue.spec.reclaim_min_runtime),
+            preempt_after=_parse_min_runtime("preemptMinRuntime", queue.spec.preempt_min_runtime),
+            reclaim_after=_parse_min_runtime("reclaimMinRuntime", queue.spec.reclaim_min_runtime),
         )
 
-    def completed(self, state: State, gang: QueuedGang, manifest: Mapping[str, Any]) -> QueuedGang:
-        """The priority is that of the class of the PodGroup, whatever its Pods have."""
+    def with_pod_group_fields(
+        self, state: State, gang: QueuedGang, manifest: Mapping[str, Any]
+    ) -> QueuedGang:
+        """Add the PodGroup's fields. Its class sets the priority, whatever its Pods have."""
         spec = manifest.get("spec", {})
         named = state.priority_classes.get(spec.get("priorityClassName", ""))
         priority = gang.priority if named is None else named.value
         preemptible = is_preemptible(spec.get("preemptibility", ""), priority)
         metadata, delay = manifest["metadata"], nanoseconds_in(str(spec.get("preemptionDelay"))) or 0
         notes = metadata.get("annotations") or {}
-        waits_since = max(_time(metadata.get("creationTimestamp")), _time(notes.get(KAI_LAST_EVICTION)))
+        waits_since = max(
+            _parse_time_or_zero(metadata.get("creationTimestamp")),
+            _parse_time_or_zero(notes.get(KAI_LAST_EVICTION)),
+        )
         return gang._replace(
             priority=priority,
             preemptible=preemptible,
-            pool=_pool(manifest),
-            started=_time(notes.get(KAI_LAST_START)),
+            pool=_node_pool_of(manifest),
+            started=_parse_time_or_zero(notes.get(KAI_LAST_START)),
             delayed_until=waits_since + delay // 1000 if delay > 0 else 0,
         )
 
-    def assumed(self, tree: GangQueues) -> str:
+    def describe_assumed_config(self, tree: GangQueues) -> str:
         return "KAI has its default configuration, with one pool of nodes"
 
-    def requests(
+    def counted_requests(
         self, state: State, pods: Sequence[Pod], manifests_at: ManifestsAt
     ) -> tuple[dict[str, ByResource], bool]:
-        plain, _ = super().requests(state, pods, manifests_at)
+        plain, _ = super().counted_requests(state, pods, manifests_at)
         claimed = {pod.key: _claimed_gpus(state, pod) for pod in pods if pod.spec.entries}
         gpus = {
-            key: (_quota_of_devices(each) + (claimed.get(key) or 0)) * UNITS[GPU]
+            key: (_gpu_quota_of_devices(each) + (claimed.get(key) or 0)) * UNITS[GPU]
             for key, each in plain.items()
         }
         others = {pod.key: pod.manifest for pod in pods if not gpus[pod.key]}
         manifests = manifests_at(list(others.values())) if others else {}
         parts = {key: fraction_in(manifests[at]["metadata"].get("annotations")) for key, at in others.items()}
-        gpus |= {key: _quota_of_fraction(each) for key, each in parts.items()}
+        gpus |= {key: _gpu_quota_of_fraction(each) for key, each in parts.items()}
         by_memory = any(each.memory_mib for each in parts.values() if each)
-        return {key: _counted(plain[key], gpus[key]) for key in plain}, by_memory or None in claimed.values()
+        return {
+            key: _nonzero_queue_amounts(plain[key], gpus[key]) for key in plain
+        }, by_memory or None in claimed.values()
 
 
 def _claimed_gpus(state: State, pod: Pod) -> int | None:
@@ -136,26 +143,26 @@ def _claimed_gpus(state: State, pod: Pod) -> int | None:
     return None if None in claims else sum(each.count or 1 for each in gpus)
 
 
-def counted(amounts: ByResource) -> dict[str, int]:
+def to_queue_amounts(amounts: ByResource) -> dict[str, int]:
     """Requests, or what a node has, as a Queue counts them."""
-    return _counted(amounts, _quota_of_devices(amounts) * UNITS[GPU])
+    return _nonzero_queue_amounts(amounts, _gpu_quota_of_devices(amounts) * UNITS[GPU])
 
 
-def in_spec(resource: str, amount: int) -> float:
+def to_spec_units(resource: str, amount: int) -> float:
     """An amount as the spec of a Queue has it, rounded up."""
     unit = UNITS[resource]
     return amount / unit if resource == GPU and amount % unit else -(-amount // unit)
 
 
-def _quota_of_fraction(fraction: GpuFraction | None) -> int:
-    """KAI rounds the part of each device to hundredths. Source: KAI, getExtendedResourceGpus."""
+def _gpu_quota_of_fraction(fraction: GpuFraction | None) -> int:
+    """Return the quota, with each device's part rounded to hundredths. Source: getExtendedResourceGpus."""
     if fraction is None:
         return 0
     return (fraction.part * 100 + CARD // 2) // CARD * fraction.devices * UNITS[GPU] // 100
 
 
-def _quota_of_devices(amounts: ByResource) -> int:
-    """KAI's Queues do not count cards: a MIG device is its number of slices, so `mig-3g.40gb` is 3.
+def _gpu_quota_of_devices(amounts: ByResource) -> int:
+    """Count GPUs as KAI's Queues do: a MIG device is its number of slices, so `mig-3g.40gb` is 3.
 
     Source: KAI, GetGpusQuota.
     """
@@ -163,30 +170,30 @@ def _quota_of_devices(amounts: ByResource) -> int:
     return sum(amounts.get(name, 0) for name in GPUS) + sum(slices)
 
 
-def _pool(manifest: Mapping[str, Any]) -> str:
+def _node_pool_of(manifest: Mapping[str, Any]) -> str:
     return str((manifest["metadata"].get("labels") or {}).get(NODE_POOL, ""))
 
 
-def _counted(amounts: ByResource, gpu: int) -> dict[str, int]:
+def _nonzero_queue_amounts(amounts: ByResource, gpu: int) -> dict[str, int]:
     counted = {GPU: gpu, CPU: amounts.get(CPU, 0), MEMORY: amounts.get(MEMORY, 0)}
     return {name: amount for name, amount in counted.items() if amount}
 
 
-def _bounded(field: str, figures: Mapping[str, Decimal]) -> dict[str, int]:
+def _parse_bounds(field: str, figures: Mapping[str, Decimal]) -> dict[str, int]:
     for name, figure in figures.items():
         if not figure.is_finite() or not (figure == _UNLIMITED or 0 <= figure < 2**63):
             raise ValueError(f"spec.resources.{name}.{field}: Invalid value: {figure}: must be -1, 0 or more")
     return {name: int(figure * UNITS[name]) for name, figure in figures.items() if figure != _UNLIMITED}
 
 
-def _weight(resource: str, weight: Decimal) -> Fraction:
+def _parse_weight(resource: str, weight: Decimal) -> Fraction:
     if not weight.is_finite() or not (weight == 0 or 2**-63 < weight < 2**63):
         field = f"spec.resources.{resource}.overQuotaWeight"
         raise ValueError(f"{field}: Invalid value: {weight}: must be 0 or more")
     return Fraction(weight)
 
 
-def _runtime(field: str, text: str | None) -> int | None:
+def _parse_min_runtime(field: str, text: str | None) -> int | None:
     if text is None:
         return None
     if (nanos := nanoseconds_in(text)) is None:
@@ -194,8 +201,8 @@ def _runtime(field: str, text: str | None) -> int | None:
     return nanos // 1000
 
 
-def _time(text: object) -> int:
-    """0 if it is absent or no time: KAI ignores it then."""
+def _parse_time_or_zero(text: object) -> int:
+    """Return 0 if `text` is absent or no time: KAI ignores it then."""
     try:
         return parse_rfc3339(str(text))
     except ValueError:

@@ -8,7 +8,7 @@ from ganger.domain.quota.kai import GPU, Shares, fair_shares
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.makers import ManifestsAt
 from ganger.domain.workloads.jobs.per_state import once_per_state
-from ganger.domain.workloads.queues.kai import KAI_QUEUES, UNITS, counted
+from ganger.domain.workloads.queues.kai import KAI_QUEUES, UNITS, to_queue_amounts
 from ganger.domain.workloads.read_kinds.gang_queues import KAI_QUEUE
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
@@ -20,7 +20,7 @@ _NOT_READY: Final = frozenset(
 _OWN_PODS: Final = frozenset(("app", each) for each in ("kai-resource-reservation", "scaling-pod"))
 
 
-def _shares(state: State, manifests_at: ManifestsAt) -> Shares:
+def _compute_fair_shares(state: State, manifests_at: ManifestsAt) -> Shares:
     tree = KAI_QUEUES.read(state, manifests_at)
     if tree.cluster is None or lacks_other_namespaces(state) or not is_kind_read(state, KAI_QUEUE):
         return Shares({}, {}, ("some Nodes, Pods or Queues were not read",))
@@ -28,17 +28,19 @@ def _shares(state: State, manifests_at: ManifestsAt) -> Shares:
         return Shares({}, {}, ("the Queues are in several node pools",))
     if any(each.is_uncounted for each in tree.gangs.values()):
         return Shares({}, {}, ("ganger does not count gpu-memory, or claims that were not read",))
-    return fair_shares(tree, _total(state, tree))
+    return fair_shares(tree, _shareable_capacity(state, tree))
 
 
-def _total(state: State, tree: GangQueues) -> dict[str, int]:
-    """What the ready nodes have, less the Pods of other schedulers."""
+def _shareable_capacity(state: State, tree: GangQueues) -> dict[str, int]:
+    """Return the allocatable of the ready nodes, less the requests of other schedulers' Pods."""
     nodes = {
         node.name: node
         for node in map(state.nodes.facts, state.nodes.names())
         if not node.unschedulable and _NOT_READY.isdisjoint(each.key for each in node.taints)
     }
-    total = Counter(counted(summed({k: int(v) for k, v in n.allocatable.items()} for n in nodes.values())))
+    total = Counter(
+        to_queue_amounts(summed({k: int(v) for k, v in n.allocatable.items()} for n in nodes.values()))
+    )
     total[GPU] += UNITS[GPU] * sum(
         device.reach.node_name == name
         for name in (nodes if state.devices.classes else ())
@@ -53,8 +55,8 @@ def _total(state: State, tree: GangQueues) -> dict[str, int]:
         if key not in own and pod.node in nodes and not pod.terminal and _OWN_PODS.isdisjoint(pod.labels)
     )
     for requests, number in others.items():
-        total.subtract(counted({name: number * int(amount) for name, amount in requests}))
+        total.subtract(to_queue_amounts({name: number * int(amount) for name, amount in requests}))
     return {name: max(total[name], 0) for name in UNITS}
 
 
-shares_in: Final = once_per_state(_shares)
+fair_shares_in: Final = once_per_state(_compute_fair_shares)

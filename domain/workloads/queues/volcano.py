@@ -9,19 +9,19 @@ from ganger.domain.kube.resources import CPU, MEMORY, amounts_of
 from ganger.domain.quota.gang_queues import GangQueue, GangQueues, QueuedGang
 from ganger.domain.quota.volcano import PENDING, uses_capacity
 from ganger.domain.state.state import State
-from ganger.domain.workloads.foreign.volcano import requests_among
-from ganger.domain.workloads.kept.kept_objects import Kept, Quantity
+from ganger.domain.workloads.gang_systems.volcano import pod_requests_among
 from ganger.domain.workloads.queues.gang_queues import GangQueueReader
 from ganger.domain.workloads.read_kinds.gang_queues import VOLCANO_POD_GROUP, VOLCANO_QUEUE
+from ganger.domain.workloads.trimming.trimmed_objects import Quantity, Trimmed
 
 DEFAULT_QUEUE: Final = "default"
 
 
-class _VolcanoGuarantee(Kept):
+class _VolcanoGuarantee(Trimmed):
     resource: dict[str, Quantity] = msgspec.field(default_factory=dict)
 
 
-class _VolcanoQueueSpec(Kept):
+class _VolcanoQueueSpec(Trimmed):
     capability: dict[str, Quantity] = msgspec.field(default_factory=dict)
     deserved: dict[str, Quantity] = msgspec.field(default_factory=dict)
     guarantee: _VolcanoGuarantee = msgspec.field(default_factory=_VolcanoGuarantee)
@@ -29,12 +29,12 @@ class _VolcanoQueueSpec(Kept):
     weight: int = 1
 
 
-class _VolcanoQueueStatus(Kept):
+class _VolcanoQueueStatus(Trimmed):
     allocated: dict[str, Quantity] = msgspec.field(default_factory=dict)
     state: str = "Open"
 
 
-class _VolcanoQueue(Kept):
+class _VolcanoQueue(Trimmed):
     spec: _VolcanoQueueSpec = msgspec.field(default_factory=_VolcanoQueueSpec)
     status: _VolcanoQueueStatus = msgspec.field(default_factory=_VolcanoQueueStatus)
 
@@ -45,36 +45,38 @@ class VolcanoQueueReader(GangQueueReader):
     group_kind = VOLCANO_POD_GROUP
     own_gates = ("scheduling.volcano.sh/queue-allocation-gate",)
 
-    def queue(self, manifest: Mapping[str, Any]) -> GangQueue:
-        """A capability of 0 is no limit for cpu and memory."""
+    def parse_queue(self, manifest: Mapping[str, Any]) -> GangQueue:
+        """Parse a Queue of Volcano. A capability of 0 is no limit for cpu and memory."""
         queue = msgspec.convert(manifest, _VolcanoQueue)
-        spec, capability = queue.spec, _amounts(queue.spec.capability)
+        spec, capability = queue.spec, _parse_amounts(queue.spec.capability)
         return GangQueue(
             manifest["metadata"]["name"],
             spec.parent or None,
             {name: most for name, most in capability.items() if most > 0 or name not in (CPU, MEMORY)},
-            _amounts(spec.deserved),
-            _amounts(spec.guarantee.resource),
+            _parse_amounts(spec.deserved),
+            _parse_amounts(spec.guarantee.resource),
             max(spec.weight, 1),
             queue.status.state or "Open",
-            _amounts(queue.status.allocated),
+            _parse_amounts(queue.status.allocated),
         )
 
-    def completed(self, state: State, gang: QueuedGang, manifest: Mapping[str, Any]) -> QueuedGang:
+    def with_pod_group_fields(
+        self, state: State, gang: QueuedGang, manifest: Mapping[str, Any]
+    ) -> QueuedGang:
         return gang._replace(
             queue=gang.queue or DEFAULT_QUEUE,
-            minimum=_amounts(manifest.get("spec", {}).get("minResources", {})),
+            minimum=_parse_amounts(manifest.get("spec", {}).get("minResources", {})),
             phase=manifest.get("status", {}).get("phase") or PENDING,
         )
 
-    def assumed(self, tree: GangQueues) -> str:
+    def describe_assumed_config(self, tree: GangQueues) -> str:
         if uses_capacity(tree):
             return "Volcano runs the plugin capacity, since a Queue has a parent or spec.deserved"
         return "Volcano has its default configuration: the plugin proportion, and no reclaim"
 
 
-def _amounts(quantities: Mapping[str, Quantity]) -> dict[str, int]:
-    return amounts_of(requests_among(quantities))
+def _parse_amounts(quantities: Mapping[str, Quantity]) -> dict[str, int]:
+    return amounts_of(pod_requests_among(quantities))
 
 
 VOLCANO_QUEUES: Final = VolcanoQueueReader()

@@ -1,6 +1,6 @@
-"""The Kubernetes Events that a log keeps.
+"""The Kubernetes Events that a log stores.
 
-An object has a few slots for Events. The key of a kept Event is made of the object and the slot, so the
+An object has a few slots for Events. The key of a stored Event is made of the object and the slot, so the
 Events about an object are found without a search, and there cannot be more.
 """
 
@@ -10,8 +10,8 @@ from typing import Any, Final
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.state import State
-from ganger.domain.workloads.kept.declaration import ReadKind, Value, fields
 from ganger.domain.workloads.reporters.kubelet import PULLED, PULLING, STARTED
+from ganger.domain.workloads.trimming.declaration import ReadKind, Value, fields
 
 KUBE_EVENT: Final = ReadKind(
     Kind(name="Event", versions=("v1",), plural="events"),
@@ -23,7 +23,7 @@ KUBE_EVENT: Final = ReadKind(
         message=Value.TEXT,
     ),
 )
-"""Kept in one form, whichever API it comes from. Its times are in microseconds."""
+"""Stored in one form, whichever API it comes from. Its times are in microseconds."""
 
 SLOTS: Final = range(8)
 _SLOT_NAMES: Final = tuple(map(str, SLOTS))
@@ -31,40 +31,40 @@ _UNNAMED: Final = "an unnamed reporter"
 
 
 def slot_key(namespace: str, uid: str, slot: int) -> str:
-    """The key of a kept Event about an object. In files that were tidied up, a uid is a key."""
-    return f"{_stem(namespace, uid)}{slot}"
+    """The key of a stored Event about an object. In files that were tidied up, a uid is a key."""
+    return f"{_slot_key_prefix(namespace, uid)}{slot}"
 
 
-def _stem(namespace: str, uid: str) -> str:
+def _slot_key_prefix(namespace: str, uid: str) -> str:
     return f"{namespace}/{uid.replace('/', '_')}."
 
 
-def kept_events(state: State, namespace: str, uid: str) -> list[dict[str, Any]]:
-    """The fields of the kept Events about an object."""
-    kept, stem = state.read_objects.get(KUBE_EVENT.name, {}), _stem(namespace, uid)
+def stored_events(state: State, namespace: str, uid: str) -> list[dict[str, Any]]:
+    """Return the fields of the stored Events about an object."""
+    kept, stem = state.read_objects.get(KUBE_EVENT.name, {}), _slot_key_prefix(namespace, uid)
     return [kept[key].manifest for slot in _SLOT_NAMES if (key := stem + slot) in kept]
 
 
 def events_about(state: State, namespace: str, uid: str) -> list[Quoted]:
-    """The kept Events about an object, the newest first."""
-    found = (each | {"by": each["by"] or _UNNAMED} for each in kept_events(state, namespace, uid))
+    """Return the stored Events about an object, the newest first."""
+    found = (each | {"by": each["by"] or _UNNAMED} for each in stored_events(state, namespace, uid))
     said = (Quoted(**{name: each[name] for name in Quoted.__struct_fields__}) for each in found)
     return sorted(said, key=lambda each: (-each.last, -each.since, each.reason, each.message))
 
 
-# What the reason of a Kubernetes Event means. A log does not keep whether an Event is `Normal`.
+# What the reason of a Kubernetes Event means. A log does not store whether an Event is `Normal`.
 
 
-OF_AUTOSCALERS: Final = frozenset({"Nominated", "NotTriggerScaleUp", "TriggeredScaleUp"})
+AUTOSCALER_REASONS: Final = frozenset({"Nominated", "NotTriggerScaleUp", "TriggeredScaleUp"})
 SUCCESSES: Final = frozenset({"ProvisioningSucceeded", PULLED, PULLING, "SuccessfulAttachVolume"})
 PROGRESS: Final = SUCCESSES - {PULLING} | {STARTED}
 """Each ends the warnings about its object before it."""
-ROUTINE: Final = OF_AUTOSCALERS | SUCCESSES | {STARTED}
-"""They are kept although they are `Normal`, and are no evictions."""
+ROUTINE: Final = AUTOSCALER_REASONS | SUCCESSES | {STARTED}
+"""The reasons of Events that are stored although they are `Normal`, and are no evictions."""
 
 _EVICTION: Final = re.compile(r"Evict|Preempt(?:ed)?$|Reclaim(?:ed)?$")
 
 
 def is_eviction(reason: str, message: str) -> bool:
-    """Some schedulers report one as `Normal`. The taint manager takes one back under the same reason."""
+    """Go by the reason, as some are `Normal`. The taint manager cancels one under the same reason."""
     return _EVICTION.search(reason) is not None and not message.startswith("Cancelling")

@@ -1,9 +1,9 @@
-"""The queues of Volcano and KAI, what their PodGroups say of them, and their kinds for topology."""
+"""The queues of Volcano and KAI, the queue fields of their PodGroups, and their kinds for topology."""
 
 from typing import Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.workloads.kept.declaration import ReadKind, Value, fields
+from ganger.domain.workloads.trimming.declaration import ReadKind, Value, fields
 
 _VOLCANO: Final = "scheduling.volcano.sh"
 _KAI: Final = "scheduling.run.ai"

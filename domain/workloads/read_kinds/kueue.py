@@ -1,13 +1,13 @@
 """The kinds by which Kueue decides, with the fields of both versions of its API.
 
-The status of a queue changes with each Workload. So its figures are not kept: they follow from the Workloads.
-Of `status.fairSharing` only the presence is kept, which shows that fair sharing is on.
+The status of a queue changes with each Workload. So its figures are not stored: they follow from the
+Workloads. Of `status.fairSharing` only the presence is stored, which shows that fair sharing is on.
 """
 
 from typing import Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.workloads.kept.declaration import (
+from ganger.domain.workloads.trimming.declaration import (
     CONDITIONS,
     REPLACED_SLICE,
     Fields,
@@ -20,7 +20,7 @@ KUEUE_GROUP: Final = "kueue.x-k8s.io"
 KUEUE_VERSIONS: Final = ("v1beta2", "v1beta1")
 
 
-def _declared(name: str, plural: str, kept: Fields, *, namespaced: bool = False) -> ReadKind:
+def _kueue_kind(name: str, plural: str, kept: Fields, *, namespaced: bool = False) -> ReadKind:
     kind = Kind(name=name, group=KUEUE_GROUP, versions=KUEUE_VERSIONS, plural=plural, namespaced=namespaced)
     return ReadKind(kind, kept)
 
@@ -33,7 +33,7 @@ _QUOTAS: Final = fields(
     ),
 )
 
-KUEUE_WORKLOAD: Final = _declared(
+KUEUE_WORKLOAD: Final = _kueue_kind(
     "Workload",
     "workloads",
     fields(
@@ -73,7 +73,7 @@ KUEUE_WORKLOAD: Final = _declared(
     namespaced=True,
 )._replace(annotations=(REPLACED_SLICE,))
 
-CLUSTER_QUEUE: Final = _declared(
+CLUSTER_QUEUE: Final = _kueue_kind(
     "ClusterQueue",
     "clusterqueues",
     fields(
@@ -96,17 +96,17 @@ CLUSTER_QUEUE: Final = _declared(
     ),
 )
 
-LOCAL_QUEUE: Final = _declared(
+LOCAL_QUEUE: Final = _kueue_kind(
     "LocalQueue", "localqueues", fields(spec=fields("stopPolicy", "clusterQueue")), namespaced=True
 )
 
-COHORT: Final = _declared(
+COHORT: Final = _kueue_kind(
     "Cohort",
     "cohorts",
     fields(spec={**_QUOTAS, "parentName": Value.NAME}, status=fields(fairSharing=fields())),
 )
 
-RESOURCE_FLAVOR: Final = _declared(
+RESOURCE_FLAVOR: Final = _kueue_kind(
     "ResourceFlavor",
     "resourceflavors",
     fields(
@@ -120,17 +120,17 @@ RESOURCE_FLAVOR: Final = _declared(
     ),
 )
 
-WORKLOAD_PRIORITY_CLASS: Final = _declared(
+WORKLOAD_PRIORITY_CLASS: Final = _kueue_kind(
     "WorkloadPriorityClass", "workloadpriorityclasses", fields("value")
 )
 
-ADMISSION_CHECK: Final = _declared(
+ADMISSION_CHECK: Final = _kueue_kind(
     "AdmissionCheck",
     "admissionchecks",
     fields(spec=fields("", "controllerName"), status=fields(conditions=CONDITIONS)),
 )
 
-TOPOLOGY: Final = _declared("Topology", "topologies", fields(spec=fields(levels=fields("", "nodeLabel"))))
+TOPOLOGY: Final = _kueue_kind("Topology", "topologies", fields(spec=fields(levels=fields("", "nodeLabel"))))
 
 KUEUE_KINDS: Final = (
     RESOURCE_FLAVOR,

@@ -3,7 +3,7 @@
 from typing import Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.workloads.kept.declaration import ReadKind, Value, fields
+from ganger.domain.workloads.trimming.declaration import ReadKind, Value, fields
 
 NODE_POOL: Final = ReadKind(
     Kind(name="NodePool", group="karpenter.sh", versions=("v1",), plural="nodepools", namespaced=False),

@@ -4,17 +4,17 @@ from collections.abc import Iterator
 from typing import Any
 
 from ganger.domain.state.state import State
-from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.trimming.declaration import ReadKind
 
 
 def object_of(state: State, kind: ReadKind, key: str) -> dict[str, Any] | None:
-    """The kept fields of an object; None if it does not exist or was not read."""
+    """Return the trimmed manifest of an object; None if it does not exist or was not read."""
     found = state.read_objects.get(kind.name, {}).get(key)
     return None if found is None else found.manifest
 
 
 def objects_of_kind(state: State, kind: ReadKind, namespace: str = "") -> Iterator[dict[str, Any]]:
-    """The kept fields of all objects of a kind, or of those in one namespace, by key."""
+    """Yield the trimmed manifests of all objects of a kind, or of those in one namespace, by key."""
     found = state.read_objects.get(kind.name, {})
     prefix = f"{namespace}/" if namespace else ""
     return (found[key].manifest for key in sorted(key for key in found if key.startswith(prefix)))

@@ -1,4 +1,4 @@
-"""The status of a bound Pod, which a log keeps while the Pod is in trouble."""
+"""The status of a bound Pod, which a log stores while the Pod is in trouble."""
 
 from typing import Any, Final
 
@@ -7,10 +7,10 @@ import msgspec
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, Value, fields
-from ganger.domain.workloads.kept.kept_objects import KeptPod, Source
-from ganger.domain.workloads.read_kinds.keeping import as_json, only
+from ganger.domain.workloads.read_kinds.field_selection import as_json, select_fields
 from ganger.domain.workloads.reporters.kubelet import HOOK, START_ERROR
+from ganger.domain.workloads.trimming.declaration import CONDITIONS, ReadKind, Value, fields
+from ganger.domain.workloads.trimming.trimmed_objects import Source, TrimmedPod
 
 _STATE: Final = fields(
     running=fields("startedAt"),
@@ -31,7 +31,7 @@ POD_STATUS: Final = ReadKind(Kind(name="PodStatus", versions=("v1",), plural="po
 
 _WITH_HOOK: Final = fields(lifecycle=fields(postStart={}))
 TROUBLE_FIELDS: Final = fields(spec=fields(containers=_WITH_HOOK, initContainers=_WITH_HOOK), status=_STATUS)
-"""The fields that `trouble_in` reads besides those of a KeptPod."""
+"""The fields that `extract_trouble_status` reads besides those of a KeptPod."""
 
 _UNDER_WAY: Final = ("", "ContainerCreating", "PodInitializing")
 
@@ -48,8 +48,8 @@ _decode: Final = msgspec.json.Decoder(_WithStatus).decode
 _decode_spec: Final = msgspec.json.Decoder(_WithSpec).decode
 
 
-def trouble_of(state: State, pod: Pod) -> dict[str, Any] | None:
-    """The `status` of a bound Pod that has failed, or that something keeps from running; else None.
+def stored_trouble_status(state: State, pod: Pod) -> dict[str, Any] | None:
+    """Return the `status` of a bound Pod that has failed, or is blocked from running; else None.
 
     Plain pulling and creating is no trouble. An init container that runs is, and so is a restart: whether a
     container has recovered depends on the time of the question. So is a postStart hook that is still to end.
@@ -58,8 +58,11 @@ def trouble_of(state: State, pod: Pod) -> dict[str, Any] | None:
     return None if found is None or found.uid != pod.uid else found.manifest["status"]
 
 
-def trouble_in(pod: KeptPod, source: Source) -> dict[str, Any] | None:
-    """What `trouble_of` is to give for `source`, which is `pod`. Most Pods are not decoded for this."""
+def extract_trouble_status(pod: TrimmedPod, source: Source) -> dict[str, Any] | None:
+    """Return the status to store for `stored_trouble_status`.
+
+    `source` is `pod`; most Pods are not decoded for this.
+    """
     phase = pod.status.phase
     if not pod.spec.node_name or phase == "Succeeded":
         return None
@@ -75,18 +78,18 @@ def trouble_in(pod: KeptPod, source: Source) -> dict[str, Any] | None:
         return None
     status = _decode(text).status
     if phase == "Pending" and b'"postStart"' in text:
-        _mark_hooks(status, _decode_spec(text).spec)
-    if phase != "Failed" and not _is_held(pod, status):
+        _mark_post_start_hooks(status, _decode_spec(text).spec)
+    if phase != "Failed" and not _has_blocked_container(pod, status):
         return None
     if phase == "Running":
         status.pop("conditions", None)  # each change of its readiness would be an event
-    kept: dict[str, Any] = only(status, _STATUS)
-    drop_output(kept)
+    kept: dict[str, Any] = select_fields(status, _STATUS)
+    drop_termination_messages(kept)
     return kept
 
 
-def _mark_hooks(status: dict[str, Any], spec: dict[str, Any]) -> None:
-    """A log keeps no hook of a spec, so the status of a waiting container says that it has one."""
+def _mark_post_start_hooks(status: dict[str, Any], spec: dict[str, Any]) -> None:
+    """Mark the waiting containers that have a postStart hook, since a log stores no hook of a spec."""
     containers = (*(spec.get("initContainers") or ()), *(spec.get("containers") or ()))
     hooked = [each.get("name") for each in containers if "postStart" in (each.get("lifecycle") or ())]
     for each in (*(status.get("initContainerStatuses") or ()), *(status.get("containerStatuses") or ())):
@@ -94,19 +97,19 @@ def _mark_hooks(status: dict[str, Any], spec: dict[str, Any]) -> None:
             each[HOOK] = True
 
 
-def drop_output(part: Any, field: str = "") -> None:
+def drop_termination_messages(part: Any, field: str = "") -> None:
     """Remove termination messages: they are a program's output, unless the runtime could not start it."""
     if isinstance(part, list):
         for each in part:
-            drop_output(each, field)
+            drop_termination_messages(each, field)
     elif isinstance(part, dict) and field != "terminated":
         for name, each in part.items():
-            drop_output(each, name)
+            drop_termination_messages(each, name)
     elif isinstance(part, dict) and part.get("reason") != START_ERROR:
         part.pop("message", None)
 
 
-def _is_held(pod: KeptPod, status: dict[str, Any]) -> bool:
+def _has_blocked_container(pod: TrimmedPod, status: dict[str, Any]) -> bool:
     first = status.get("initContainerStatuses") or ()
     sidecars = {each.name for each in pod.spec.init_containers or () if each.restart_policy == "Always"}
     for container in (*first, *(status.get("containerStatuses") or ())):

@@ -1,9 +1,9 @@
-"""The fields of a Pod template that a log keeps: those of a Pod, and what decides whether it is created."""
+"""The fields of a Pod template that a log stores: those of a Pod, and what decides whether it is created."""
 
 from functools import cache
 from typing import Final
 
-from ganger.domain.workloads.kept.declaration import (
+from ganger.domain.workloads.trimming.declaration import (
     SLICE_LAYERS,
     TOPOLOGY_ANNOTATIONS,
     Fields,
@@ -11,11 +11,11 @@ from ganger.domain.workloads.kept.declaration import (
     fields,
     fields_of,
 )
-from ganger.domain.workloads.kept.kept_objects import (
-    COUNTED_ANNOTATIONS,
-    KeptContainer,
-    KeptPodSpec,
-    KeptVolume,
+from ganger.domain.workloads.trimming.trimmed_objects import (
+    RETAINED_ANNOTATIONS,
+    TrimmedContainer,
+    TrimmedPodSpec,
+    TrimmedVolume,
 )
 
 _PROFILE: Final = fields("type", "localhostProfile")
@@ -38,24 +38,25 @@ FOR_CREATION: Final = fields(
     os=fields("name"),
     securityContext=SECURITY_CONTEXT,
 )
-"""The fields of a spec that a template keeps and a Pod does not."""
+"""The fields of a spec that a template retains and a Pod does not."""
 
 
 @cache
 def template_fields(annotations: tuple[str, ...]) -> Fields:
-    """Of a PodTemplateSpec with these `annotations`, besides the counted ones. Other volumes keep their type.
+    """Return the retained fields of a PodTemplateSpec, with these further `annotations`.
 
-    They are picked, not checked, so that the log has a template which is invalid, too.
+    Other volumes retain only their type. Fields are picked, not checked, so that the log has a template which
+    is invalid, too.
     """
-    container = {**fields_of(KeptContainer), "securityContext": SECURITY_CONTEXT}
+    container = {**fields_of(TrimmedContainer), "securityContext": SECURITY_CONTEXT}
     spec = {
-        **fields_of(KeptPodSpec),
+        **fields_of(TrimmedPodSpec),
         **FOR_CREATION,
         "containers": container,
         "initContainers": container,
-        "volumes": {**fields_of(KeptVolume), "csi": fields(names="driver"), "*": {}},
+        "volumes": {**fields_of(TrimmedVolume), "csi": fields(names="driver"), "*": {}},
     }
     named = dict.fromkeys(
-        (*COUNTED_ANNOTATIONS, *TOPOLOGY_ANNOTATIONS, SLICE_LAYERS, *annotations), Value.NAME
+        (*RETAINED_ANNOTATIONS, *TOPOLOGY_ANNOTATIONS, SLICE_LAYERS, *annotations), Value.NAME
     )
     return fields(metadata=fields(labels=Value.LABELS, annotations=named), spec=spec)

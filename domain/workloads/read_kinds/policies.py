@@ -3,7 +3,7 @@
 from typing import Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.workloads.kept.declaration import ReadKind, Value, fields
+from ganger.domain.workloads.trimming.declaration import ReadKind, Value, fields
 
 RESOURCE_QUOTA: Final = ReadKind(
     Kind(name="ResourceQuota", versions=("v1",), plural="resourcequotas", short=("quota",)),
@@ -42,7 +42,7 @@ RUNTIME_CLASS: Final = ReadKind(
 
 
 def _webhook_configuration(name: str) -> ReadKind:
-    """Only the names of its webhooks and of their Services are kept: no URL and no CA bundle."""
+    """Declare such a kind. Only the names of webhooks and Services are stored: no URL and no CA bundle."""
     group, plural = "admissionregistration.k8s.io", f"{name.lower()}s"
     return ReadKind(
         Kind(name=name, group=group, versions=("v1",), plural=plural, namespaced=False),

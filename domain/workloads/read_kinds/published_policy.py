@@ -14,7 +14,7 @@ from ganger.domain.kube.policy import GPU, POLICIES, GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_PROFILE
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.state.state import State
-from ganger.domain.workloads.kept.declaration import ReadKind, fields
+from ganger.domain.workloads.trimming.declaration import ReadKind, fields
 
 POLICY: Final = "ganger.dev/policy"
 LEASE_NAMESPACE: Final = "kube-system"
@@ -29,7 +29,7 @@ LEASE: Final = ReadKind(
 
 
 class PublishedPolicy(msgspec.Struct, frozen=True, rename="camel"):
-    """What an answer uses of the annotation."""
+    """The fields of the annotation that an answer uses."""
 
     policy: str
     holder: str
@@ -43,8 +43,10 @@ class PublishedPolicy(msgspec.Struct, frozen=True, rename="camel"):
         return self.policy == GPU
 
     @property
-    def gpu(self) -> GpuPolicy | None:
-        """The order and the holds of the policy `gpu`; None for another policy, or for invalid settings."""
+    def gpu_settings(self) -> GpuPolicy | None:
+        """The order and the holds of the policy `gpu_settings`; None for another policy, or for invalid
+        settings.
+        """
         from ganger.domain.admission.api_types.kube_scheduler import Ganger
         from ganger.domain.admission.configuration.policy import read_policy
 
@@ -72,7 +74,7 @@ def policy_annotation(config: SchedulerConfigured, holder: str) -> str:
 
 
 def published_policy(state: State, scheduler: str) -> PublishedPolicy | None:
-    """None if the Lease of `scheduler` was not read, or its annotation is missing, stale or invalid."""
+    """Return the policy on the Lease of `scheduler`; None if it is unread, missing, stale or invalid."""
     lease = state.read_objects.get(LEASE.name, {}).get(f"{LEASE_NAMESPACE}/{scheduler}")
     if lease is None:
         return None

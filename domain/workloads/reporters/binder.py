@@ -1,4 +1,4 @@
-"""What kube-scheduler and provisioners say while a Pod is bound. Source: kube-scheduler, bindingCycle."""
+"""The reports of kube-scheduler and provisioners while a Pod is bound. Source: its bindingCycle."""
 
 import re
 from collections.abc import Sequence
@@ -25,8 +25,8 @@ class BindFailure(NamedTuple):
     is_denied: bool
 
 
-def bind_failure(message: str, *, is_known: bool = False) -> BindFailure | None:
-    """None if the message of the condition PodScheduled is not about a binding, unless that `is_known`."""
+def parse_bind_failure(message: str, *, is_known: bool = False) -> BindFailure | None:
+    """Parse a PodScheduled message; None if it is not about a binding, unless that `is_known`."""
     failed, webhook, policy = _FAILED.search(message), _WEBHOOK.search(message), _POLICY.search(message)
     if failed is None and not (is_known or is_refused_binding(message)):
         return None
@@ -39,7 +39,7 @@ def bind_failure(message: str, *, is_known: bool = False) -> BindFailure | None:
 
 
 def is_refused_binding(message: str) -> bool:
-    """Whether `ganger schedule` says that the API server refused a binding, or its dry run."""
+    """Whether `ganger schedule` reports that the API server refused a binding, or its dry run."""
     return _REFUSED.match(message) is not None
 
 

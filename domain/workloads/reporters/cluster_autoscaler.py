@@ -1,4 +1,4 @@
-"""What Cluster Autoscaler says of a Pod, and the types for the answer of any autoscaler of nodes.
+"""The reports of Cluster Autoscaler on a Pod, and the types for the answer of any node autoscaler.
 
 Source: its processors, status/eventing_scale_up_processor.go and provreq/pods_filter.go.
 """
@@ -11,14 +11,14 @@ from ganger.domain.kube.wording import named
 
 
 class ScaleUpObstacle(NamedTuple):
-    """Why no node is added, and what a user does about it. Both are ganger's words."""
+    """The reason why no node is added, and what a user does about it. Both are ganger's words."""
 
     why: str
     remedy: str
 
 
 class ScaleUpAnswer(NamedTuple):
-    """`coming` says what the `autoscaler` adds. If that is empty, it adds nothing, for the `obstacles`.
+    """`coming` describes what the `autoscaler` adds. If that is empty, it adds nothing, for the `obstacles`.
 
     `node` is the Node that it means, if that has registered. It can be an old one. `claim` is its NodeClaim.
     """
@@ -59,8 +59,8 @@ _OBSTACLES: Final = (
 )
 
 
-def answer_in(event: Quoted) -> ScaleUpAnswer | None:
-    """None if `event` is not from Cluster Autoscaler."""
+def parse_scale_up_event(event: Quoted) -> ScaleUpAnswer | None:
+    """Return None if `event` is not from Cluster Autoscaler."""
     if event.reason == "TriggeredScaleUp":
         groups = [
             f"{name.rpartition('/')[2]} from {now} to {then} nodes"

@@ -1,4 +1,4 @@
-"""How KAI tells that a Queue holds a gang, and of an eviction: in an annotated Event of the PodGroup."""
+"""KAI's reports that a Queue gates a gang, and of an eviction: an annotated Event of the PodGroup."""
 
 from typing import Final
 
@@ -9,11 +9,11 @@ EVICTION_ANNOTATIONS: Final = {
     "evictor-pod-group-name": "name",
     "evictor-pod-group-namespace": "namespace",
 }
-"""With the field that each has in the `eviction` of a kept Event."""
+"""With the field that each has in the `eviction` of a stored Event."""
 
 _OF_QUEUES: Final = frozenset({"NonPreemptibleOverQuota", "OverLimit", "QueueDoesNotExist"})
 
 
-def is_held_by_queue(reasons: str) -> bool:
-    """By the `reasons` of a verdict. Source: KAI-Scheduler, pkg/apis/scheduling/v2alpha2."""
+def is_gated_by_queue(reasons: str) -> bool:
+    """Decide by the `reasons` of a verdict. Source: KAI-Scheduler, pkg/apis/scheduling/v2alpha2."""
     return not _OF_QUEUES.isdisjoint(reasons.split(", "))

@@ -1,4 +1,4 @@
-"""What Karpenter says of a Pod. Source: its pkg/controllers/provisioning/scheduling."""
+"""The reports of Karpenter on a Pod. Source: its pkg/controllers/provisioning/scheduling."""
 
 import re
 from collections.abc import Mapping
@@ -8,7 +8,7 @@ from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.wording import named
 from ganger.domain.workloads.reporters.cluster_autoscaler import ScaleUpAnswer, ScaleUpObstacle
 
-CLAIM_EVENTS: Final = "default"
+NODE_CLAIM_EVENT_NAMESPACE: Final = "default"
 """The namespace of the Events about NodeClaims, which have none themselves."""
 
 _NAME: Final = "Karpenter"
@@ -47,8 +47,8 @@ _OBSTACLES: Final = (
 )
 
 
-def answer_in(event: Quoted) -> ScaleUpAnswer | None:
-    """None if `event` is not from Karpenter, or names only a node that exists."""
+def parse_scale_up_event(event: Quoted) -> ScaleUpAnswer | None:
+    """Return None if `event` is not from Karpenter, or names only a node that exists."""
     if event.reason == "Nominated" and (claim := _CLAIM.search(event.message)):
         node = _NODE.search(event.message)
         coming = f"starts a node for NodeClaim {claim[1]}"
@@ -64,17 +64,17 @@ def answer_in(event: Quoted) -> ScaleUpAnswer | None:
 
 
 def is_failed_launch(kind: str, reason: str) -> bool:
-    """Whether an Event says that a NodeClaim gets no machine. Source: nodeclaim/lifecycle/launch.go."""
+    """Whether an Event reports that a NodeClaim gets no machine. Source: nodeclaim/lifecycle/launch.go."""
     return kind == "NodeClaim" and reason == "InsufficientCapacityError"
 
 
-def after_failed_launch(answer: ScaleUpAnswer, said: Quoted) -> ScaleUpAnswer:
-    """Karpenter deletes such a NodeClaim, and names another one when it tries again."""
+def failed_launch_answer(answer: ScaleUpAnswer, said: Quoted) -> ScaleUpAnswer:
+    """Return the obstacle of a failed launch. Karpenter deletes that NodeClaim, and retries with another."""
     why = f"the cloud had no capacity or quota for NodeClaim {answer.claim}"
     remedy = "allow more instance types, zones or capacity types in the NodePool, or check the cloud's quota"
     return ScaleUpAnswer(_NAME, said, obstacles=(ScaleUpObstacle(why, remedy),))
 
 
-def is_initializing(labels: Mapping[str, str]) -> bool:
+def is_node_initializing(labels: Mapping[str, str]) -> bool:
     """Whether a node with these labels still waits for its devices, or has its startup taints."""
     return "karpenter.sh/registered" in labels and "karpenter.sh/initialized" not in labels

@@ -1,4 +1,4 @@
-"""What the kubelet says of a Pod, in its status and in Events.
+"""The reports of the kubelet on a Pod, in its status and in Events.
 
 Sources: Kubernetes, pkg/kubelet: events/event.go, images/types.go, kubelet_pods.go, lifecycle/predicate.go.
 It passes on the words of containerd and CRI-O.
@@ -45,7 +45,7 @@ _LONG_RUN_US: Final = 600 * SECOND
 """After a run of this length, the kubelet also forgets the earlier crashes of a container."""
 _OUTLASTED_US: Final = 10 * SECOND
 
-_ON_ITS_WAY: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
+_STARTING_REASONS: Final = frozenset({"", "ContainerCreating", "PodInitializing"})
 _BACK_OFF: Final = "CrashLoopBackOff"
 _NOT_STARTED: Final = frozenset({START_ERROR, "ContainerCannotRun"})
 _PAST_SETUP: Final = frozenset({PULLING, PULLED})
@@ -91,7 +91,7 @@ _NOT_READY_CAUSES: Final = (
 
 
 class ContainerExit(NamedTuple):
-    """How a run of a container ended. Times are in microseconds, and 0 where they are not known."""
+    """The end of one run of a container. Times are in microseconds, and 0 where they are not known."""
 
     code: int
     reason: str
@@ -100,14 +100,14 @@ class ContainerExit(NamedTuple):
     ended: int
 
     @property
-    def length(self) -> int:
+    def duration_us(self) -> int:
         return max(self.ended - self.began, 0) if self.began else 0
 
 
 class ContainerReport(NamedTuple):
     """The status of a container. `waits` is its reason to wait, unless it is merely being pulled or created.
 
-    `failure` is the end of its last run, if that keeps it from running now. `before` is the end of the run
+    `failure` is the end of its last run, if that blocks it from running now. `before` is the end of the run
     before its present state. `began` is when the present run began, in microseconds; 0 if that is not known.
     """
 
@@ -125,19 +125,19 @@ class ContainerReport(NamedTuple):
     has_ended: bool
     has_hook: bool
 
-    def works(self, now: int) -> bool:
-        """Whether it runs or has succeeded.
+    def is_healthy(self, now: int) -> bool:
+        """Whether the container runs or has succeeded.
 
         After a crash it counts again once this run has outlasted the last by 10 s, or either has lasted
         10 minutes.
         """
         if self.failure is not None:
-            return self.has_crashed and self.failure.length >= _LONG_RUN_US
+            return self.has_crashed and self.failure.duration_us >= _LONG_RUN_US
         if not self.is_running:
             return self.has_ended
-        if self.before is None or self.before.length >= _LONG_RUN_US:
+        if self.before is None or self.before.duration_us >= _LONG_RUN_US:
             return True
-        return now - self.began >= min(self.before.length + _OUTLASTED_US, _LONG_RUN_US)
+        return now - self.began >= min(self.before.duration_us + _OUTLASTED_US, _LONG_RUN_US)
 
     @property
     def cannot_be_started(self) -> bool:
@@ -152,67 +152,67 @@ class ContainerReport(NamedTuple):
 
 
 class MissingConfig(NamedTuple):
-    """A ConfigMap or Secret, or only a `key` of it. `name` is empty where the kubelet does not tell it."""
+    """A ConfigMap or Secret, or only a `key` of it. `name` is empty where the kubelet does not report it."""
 
     kind: str
     name: str
     key: str = ""
 
 
-def containers_in(status: Mapping[str, Any]) -> Iterator[ContainerReport]:
+def container_reports(status: Mapping[str, Any]) -> Iterator[ContainerReport]:
     """The containers in the status of a Pod, in the order in which they start."""
     for field in ("initContainerStatuses", "containerStatuses"):
         for each in status.get(field) or ():
             state = each.get("state") or {}
             waiting = state.get("waiting") or {}
             reason = waiting.get("reason") or ""
-            ended, before = _exit_in(state), _exit_in(each.get("lastState") or {})
+            ended, before = _parse_exit(state), _parse_exit(each.get("lastState") or {})
             yield ContainerReport(
                 name=each.get("name") or "",
                 image=each.get("image") or "",
                 is_init=field == "initContainerStatuses",
                 is_running="running" in state,
                 restarts=each.get("restartCount") or 0,
-                waits="" if reason in _ON_ITS_WAY else reason,
+                waits="" if reason in _STARTING_REASONS else reason,
                 message=waiting.get("message") or "",
-                failure=_failure(ended, before, backs_off=reason == _BACK_OFF),
+                failure=_blocking_exit(ended, before, backs_off=reason == _BACK_OFF),
                 before=before,
-                began=_time((state.get("running") or {}).get("startedAt")),
+                began=_parse_time_or_zero((state.get("running") or {}).get("startedAt")),
                 has_passed_probe=bool(each.get("started")),
                 has_ended=ended is not None,
                 has_hook=HOOK in each,
             )
 
 
-def _exit_in(state: Mapping[str, Any]) -> ContainerExit | None:
+def _parse_exit(state: Mapping[str, Any]) -> ContainerExit | None:
     if not (ended := state.get("terminated")):
         return None
-    times = (_time(ended.get(field)) for field in ("startedAt", "finishedAt"))
+    times = (_parse_time_or_zero(ended.get(field)) for field in ("startedAt", "finishedAt"))
     return ContainerExit(
         ended.get("exitCode", 0), ended.get("reason") or "", ended.get("message") or "", *times
     )
 
 
-def _failure(
+def _blocking_exit(
     ended: ContainerExit | None, before: ContainerExit | None, *, backs_off: bool
 ) -> ContainerExit | None:
-    """The exit code 0 is a failure, too, where the kubelet starts the container again after it."""
+    """Return the exit that blocks the container now. Code 0 counts too, if the kubelet restarts after it."""
     if backs_off:
         return before or ContainerExit(-1, "", "", 0, 0)
     is_repeated = before is not None and before.code == 0
     return ended if ended is not None and (ended.code or is_repeated) else None
 
 
-def _time(text: str | None) -> int:
-    """0 also for what is no time: the rest of a status is of use without it."""
+def _parse_time_or_zero(text: str | None) -> int:
+    """Return 0 for an invalid time too: the rest of a status is of use without it."""
     try:
         return max(parse_rfc3339(text), 0) if text else 0
     except ValueError:
         return 0
 
 
-def node_fault(conditions: Sequence[Mapping[str, Any]]) -> tuple[str, Quoted] | None:
-    """What is wrong with a Node, in words that follow "it", and the condition which says so."""
+def describe_node_fault(conditions: Sequence[Mapping[str, Any]]) -> tuple[str, Quoted] | None:
+    """Return what is wrong with a Node, in words that follow "it", and the condition that reports it."""
     for condition in sorted(conditions, key=lambda each: each.get("type") != "Ready"):
         kind, status, message = (condition.get(field) or "" for field in ("type", "status", "message"))
         if (kind, status) == ("Ready", "Unknown"):
@@ -224,13 +224,16 @@ def node_fault(conditions: Sequence[Mapping[str, Any]]) -> tuple[str, Quoted] | 
             fault = _NODE_FAULTS[kind]
         else:
             continue
-        since, reason = _time(condition.get("lastTransitionTime")), condition.get("reason") or ""
+        since, reason = (
+            _parse_time_or_zero(condition.get("lastTransitionTime")),
+            condition.get("reason") or "",
+        )
         if message:
             return fault, Quoted(by=KUBELET, reason=reason, message=message, since=since, last=since)
     return None
 
 
-def is_rejection(status: Mapping[str, Any]) -> bool:
+def is_pod_rejected(status: Mapping[str, Any]) -> bool:
     """Whether the kubelet did not admit the Pod."""
     if (status.get("message") or "").startswith("Pod was rejected"):
         return True
@@ -238,13 +241,13 @@ def is_rejection(status: Mapping[str, Any]) -> bool:
 
 
 def lacking_resource(reason: str) -> str | None:
-    """`cpu` for the rejection `OutOfcpu`."""
+    """Return the resource in a rejection's reason: `cpu` for `OutOfcpu`."""
     found = _OUT_OF.fullmatch(reason)
     return found[1] if found else None
 
 
-def setup_failure(events: Sequence[Quoted]) -> Quoted | None:
-    """What keeps a Pod without containers from getting its volumes or its sandbox. `events` are newest first.
+def mount_or_sandbox_failure(events: Sequence[Quoted]) -> Quoted | None:
+    """Return the Event that blocks the volumes or the sandbox of a Pod. `events` are newest first.
 
     The kubelet attaches, mounts, makes the sandbox and pulls, in this order. So an Event of a later step ends
     the warnings before it.
@@ -258,21 +261,28 @@ def setup_failure(events: Sequence[Quoted]) -> Quoted | None:
         if event.reason in SANDBOX_FAILURES:
             current.append(event)
             break
-        if event.reason in MOUNT_FAILURES and not (event.last <= attached and _is_before_mount(event)):
+        if event.reason in MOUNT_FAILURES and not (
+            event.last <= attached and _is_attach_failure_or_timeout(event)
+        ):
             current.append(event)
-    return min(current, key=_is_timeout, default=None)
+    return min(current, key=_is_mount_timeout, default=None)
 
 
-def open_warning(events: Sequence[Quoted]) -> Quoted | None:
+def unresolved_warning(events: Sequence[Quoted]) -> Quoted | None:
     """The last warning before the start, unless the kubelet got past it. `events` are newest first."""
     passed = max((each.last for each in events if each.reason in (PULLED, STARTED)), default=0)
     failed = (each for each in events if each.reason in _FAILED_STEPS and each.last >= passed)
-    return setup_failure(events) or next(failed, None)
+    return mount_or_sandbox_failure(events) or next(failed, None)
 
 
 def warning_after_start(events: Sequence[Quoted]) -> Quoted | None:
-    """The last warning about a container that has run. A back-off says least. `events` are newest first."""
-    found = (each for each in events if each.reason in ("BackOff", "Evicted") or _is_deadly_probe(each))
+    """The last warning about a container that has run.
+
+    A back-off is least useful. `events` are newest first.
+    """
+    found = (
+        each for each in events if each.reason in ("BackOff", "Evicted") or _is_fatal_probe_failure(each)
+    )
     return min(found, key=lambda each: each.reason == "BackOff", default=None)
 
 
@@ -281,23 +291,23 @@ def killing_probe(events: Sequence[Quoted], ended: ContainerExit) -> Quoted | No
 
     The Event does not name the container. So the exit code must be one that follows SIGTERM or SIGKILL.
     """
-    return next(filter(_is_deadly_probe, events), None) if ended.code in (0, 137, 143) else None
+    return next(filter(_is_fatal_probe_failure, events), None) if ended.code in (0, 137, 143) else None
 
 
-def _is_deadly_probe(event: Quoted) -> bool:
+def _is_fatal_probe_failure(event: Quoted) -> bool:
     return event.message.startswith(("Startup probe failed", "Liveness probe failed"))
 
 
-def _is_timeout(event: Quoted) -> bool:
-    """The kubelet repeats this summary, which has no cause, between the Events that have one."""
+def _is_mount_timeout(event: Quoted) -> bool:
+    """Whether `event` is the summary without a cause that the kubelet repeats between other Events."""
     return event.message.startswith(("Unable to attach or mount volumes", "Unable to mount volumes"))
 
 
-def _is_before_mount(event: Quoted) -> bool:
-    return event.reason == ATTACH_FAILED or _is_timeout(event)
+def _is_attach_failure_or_timeout(event: Quoted) -> bool:
+    return event.reason == ATTACH_FAILED or _is_mount_timeout(event)
 
 
-def missing_config(message: str) -> MissingConfig | None:
+def parse_missing_config(message: str) -> MissingConfig | None:
     if found := _NO_KEY.search(message):
         return MissingConfig(found[2], found[3], found[1])
     if found := _NOT_FOUND.search(message):
@@ -307,7 +317,7 @@ def missing_config(message: str) -> MissingConfig | None:
     return None
 
 
-def volume_in(message: str) -> str | None:
+def parse_volume_name(message: str) -> str | None:
     found = _VOLUME.search(message)
     return found[1] if found else None
 
@@ -316,13 +326,13 @@ def is_attached_elsewhere(message: str) -> bool:
     return message.startswith(("Multi-Attach error", "Waiting for detach"))
 
 
-def missing_handler(message: str) -> str | None:
+def parse_missing_runtime_handler(message: str) -> str | None:
     """The handler of a RuntimeClass that the container runtime does not have."""
     found = _NO_HANDLER.search(message)
     return found[1] if found else None
 
 
-def forbidden_sysctl(message: str) -> str | None:
+def parse_forbidden_sysctl(message: str) -> str | None:
     found = _SYSCTL.search(message)
     return found[1] if found else None
 
@@ -340,8 +350,8 @@ def lacks_sandbox_image(message: str) -> bool:
     return "failed to get sandbox image" in message
 
 
-def start_cause(message: str) -> str | None:
-    """`devices` or `command`; None if the message does not tell why a container cannot be started."""
+def classify_start_error(message: str) -> str | None:
+    """Return `devices` or `command`; None if the message does not show why a container cannot start."""
     return next((cause for cause, words in _START_CAUSES if words.search(message)), None)
 
 
@@ -355,23 +365,23 @@ def is_about_network(event: Quoted) -> bool:
     return event.reason == "NetworkNotReady" or "network" in event.message
 
 
-def pull_cause(message: str) -> str | None:
-    """`disk`, `network`, `rate`, `access`, `platform` or `name`; None if the message does not tell."""
+def classify_pull_error(message: str) -> str | None:
+    """Return `disk`, `network`, `rate`, `access`, `platform` or `name`; None if the cause is unknown."""
     return next((cause for cause, words in _PULL_CAUSES if words.search(message)), None)
 
 
-def failed_pull(events: Sequence[Quoted], image: str) -> Quoted | None:
+def failed_pull_event(events: Sequence[Quoted], image: str) -> Quoted | None:
     """The Event with the registry's answer, which the status of a container in back-off can lack."""
     return next((each for each in events if each.message.startswith(f'Failed to pull image "{image}"')), None)
 
 
-def pull_under_way(events: Sequence[Quoted]) -> Quoted | None:
+def ongoing_pull_event(events: Sequence[Quoted]) -> Quoted | None:
     """The Event of a pull that has not ended. `events` are newest first."""
     steps = [each for each in events if each.reason in _PAST_SETUP]
     return steps[0] if steps and steps[0].reason == PULLING else None
 
 
-def last_start(events: Sequence[Quoted]) -> Quoted | None:
+def last_start_event(events: Sequence[Quoted]) -> Quoted | None:
     """The Event of the start of a container, unless the kubelet has gone on to the next one.
 
     The kubelet writes it before it runs a postStart hook, and no status until the hook has ended.
@@ -384,5 +394,5 @@ def failed_startup_probe(events: Sequence[Quoted]) -> Quoted | None:
     return next((each for each in events if each.message.startswith("Startup probe ")), None)
 
 
-def failed_hook(events: Sequence[Quoted]) -> Quoted | None:
+def failed_post_start_event(events: Sequence[Quoted]) -> Quoted | None:
     return next((each for each in events if each.reason == "FailedPostStartHook"), None)

@@ -1,4 +1,4 @@
-"""What an API server refuses of the manifest of a job: its fields, its templates, and changes of it.
+"""Validates the manifest of a job as an API server does: its fields, its templates, and updates.
 
 Start with `manifest_faults.py`.
 """

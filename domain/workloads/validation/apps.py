@@ -7,7 +7,7 @@ from ganger.domain.admission.api_types.storage import PersistentVolumeClaim
 from ganger.domain.admission.api_types.structs import Struct
 
 
-class SelectedPods(Struct):
+class CommonSpec(Struct):
     """The fields that the specs of all these kinds have. Go has no such struct."""
 
     selector: LabelSelector | None = None
@@ -15,19 +15,19 @@ class SelectedPods(Struct):
     min_ready_seconds: Int32 | None = None
 
 
-class RollingUpdate(Struct):
+class RollingUpdateSpec(Struct):
     max_unavailable: IntOrString | None = None
     max_surge: IntOrString | None = None
 
 
 class UpdateStrategy(Struct):
-    """Of a Deployment or a DaemonSet."""
+    """The update strategy of a Deployment or a DaemonSet."""
 
     type: str | None = None
-    rolling_update: RollingUpdate | None = None
+    rolling_update: RollingUpdateSpec | None = None
 
 
-class ReplicaSetSpec(SelectedPods):
+class ReplicaSetSpec(CommonSpec):
     replicas: Int32 | None = None
 
 
@@ -46,7 +46,7 @@ class Deployment(Object):
     spec: DeploymentSpec | None = None
 
 
-class DaemonSetSpec(SelectedPods):
+class DaemonSetSpec(CommonSpec):
     update_strategy: UpdateStrategy | None = None
     revision_history_limit: Int32 | None = None
 

@@ -10,51 +10,51 @@ from ganger.domain.admission.api_types.core import Pod
 from ganger.domain.admission.claims.checks import Faults
 from ganger.domain.workloads.validation import apps
 from ganger.domain.workloads.validation.templates import (
-    choice_faults,
-    negative_faults,
-    pod_of,
-    selection_faults,
+    enum_faults,
+    negative_value_faults,
+    pod_from_template,
+    pod_selector_faults,
     template_faults,
 )
 
 
-def set_faults(made: apps.ReplicaSet | apps.DaemonSet) -> Faults:
-    return _spec_faults(made.spec or apps.SelectedPods())
+def replica_or_daemon_set_faults(workload: apps.ReplicaSet | apps.DaemonSet) -> Faults:
+    return _spec_faults(workload.spec or apps.CommonSpec())
 
 
 def deployment_faults(deployment: apps.Deployment) -> Faults:
     spec = deployment.spec or apps.DeploymentSpec()
     yield from _spec_faults(spec)
     if (strategy := spec.strategy) is not None:
-        yield from choice_faults("spec.strategy.type", strategy.type, ("Recreate", "RollingUpdate"))
+        yield from enum_faults("spec.strategy.type", strategy.type, ("Recreate", "RollingUpdate"))
         if strategy.type == "Recreate" and strategy.rolling_update is not None:
             rule = "may not be specified when strategy `type` is 'Recreate'"
             yield faults.forbidden("spec.strategy.rollingUpdate", rule)
 
 
-def stateful_set_faults(made: apps.StatefulSet) -> Faults:
-    spec, name = made.spec or apps.StatefulSetSpec(), made.meta.name or ""
+def stateful_set_faults(stateful_set: apps.StatefulSet) -> Faults:
+    spec, name = stateful_set.spec or apps.StatefulSetSpec(), stateful_set.meta.name or ""
     yield from _spec_faults(spec, [each.meta.name or "" for each in spec.volume_claim_templates or ()])
-    yield from choice_faults(
+    yield from enum_faults(
         "spec.podManagementPolicy", spec.pod_management_policy, ("OrderedReady", "Parallel")
     )
     if not names.subdomain(name):
         yield from (faults.invalid("metadata.name", name, text) for text in names.label(name))
 
 
-def _spec_faults(spec: apps.SelectedPods, claimed: Collection[str] = ()) -> Faults:
-    pod = pod_of(spec.template)
-    yield from negative_faults("spec", spec)
-    yield from selection_faults("spec", spec.selector, pod)
+def _spec_faults(spec: apps.CommonSpec, claimed: Collection[str] = ()) -> Faults:
+    pod = pod_from_template(spec.template)
+    yield from negative_value_faults("spec", spec)
+    yield from pod_selector_faults("spec", spec.selector, pod)
     if spec.selector is not None and not (spec.selector.match_labels or spec.selector.match_expressions):
         yield faults.invalid("spec.selector", {}, "must not be empty")
-    yield from replica_faults("spec.template", pod, claimed)
+    yield from replica_template_faults("spec.template", pod, claimed)
 
 
-def replica_faults(path: str, pod: Pod, claimed: Collection[str]) -> Faults:
+def replica_template_faults(path: str, pod: Pod, claimed: Collection[str]) -> Faults:
     """Yield the errors in the template at `path`, whose Pods must run until they are deleted."""
     at = f"{path}.spec.restartPolicy"
     yield from (each for each in template_faults(path, pod, claimed) if each.field != at)
-    yield from choice_faults(at, pod.asked.restart_policy, ("Always",))
+    yield from enum_faults(at, pod.asked.restart_policy, ("Always",))
     if pod.asked.active_deadline_seconds is not None:
         yield faults.forbidden(f"{path}.spec.activeDeadlineSeconds", "not supported in this kind")

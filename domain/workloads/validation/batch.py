@@ -54,7 +54,7 @@ class JobSchedulingConstraints(Struct):
 
 
 class JobSchedulingConfiguration(Struct):
-    """Behind the gate WorkloadWithJob."""
+    """A Job's `spec.scheduling`, behind the feature gate WorkloadWithJob."""
 
     scheduling_policy: JobSchedulingPolicy | None = None
     scheduling_constraints: JobSchedulingConstraints | None = None
@@ -82,7 +82,7 @@ class JobSpec(Struct):
     scheduling: JobSchedulingConfiguration | None = None
 
 
-class Job(Object):
+class BatchJob(Object):
     spec: JobSpec | None = None
 
 

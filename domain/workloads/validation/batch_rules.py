@@ -6,20 +6,20 @@ from typing import Any, Final
 from ganger.domain.admission import faults, names
 from ganger.domain.admission.api_types.core import Pod
 from ganger.domain.admission.claims.checks import Faults, items_at
-from ganger.domain.workloads.validation.batch import CronJob, CronJobSpec, Job, JobSpec, JobTemplateSpec
-from ganger.domain.workloads.validation.cron import WITH_ZONE, cron_schedule
+from ganger.domain.workloads.validation.batch import BatchJob, CronJob, CronJobSpec, JobSpec, JobTemplateSpec
+from ganger.domain.workloads.validation.cron import ZONED_SCHEDULE, parse_cron_schedule
 from ganger.domain.workloads.validation.templates import (
-    choice_faults,
-    negative_faults,
-    pod_of,
-    selection_faults,
+    enum_faults,
+    negative_value_faults,
+    pod_from_template,
+    pod_selector_faults,
     template_faults,
 )
 
 GENERATED_LABELS: Final = frozenset(
     prefix + name for prefix in ("", "batch.kubernetes.io/") for name in ("controller-uid", "job-name")
 )
-"""The API server writes them into the template of a Job."""
+"""The labels that the API server writes into the template of a Job."""
 
 INDEXED: Final = "Indexed"
 NON_INDEXED: Final = "NonIndexed"
@@ -28,13 +28,13 @@ _ACTIONS: Final = ("Count", "FailIndex", "FailJob", "Ignore")
 _LONGEST_CRON_JOB_NAME: Final = 52
 
 
-def job_faults(job: Job) -> Faults:
-    """A generated selector is taken with any uid, so that what `kubectl get` has printed is valid."""
+def job_faults(job: BatchJob) -> Faults:
+    """Yield the errors of a new Job. A generated selector may have any uid, as in `kubectl get` output."""
     spec, name = job.spec or JobSpec(), job.meta.name or ""
-    pod = pod_of(spec.template)
+    pod = pod_from_template(spec.template)
     yield from job_spec_faults("spec", spec, pod)
     if spec.manual_selector:
-        yield from selection_faults("spec", spec.selector, pod)
+        yield from pod_selector_faults("spec", spec.selector, pod)
     elif spec.selector is not None and not GENERATED_LABELS.issuperset(spec.selector.match_labels or ()):
         rule = "`selector` not auto-generated: remove it, or set manualSelector"
         yield faults.invalid("spec.selector", spec.selector.dump(), rule)
@@ -53,15 +53,15 @@ def cron_job_faults(cron_job: CronJob) -> Faults:
         yield faults.required("spec.schedule")
     else:
         try:
-            cron_schedule(zoned[2] if (zoned := WITH_ZONE.fullmatch(spec.schedule)) else spec.schedule)
+            parse_cron_schedule(
+                zoned[2] if (zoned := ZONED_SCHEDULE.fullmatch(spec.schedule)) else spec.schedule
+            )
         except ValueError as error:
             yield faults.invalid("spec.schedule", spec.schedule, str(error))
-    yield from negative_faults("spec", spec)
-    yield from choice_faults(
-        "spec.concurrencyPolicy", spec.concurrency_policy, ("Allow", "Forbid", "Replace")
-    )
+    yield from negative_value_faults("spec", spec)
+    yield from enum_faults("spec.concurrencyPolicy", spec.concurrency_policy, ("Allow", "Forbid", "Replace"))
     job = (spec.job_template or JobTemplateSpec()).spec or JobSpec()
-    yield from job_spec_faults("spec.jobTemplate.spec", job, pod_of(job.template))
+    yield from job_spec_faults("spec.jobTemplate.spec", job, pod_from_template(job.template))
     if job.selector is not None:
         rule = "`selector` will be auto-generated"
         yield faults.invalid("spec.jobTemplate.spec.selector", job.selector.dump(), rule)
@@ -71,7 +71,7 @@ def cron_job_faults(cron_job: CronJob) -> Faults:
         )
 
 
-def new_zone_faults(new: Mapping[str, Any], old: Mapping[str, Any]) -> Faults:
+def cron_time_zone_faults(new: Mapping[str, Any], old: Mapping[str, Any]) -> Faults:
     """Yield the error of a time zone in the schedule of a valid object, unless `old` has one, too."""
     schedule, before = (str((each.get("spec") or {}).get("schedule")) for each in (new, old))
     if "TZ" in schedule and ("TZ" not in before or new["spec"].get("timeZone")):
@@ -79,10 +79,10 @@ def new_zone_faults(new: Mapping[str, Any], old: Mapping[str, Any]) -> Faults:
 
 
 def job_spec_faults(path: str, spec: JobSpec, pod: Pod, claimed: Collection[str] = ()) -> Faults:
-    yield from negative_faults(path, spec)
-    yield from _index_faults(path, spec)
-    yield from _failure_faults(path, spec)
-    yield from _gang_faults(f"{path}.scheduling.schedulingPolicy", spec)
+    yield from negative_value_faults(path, spec)
+    yield from _completion_mode_faults(path, spec)
+    yield from _failure_policy_faults(path, spec)
+    yield from _gang_policy_faults(f"{path}.scheduling.schedulingPolicy", spec)
     at, policy = f"{path}.template.spec.restartPolicy", pod.asked.restart_policy
     yield from (each for each in template_faults(f"{path}.template", pod, claimed) if each.field != at)
     if policy == "Always":
@@ -90,11 +90,11 @@ def job_spec_faults(path: str, spec: JobSpec, pod: Pod, claimed: Collection[str]
     elif policy == "OnFailure" and spec.pod_failure_policy is not None:
         yield faults.invalid(at, policy, 'only "Never" is supported when podFailurePolicy is specified')
     else:
-        yield from choice_faults(at, policy, ("OnFailure", "Never"))
+        yield from enum_faults(at, policy, ("OnFailure", "Never"))
 
 
-def _index_faults(path: str, spec: JobSpec) -> Faults:
-    yield from choice_faults(f"{path}.completionMode", spec.completion_mode, (NON_INDEXED, INDEXED))
+def _completion_mode_faults(path: str, spec: JobSpec) -> Faults:
+    yield from enum_faults(f"{path}.completionMode", spec.completion_mode, (NON_INDEXED, INDEXED))
     if spec.max_failed_indexes is not None and spec.backoff_limit_per_index is None:
         yield faults.required(f"{path}.backoffLimitPerIndex", "when maxFailedIndexes is specified")
     if spec.completion_mode != INDEXED:
@@ -109,10 +109,10 @@ def _index_faults(path: str, spec: JobSpec) -> Faults:
         yield faults.invalid(f"{path}.maxFailedIndexes", spec.max_failed_indexes, rule)
 
 
-def _failure_faults(path: str, spec: JobSpec) -> Faults:
+def _failure_policy_faults(path: str, spec: JobSpec) -> Faults:
     policy = spec.pod_failure_policy
     supported = ("Failed", "TerminatingOrFailed") if policy is None else ("Failed",)
-    yield from choice_faults(f"{path}.podReplacementPolicy", spec.pod_replacement_policy, supported)
+    yield from enum_faults(f"{path}.podReplacementPolicy", spec.pod_replacement_policy, supported)
     for at, rule in items_at(f"{path}.podFailurePolicy.rules", policy.rules if policy else None):
         if rule.action not in _ACTIONS:
             yield faults.not_supported(f"{at}.action", rule.action or "", _ACTIONS)
@@ -122,7 +122,7 @@ def _failure_faults(path: str, spec: JobSpec) -> Faults:
         yield from faults.exactly_one(at, [name for name, each in members.items() if each], list(members))
 
 
-def _gang_faults(path: str, spec: JobSpec) -> Faults:
+def _gang_policy_faults(path: str, spec: JobSpec) -> Faults:
     if spec.scheduling is None or (policy := spec.scheduling.scheduling_policy) is None:
         return
     yield from faults.exactly_one(path, list(policy.dump(unknown=False)), ("basic", "gang"))

@@ -5,11 +5,11 @@ from typing import Final, NamedTuple
 
 from ganger.domain.kube.times import nanoseconds_in
 
-WITH_ZONE: Final = re.compile(r"(?:CRON_)?TZ=(\S*) +(.*)")
-"""The older way to give a time zone, which only a CronJob that has it already may keep."""
+ZONED_SCHEDULE: Final = re.compile(r"(?:CRON_)?TZ=(\S*) +(.*)")
+"""The older way to give a time zone, allowed only in a CronJob that has it already."""
 
 _EVERY: Final = "@every "
-_NAMED: Final = {
+_MACROS: Final = {
     "@yearly": "0 0 1 1 *",
     "@annually": "0 0 1 1 *",
     "@monthly": "0 0 1 * *",
@@ -35,31 +35,31 @@ class CronSchedule(NamedTuple):
     fields: tuple[tuple[int, ...] | None, ...] = ()
 
 
-def cron_schedule(text: str) -> CronSchedule:
+def parse_cron_schedule(text: str) -> CronSchedule:
     """Parse `text`. Raises ValueError with the rule that it breaks."""
     if text.startswith(_EVERY) and (nanos := nanoseconds_in(text.removeprefix(_EVERY))) is not None:
         return CronSchedule(every_s=max(nanos // 10**9, 1))
-    if len(fields := _NAMED.get(text, text).split()) != len(_FIELDS):
+    if len(fields := _MACROS.get(text, text).split()) != len(_FIELDS):
         raise ValueError("must be a cron schedule with five fields")
     return CronSchedule(
-        fields=tuple(_values(each, *rule) for each, rule in zip(fields, _FIELDS, strict=True))
+        fields=tuple(_parse_field(each, *rule) for each, rule in zip(fields, _FIELDS, strict=True))
     )
 
 
-def _values(field: str, unit: str, allowed: range, names: str) -> tuple[int, ...] | None:
+def _parse_field(field: str, unit: str, allowed: range, names: str) -> tuple[int, ...] | None:
     numbers = dict(zip(names.split(), allowed, strict=False))
 
-    def number(word: str) -> int:
+    def parse_number(word: str) -> int:
         return int(word) if re.fullmatch(r"\+?[0-9]{1,18}", word) else numbers.get(word.lower(), -1)
 
     values, is_star = set[int](), False
     for part in filter(None, field.split(",")):
-        if (found := _RANGE.fullmatch(part)) is None or not (step := int(found[4] or 1)):
+        if (match := _RANGE.fullmatch(part)) is None or not (step := int(match[4] or 1)):
             raise ValueError(f"the {unit} {part} must be a value or a range, with a step of at least 1")
-        first = number(found[2]) if found[2] else allowed[0]
-        last = number(found[3]) if found[3] else first if found[2] and not found[4] else allowed[-1]
+        first = parse_number(match[2]) if match[2] else allowed[0]
+        last = parse_number(match[3]) if match[3] else first if match[2] and not match[4] else allowed[-1]
         if not allowed[0] <= first <= last <= allowed[-1]:
             raise ValueError(f"the {unit} {part} must be within {allowed[0]}-{allowed[-1]}, in rising order")
         values.update(range(first, last + 1, step))
-        is_star |= not found[2] and step == 1
+        is_star |= not match[2] and step == 1
     return None if is_star else tuple(sorted(values))

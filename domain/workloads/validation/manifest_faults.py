@@ -1,6 +1,6 @@
-"""What an API server would refuse of a job as its user wrote it, or of the Jobs and Pods made of it.
+"""Finds the errors for which an API server would refuse a job's manifest, or its Jobs and Pods.
 
-The declaration of a kind tells where its templates are. An operator can complete a Pod template, so what such
+The declaration of a kind shows where its templates are. An operator can complete a Pod template, so what such
 a template lacks is no fault, but a reason to doubt. Source: Kubernetes 1.34; the defaults of JobSet 0.12.
 """
 
@@ -21,17 +21,17 @@ from ganger.domain.admission.claims.checks import Faults
 from ganger.domain.errors import BadRequest, FieldError
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.quantities import parse_quantity
-from ganger.domain.workloads.jobs.manifests import dotted
+from ganger.domain.workloads.jobs.manifests import format_path
 from ganger.domain.workloads.jobs.pods_of_jobs import qualified_kind
 from ganger.domain.workloads.jobs.reader import FieldPath, JobReader
 from ganger.domain.workloads.jobs.readers.batch import JOB_SPEC
-from ganger.domain.workloads.kept.declaration import Fields, Value
 from ganger.domain.workloads.read_kinds.pod_templates import template_fields
+from ganger.domain.workloads.trimming.declaration import Fields, Value
 from ganger.domain.workloads.validation import apps, batch
 from ganger.domain.workloads.validation.apps_rules import (
     deployment_faults,
-    replica_faults,
-    set_faults,
+    replica_or_daemon_set_faults,
+    replica_template_faults,
     stateful_set_faults,
 )
 from ganger.domain.workloads.validation.batch_rules import (
@@ -40,32 +40,36 @@ from ganger.domain.workloads.validation.batch_rules import (
     job_faults,
     job_spec_faults,
 )
-from ganger.domain.workloads.validation.placeholders import values_in
-from ganger.domain.workloads.validation.templates import pod_of, runtime_faults, template_faults
-from ganger.domain.workloads.validation.unread_fields import near_misses, stray_resources
+from ganger.domain.workloads.validation.placeholders import walk_leaf_values
+from ganger.domain.workloads.validation.templates import (
+    pod_from_template,
+    runtime_field_faults,
+    template_faults,
+)
+from ganger.domain.workloads.validation.unread_fields import misspelled_fields, unknown_resource_fields
 
 _S = TypeVar("_S", bound=Struct)
 _Readers = Mapping[str, JobReader]
 
-_MOST_NAMED: Final = 3
+_MAX_LISTED_FAULTS: Final = 3
 _UNKNOWN: Final = "unknown field: check its spelling and its indentation"
-_ABOUT_RESOURCES: Final = re.compile(r"\.(?:limits?|requests?|resources?(?:PerNode)?)[.\[]", re.IGNORECASE)
-_NEWER: Final = re.compile(r"(volumeMounts\[\d+\]\.bindMountOptions|spec\.defaultNetwork)$")
+_RESOURCE_PATH: Final = re.compile(r"\.(?:limits?|requests?|resources?(?:PerNode)?)[.\[]", re.IGNORECASE)
+_GATED_FIELDS: Final = re.compile(r"(volumeMounts\[\d+\]\.bindMountOptions|spec\.defaultNetwork)$")
 """Fields behind the gates VolumeBindMountOptions and PodDefaultNetwork, which the structs do not have."""
 _BUILT_IN: Final[Mapping[str, tuple[type[Object], Callable[[Any], Faults]]]] = {
     "CronJob.batch": (batch.CronJob, cron_job_faults),
-    "DaemonSet.apps": (apps.DaemonSet, set_faults),
+    "DaemonSet.apps": (apps.DaemonSet, replica_or_daemon_set_faults),
     "Deployment.apps": (apps.Deployment, deployment_faults),
-    "Job.batch": (batch.Job, job_faults),
-    "Pod": (Pod, lambda pod: runtime_faults(pod.asked)),  # the cluster that admits it checks the rest
-    "ReplicaSet.apps": (apps.ReplicaSet, set_faults),
+    "Job.batch": (batch.BatchJob, job_faults),
+    "Pod": (Pod, lambda pod: runtime_field_faults(pod.asked)),  # the cluster that admits it checks the rest
+    "ReplicaSet.apps": (apps.ReplicaSet, replica_or_daemon_set_faults),
     "StatefulSet.apps": (apps.StatefulSet, stateful_set_faults),
 }
 _QUANTITY: Final = re.compile(
     r"\.(?:(?:\w*[rR]esources\w*\.(?:requests|limits)|minResources)\..+"
     r"|emptyDir\.sizeLimit|resourceFieldRef\.divisor)$"
 )
-_FILLED_IN: Final = re.compile(
+_OPERATOR_SET_FIELDS: Final = re.compile(
     r"\.(?:completions|containers|restartPolicy|\w*[cC]ontainers\[\d+\]\.(?:image|name|resources\.limits)"
     r"|volumeMounts\[\d+\]\.name)$"
 )
@@ -87,107 +91,113 @@ def manifest_faults(manifest: Mapping[str, Any], readers: _Readers, *, is_accept
     If it `is_accepted` by an API server, an unknown field is no error.
     """
     kind = qualified_kind(manifest)
-    if kind not in _BUILT_IN and _kept_of(kind, readers) is None:
+    if kind not in _BUILT_IN and _declared_fields(kind, readers) is None:
         return
-    found = [fault for fault, is_certain in _faults(manifest, readers) if is_certain]
-    unknown = [] if is_accepted else list(filter(_is_unknown, found))
-    yield from unknown or [each for each in found if not _is_unknown(each)] or _quantity_faults(manifest)
+    found = [fault for fault, is_certain in _faults_with_certainty(manifest, readers) if is_certain]
+    unknown = [] if is_accepted else list(filter(_is_unknown_field, found))
+    yield from (
+        unknown or [each for each in found if not _is_unknown_field(each)] or _quantity_faults(manifest)
+    )
 
 
-def refuse(manifest: Mapping[str, Any], found: Iterable[FieldError], hint: str = "") -> None:
-    """Raise BadRequest with the first errors, if any were `found`."""
-    if not (causes := list(found)):
+def raise_if_invalid(manifest: Mapping[str, Any], errors: Iterable[FieldError], hint: str = "") -> None:
+    """Raise BadRequest with the first few `errors`, if there are any."""
+    if not (causes := list(errors)):
         return
     metadata, kind = manifest.get("metadata"), str(manifest.get("kind"))
     name = str(metadata.get("name") or "") if isinstance(metadata, dict) else ""
-    named, more = causes[:_MOST_NAMED], len(causes) - _MOST_NAMED
+    named, more = causes[:_MAX_LISTED_FAULTS], len(causes) - _MAX_LISTED_FAULTS
     text = "; ".join(map(str, named)) + (f"; and {more:,} more" if more > 0 else "")
     raise BadRequest(f'{kind} "{name}" is invalid: {text}{hint}', name=name, kind=kind, causes=named)
 
 
-def is_built_in(manifest: Mapping[str, Any]) -> bool:
+def is_built_in_kind(manifest: Mapping[str, Any]) -> bool:
     """Return whether an API server validates the Pod template of `manifest` itself."""
     return qualified_kind(manifest) in _BUILT_IN
 
 
-def manifest_doubts(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[str]:
+def describe_possible_mistakes(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[str]:
     """Yield a clause for each part of a job that was not refused, and that may still be a mistake."""
-    if is_built_in(manifest):
+    if is_built_in_kind(manifest):
         return
-    for fault, is_certain in _faults(manifest, readers):
-        if _is_misplaced(manifest, fault):
+    for fault, is_certain in _faults_with_certainty(manifest, readers):
+        if _is_misplaced_resource(manifest, fault):
             yield f"its unknown field {fault.field} looks like misplaced limits or requests"
-        elif not (is_certain or _is_unknown(fault)):
+        elif not (is_certain or _is_unknown_field(fault)):
             yield f"its Pods are refused unless its operator mends this: {fault}"
-    for path, each in _objects_in(manifest):
-        for below, name in near_misses(each, _kept_of(qualified_kind(each), readers) or {}):
-            yield f"its field {dotted((*path, *below))} is not read, and may be a misspelling of {name}"
+    for path, each in _embedded_objects(manifest):
+        for below, name in misspelled_fields(each, _declared_fields(qualified_kind(each), readers) or {}):
+            yield f"its field {format_path((*path, *below))} is not read, and may be a misspelling of {name}"
 
 
 def manifest_warnings(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[str]:
     """Yield a warning for each unknown field of a job that was not refused."""
-    if qualified_kind(manifest) in readers and not is_built_in(manifest):
-        unknown = (fault.field for fault, _ in _faults(manifest, readers) if _is_unknown(fault))
+    if qualified_kind(manifest) in readers and not is_built_in_kind(manifest):
+        unknown = (
+            fault.field for fault, _ in _faults_with_certainty(manifest, readers) if _is_unknown_field(fault)
+        )
         yield from (f"{field} is an {_UNKNOWN}" for field in unknown)
 
 
 def pod_template_paths(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[FieldPath]:
     """Yield the paths of the Pod templates in a valid job, and in the objects that it wraps."""
-    for path, each in _objects_in(manifest):
-        for template in _own_templates(each, readers, path):
+    for path, each in _embedded_objects(manifest):
+        for template in _templates_of_object(each, readers, path):
             yield (*template.path, "spec", "template") if template.is_of_job else template.path
 
 
-def _faults(manifest: Mapping[str, Any], readers: _Readers) -> Iterator[tuple[FieldError, bool]]:
-    for path, each in _objects_in(manifest):
+def _faults_with_certainty(
+    manifest: Mapping[str, Any], readers: _Readers
+) -> Iterator[tuple[FieldError, bool]]:
+    for path, each in _embedded_objects(manifest):
         if (kind := qualified_kind(each)) in _BUILT_IN and not (path and kind == POD.name):
-            yield from ((_below(path, fault), True) for fault in _built_in_faults(each))
+            yield from ((_prefix_fault_path(path, fault), True) for fault in _built_in_kind_faults(each))
             continue
-        claimed = {str(name) for at, *_, name in values_in(each) if _CLAIM_NAME.search(at)}
-        for stray in stray_resources(each, _kept_of(kind, readers) or {}):
-            yield faults.forbidden(dotted((*path, *stray)), _UNKNOWN), True
+        claimed = {str(name) for at, *_, name in walk_leaf_values(each) if _CLAIM_NAME.search(at)}
+        for stray in unknown_resource_fields(each, _declared_fields(kind, readers) or {}):
+            yield faults.forbidden(format_path((*path, *stray)), _UNKNOWN), True
         reader = readers.get(kind)
         is_of_set = reader is not None and reader.labelled_child == "StatefulSet"
-        for template in _own_templates(each, readers, path):
+        for template in _templates_of_object(each, readers, path):
             is_final = kind == POD.name or (template.is_of_job and reader is not None)
             for fault in _template_faults(template, claimed, is_of_set=is_of_set):
-                is_certain = is_final or not _is_left_open(fault)
-                if _is_unknown(fault):
+                is_certain = is_final or not _operator_can_fix(fault)
+                if _is_unknown_field(fault):
                     is_certain = not (reader and reader.preserves_unknown_fields)
                 elif is_of_set and fault.field.endswith(".restartPolicy"):
                     is_certain = True
-                yield _below(template.path, fault), is_certain
+                yield _prefix_fault_path(template.path, fault), is_certain
 
 
-def _kept_of(kind: str, readers: _Readers) -> Fields | None:
+def _declared_fields(kind: str, readers: _Readers) -> Fields | None:
     """Return the declared fields of a kind of job, or of a kind that a job takes its templates from."""
     declared = (one for each in readers.values() for one in (each.declared, *each.named_kinds))
     return next((each.kept for each in declared if each.name == kind), None)
 
 
-def _is_unknown(fault: FieldError) -> bool:
+def _is_unknown_field(fault: FieldError) -> bool:
     return str(fault).endswith(_UNKNOWN)
 
 
-def _is_misplaced(manifest: Mapping[str, Any], fault: FieldError) -> bool:
+def _is_misplaced_resource(manifest: Mapping[str, Any], fault: FieldError) -> bool:
     """Return whether an unknown field is `limits` or `requests`, contains them, or stands in their place."""
-    paths = (f"{path}." for path, *_ in values_in(manifest))
+    paths = (f"{path}." for path, *_ in walk_leaf_values(manifest))
     below = (path for path in paths if path.startswith((f"{fault.field}.", f"{fault.field}[")))
-    return _is_unknown(fault) and any(map(_ABOUT_RESOURCES.search, below))
+    return _is_unknown_field(fault) and any(map(_RESOURCE_PATH.search, below))
 
 
-def _is_left_open(fault: FieldError) -> bool:
+def _operator_can_fix(fault: FieldError) -> bool:
     is_wrong_value = fault.reason in ("FieldValueInvalid", "FieldValueDuplicate", "FieldValueForbidden")
-    return not is_wrong_value and _FILLED_IN.search(fault.field) is not None
+    return not is_wrong_value and _OPERATOR_SET_FIELDS.search(fault.field) is not None
 
 
-def _objects_in(manifest: Mapping[str, Any]) -> Iterator[tuple[FieldPath, Mapping[str, Any]]]:
+def _embedded_objects(manifest: Mapping[str, Any]) -> Iterator[tuple[FieldPath, Mapping[str, Any]]]:
     """Yield `manifest`, and the whole objects in it, such as the components of an AppWrapper."""
     yield (), manifest
-    yield from _objects_below(manifest, (), lambda each: {"apiVersion", "kind", "spec"} <= each.keys())
+    yield from _find_template_fields(manifest, (), lambda each: {"apiVersion", "kind", "spec"} <= each.keys())
 
 
-def _objects_below(
+def _find_template_fields(
     value: Any, path: FieldPath, is_wanted: Callable[[Mapping[str, Any]], bool]
 ) -> Iterator[tuple[FieldPath, Mapping[str, Any]]]:
     """Yield the wanted values of the fields called `template`."""
@@ -198,18 +208,18 @@ def _objects_below(
         if step == "template" and isinstance(inner, Mapping) and is_wanted(inner):
             yield (*path, step), inner
         elif step not in ("containers", "status"):
-            yield from _objects_below(inner, (*path, step), is_wanted)
+            yield from _find_template_fields(inner, (*path, step), is_wanted)
 
 
-def _own_templates(
+def _templates_of_object(
     whole: Mapping[str, Any], readers: _Readers, path: FieldPath
 ) -> Iterator[_WrittenTemplate]:
-    if (kept := _kept_of(kind := qualified_kind(whole), readers)) is not None:
+    if (kept := _declared_fields(kind := qualified_kind(whole), readers)) is not None:
         yield from _declared_templates(whole, kept, path)
     elif kind == POD.name:
         yield _WrittenTemplate(path, {part: whole.get(part) for part in ("metadata", "spec")})
     else:
-        found = _objects_below(whole, path, _has_containers)
+        found = _find_template_fields(whole, path, _has_containers)
         yield from (_WrittenTemplate(*each) for each in found)
 
 
@@ -218,29 +228,35 @@ def _has_containers(template: Mapping[str, Any]) -> bool:
 
 
 def _declared_templates(
-    value: Any, kept: Fields | Value | None, path: FieldPath, *, is_top: bool = True
+    value: Any, declared: Fields | Value | None, path: FieldPath, *, is_top: bool = True
 ) -> Iterator[_WrittenTemplate]:
     if isinstance(value, list):
         for index, item in enumerate(value):
-            yield from _declared_templates(item, kept, (*path, index), is_top=False)
-    elif kept is Value.POD_TEMPLATE and value:
+            yield from _declared_templates(item, declared, (*path, index), is_top=False)
+    elif declared is Value.POD_TEMPLATE and value:
         yield _WrittenTemplate(path, value)
-    elif isinstance(kept, Mapping) and isinstance(value, Mapping):
-        if kept.get("spec") == template_fields(())["spec"]:  # a role that is its own template
+    elif isinstance(declared, Mapping) and isinstance(value, Mapping):
+        if declared.get("spec") == template_fields(())["spec"]:  # a role that is its own template
             yield _WrittenTemplate(path, {part: value.get(part) for part in ("metadata", "spec")})
             return
-        if not is_top and kept.get("spec") == JOB_SPEC:
+        if not is_top and declared.get("spec") == JOB_SPEC:
             yield _WrittenTemplate(path, value, is_of_job=True)
             return
         for name, inner in value.items():
-            yield from _declared_templates(inner, kept.get(name, kept.get("*")), (*path, name), is_top=False)
+            yield from _declared_templates(
+                inner, declared.get(name, declared.get("*")), (*path, name), is_top=False
+            )
 
 
 def _template_faults(template: _WrittenTemplate, claimed: Collection[str], *, is_of_set: bool) -> Faults:
     if not template.is_of_job:
-        faults_in = replica_faults if is_of_set else template_faults
-        return _read(PodTemplateSpec, template.fields, lambda made: faults_in("", pod_of(made), claimed))
-    return _read(batch.JobTemplateSpec, template.fields, lambda made: _replicated_job_faults(made, claimed))
+        faults_in = replica_template_faults if is_of_set else template_faults
+        return _parse_and_validate(
+            PodTemplateSpec, template.fields, lambda made: faults_in("", pod_from_template(made), claimed)
+        )
+    return _parse_and_validate(
+        batch.JobTemplateSpec, template.fields, lambda made: _replicated_job_faults(made, claimed)
+    )
 
 
 def _replicated_job_faults(template: batch.JobTemplateSpec, claimed: Collection[str]) -> Faults:
@@ -248,43 +264,45 @@ def _replicated_job_faults(template: batch.JobTemplateSpec, claimed: Collection[
     spec.completion_mode = spec.completion_mode or INDEXED
     if spec.template is not None and spec.template.spec is not None:
         spec.template.spec.restart_policy = spec.template.spec.restart_policy or "OnFailure"
-    return job_spec_faults("spec", spec, pod_of(spec.template), claimed)
+    return job_spec_faults("spec", spec, pod_from_template(spec.template), claimed)
 
 
-def _built_in_faults(manifest: Mapping[str, Any]) -> Faults:
+def _built_in_kind_faults(manifest: Mapping[str, Any]) -> Faults:
     struct, faults_in = _BUILT_IN[qualified_kind(manifest)]
     group, slash, version = str(manifest.get("apiVersion")).rpartition("/")
     if version != "v1":
         return [faults.not_supported("apiVersion", manifest.get("apiVersion"), [f"{group}{slash}v1"])]
 
-    def check(made: Object) -> Faults:
+    def validate_object(made: Object) -> Faults:
         made.meta.name = made.meta.name or (made.meta.generate_name and f"{made.meta.generate_name}a")
         made.meta.namespace = made.meta.namespace or DEFAULT_NAMESPACE
         return [*(() if struct is Pod else meta_faults(POD, made.meta)), *faults_in(made)]
 
-    return _read(struct, {field: value for field, value in manifest.items() if field != "status"}, check)
+    return _parse_and_validate(
+        struct, {field: value for field, value in manifest.items() if field != "status"}, validate_object
+    )
 
 
-def _read(struct: type[_S], value: Any, check: Callable[[_S], Faults]) -> Faults:
+def _parse_and_validate(struct: type[_S], value: Any, check: Callable[[_S], Faults]) -> Faults:
     """Return the wrong types in `value`, else its unknown fields and what `check` finds."""
     try:
         made = struct.read(value)
     except WrongTypes as wrong:
-        return [_wrong_type(value, each) for each in wrong.faults]
+        return [_wrong_type_fault(value, each) for each in wrong.faults]
     paths = (*unknown_fields(made), *unknown_in_opaque(made))
-    unknown = [faults.forbidden(path, _UNKNOWN) for path in sorted(paths) if not _NEWER.search(path)]
+    unknown = [faults.forbidden(path, _UNKNOWN) for path in sorted(paths) if not _GATED_FIELDS.search(path)]
     return [*unknown, *check(made)]
 
 
-def _wrong_type(manifest: Any, fault: TypeFault) -> FieldError:
+def _wrong_type_fault(manifest: Any, fault: TypeFault) -> FieldError:
     value = as_plain(reduce(getitem, fault.path, manifest))
     shown = "{...}" if isinstance(value, dict) else "[...]" if isinstance(value, list) else value
-    return faults.invalid(dotted(fault.path), shown, fault.rule)
+    return faults.invalid(format_path(fault.path), shown, fault.rule)
 
 
 def _quantity_faults(manifest: Mapping[str, Any]) -> Faults:
     """Yield the errors in quantities that no struct has read. Argo fills in those with braces itself."""
-    for path, _, field, value in values_in(manifest, ("annotations", "managedFields", "status")):
+    for path, _, field, value in walk_leaf_values(manifest, ("annotations", "managedFields", "status")):
         if value is not None and _QUANTITY.search(path) and "{{" not in (text := str(value).strip()):
             try:
                 if parse_quantity(text) < 0 and field == "sizeLimit":
@@ -293,5 +311,5 @@ def _quantity_faults(manifest: Mapping[str, Any]) -> Faults:
                 yield faults.invalid(path, text, str(error))
 
 
-def _below(path: FieldPath, fault: FieldError) -> FieldError:
-    return replace(fault, field=".".join(filter(None, (dotted(path), fault.field.removeprefix(".")))))
+def _prefix_fault_path(path: FieldPath, fault: FieldError) -> FieldError:
+    return replace(fault, field=".".join(filter(None, (format_path(path), fault.field.removeprefix(".")))))

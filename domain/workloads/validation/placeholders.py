@@ -1,4 +1,4 @@
-"""Finds what envsubst, Helm or a person was to fill in, in the fields that cannot hold such a text."""
+"""Finds unfilled placeholders of envsubst, Helm or a person, in fields where they are invalid."""
 
 import re
 from collections.abc import Container, Iterator, Mapping
@@ -7,13 +7,12 @@ from typing import Any, Final
 from ganger.domain.admission import faults
 from ganger.domain.admission.claims.checks import Faults
 
-COUNTS: Final = frozenset(
+POD_COUNT_FIELDS: Final = frozenset(
     {"completions", "instances", "minReplicas", "numNodes", "numOfHosts", "parallelism", "replicas", "size"}
 )
-"""The fields in which jobs say how many Pods they want."""
 
 _PLACEHOLDER: Final = re.compile(r"\$[{(A-Za-z_]|\{\{|<[^<>]+>")
-_STRICT: Final = COUNTS | {
+_STRICT_FIELDS: Final = POD_COUNT_FIELDS | {
     "claimName",
     "generateName",
     "image",
@@ -28,24 +27,28 @@ _STRICT: Final = COUNTS | {
     "serviceAccountName",
 }
 _STRICT_MAPS: Final = frozenset({"labels", "limits", "matchLabels", "nodeSelector", "requests"})
-_FREE: Final = frozenset({"annotations", "env", "managedFields", "status", "volumeAttributes", "options"})
-_FILLS_ITS_OWN: Final = "argoproj.io/"
+_FREE_TEXT_FIELDS: Final = frozenset(
+    {"annotations", "env", "managedFields", "status", "volumeAttributes", "options"}
+)
+_ARGO_GROUP: Final = "argoproj.io/"
 """Argo fills in `{{inputs.parameters.image}}` when it makes a Pod."""
 
 
 def placeholder_faults(manifest: Mapping[str, Any]) -> Faults:
-    if str(manifest.get("apiVersion")).startswith(_FILLS_ITS_OWN):
+    if str(manifest.get("apiVersion")).startswith(_ARGO_GROUP):
         manifest = {"metadata": manifest.get("metadata")}
-    for path, parent, field, value in values_in(manifest):
-        is_strict = field in _STRICT or parent in _STRICT_MAPS or (parent, field) == ("metadata", "name")
+    for path, parent, field, value in walk_leaf_values(manifest):
+        is_strict = (
+            field in _STRICT_FIELDS or parent in _STRICT_MAPS or (parent, field) == ("metadata", "name")
+        )
         if is_strict and isinstance(value, str) and _PLACEHOLDER.search(value):
             yield faults.invalid(path, value, "must not be a placeholder: fill it in first")
 
 
-def values_in(
-    manifest: Mapping[str, Any], free: Container[str] = _FREE
+def walk_leaf_values(
+    manifest: Mapping[str, Any], free: Container[str] = _FREE_TEXT_FIELDS
 ) -> Iterator[tuple[str, str, str, object]]:
-    """Each plain value outside the `free` fields, after its path and the names of its parent and field."""
+    """Yield the path, parent name, field name and value of each scalar outside the `free` fields."""
     waiting: list[tuple[str, str, str, object]] = [("", "", "", manifest)]
     while waiting:
         path, parent, field, value = waiting.pop()

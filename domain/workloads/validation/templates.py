@@ -19,8 +19,8 @@ _PULL_POLICIES = ("Always", "IfNotPresent", "Never")
 _DNS_POLICIES = ("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
 
 
-def pod_of(template: PodTemplateSpec | None) -> Pod:
-    """A Pod of `template`, with its defaults. It shares nothing with the template."""
+def pod_from_template(template: PodTemplateSpec | None) -> Pod:
+    """Return a Pod of `template`, with its defaults. It shares nothing with the template."""
     given = template or PodTemplateSpec()
     written = given.metadata or ObjectMeta()
     metadata = {"name": "a", "namespace": "a", "labels": written.labels, "annotations": written.annotations}
@@ -31,16 +31,16 @@ def pod_of(template: PodTemplateSpec | None) -> Pod:
 
 def template_faults(path: str, pod: Pod, claimed: Collection[str] = ()) -> Faults:
     """The errors in the template of `pod`, at `path`. Its controller adds the volumes that are `claimed`."""
-    for fault in (*pod_faults(pod), *runtime_faults(pod.asked, claimed)):
+    for fault in (*pod_faults(pod), *runtime_field_faults(pod.asked, claimed)):
         yield replace(fault, field=f"{path}.{fault.field}")
 
 
-def runtime_faults(spec: PodSpec, claimed: Collection[str] = ()) -> Faults:
-    """The common errors in the fields of a Pod that no scheduler reads."""
+def runtime_field_faults(spec: PodSpec, claimed: Collection[str] = ()) -> Faults:
+    """Yield the common errors in the fields of a Pod that no scheduler reads."""
     volumes = {*claimed, *(volume.name or "" for volume in spec.volumes or ())}
     for path, container in containers_with_paths(spec):
         yield from _container_faults(path, container, volumes)
-    yield from choice_faults("spec.dnsPolicy", spec.dns_policy, _DNS_POLICIES)
+    yield from enum_faults("spec.dnsPolicy", spec.dns_policy, _DNS_POLICIES)
     yield from optional_name("spec.serviceAccountName", spec.service_account_name or None, names.subdomain)
     yield from optional_name("spec.runtimeClassName", spec.runtime_class_name or None, names.subdomain)
     yield from optional_name("spec.hostname", spec.hostname or None, names.label)
@@ -48,7 +48,7 @@ def runtime_faults(spec: PodSpec, claimed: Collection[str] = ()) -> Faults:
 
 
 def _container_faults(path: str, container: Container, volumes: Collection[str]) -> Faults:
-    yield from choice_faults(f"{path}.imagePullPolicy", container.image_pull_policy, _PULL_POLICIES)
+    yield from enum_faults(f"{path}.imagePullPolicy", container.image_pull_policy, _PULL_POLICIES)
     for at, variable in items_at(f"{path}.env", container.env):
         if not variable.name:
             yield faults.required(f"{at}.name")
@@ -65,7 +65,7 @@ def _container_faults(path: str, container: Container, volumes: Collection[str])
         mounted.add(mount.mount_path or "")
 
 
-def selection_faults(path: str, selector: LabelSelector | None, pod: Pod) -> Faults:
+def pod_selector_faults(path: str, selector: LabelSelector | None, pod: Pod) -> Faults:
     """The errors in the `selector` of the spec at `path`, whose template makes `pod`."""
     labels = pod.meta.labels or {}
     if selector is None:
@@ -77,14 +77,13 @@ def selection_faults(path: str, selector: LabelSelector | None, pod: Pod) -> Fau
         yield faults.invalid(f"{path}.template.metadata.labels", labels, rule)
 
 
-def choice_faults(path: str, value: str | None, supported: Sequence[str]) -> Faults:
-    """The error if `value` is set, and is not `supported`."""
+def enum_faults(path: str, value: str | None, supported: Sequence[str]) -> Faults:
+    """Yield an error if `value` is set, and is not `supported`."""
     if value and value not in supported:
         yield faults.not_supported(path, value, supported)
 
 
-def negative_faults(path: str, spec: Struct) -> Faults:
-    """The errors in the numbers that are fields of `spec`: none may be negative."""
+def negative_value_faults(path: str, spec: Struct) -> Faults:
     for name, value in vars(spec).items():
         if isinstance(value, int) and value < 0:
             yield faults.not_at_least(f"{path}.{json_name(name)}", value, 0)

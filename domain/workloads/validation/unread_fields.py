@@ -4,19 +4,21 @@ from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
 from ganger.domain.workloads.jobs.reader import FieldPath
-from ganger.domain.workloads.kept.declaration import Fields, Value, fields
+from ganger.domain.workloads.trimming.declaration import Fields, Value, fields
 
 _REQUIREMENTS: Final = fields(requests=Value.AMOUNTS, limits=Value.AMOUNTS)
 
 
-def near_misses(manifest: Mapping[str, Any], kept: Fields) -> Iterator[tuple[FieldPath, str]]:
+def misspelled_fields(manifest: Mapping[str, Any], kept: Fields) -> Iterator[tuple[FieldPath, str]]:
     """Yield the path of each unread field that is nearly the name of an absent sibling, and that name."""
     for path, siblings, absent in _unread_fields(manifest.get("spec"), kept.get("spec"), ("spec",)):
         if "*" not in siblings:
-            yield from ((path, name) for name in absent if _is_near(str(path[-1]).lower(), name.lower()))
+            yield from (
+                (path, name) for name in absent if _is_one_typo_apart(str(path[-1]).lower(), name.lower())
+            )
 
 
-def stray_resources(manifest: Mapping[str, Any], kept: Fields) -> Iterator[FieldPath]:
+def unknown_resource_fields(manifest: Mapping[str, Any], kept: Fields) -> Iterator[FieldPath]:
     """Yield the paths of the unknown fields beside `requests` and `limits`, outside of Pod templates."""
     for path, siblings, _ in _unread_fields(manifest.get("spec"), kept.get("spec"), ("spec",)):
         if siblings == _REQUIREMENTS and path[-1] != "claims":
@@ -24,21 +26,21 @@ def stray_resources(manifest: Mapping[str, Any], kept: Fields) -> Iterator[Field
 
 
 def _unread_fields(
-    value: Any, kept: Fields | Value | None, path: FieldPath
+    value: Any, declared: Fields | Value | None, path: FieldPath
 ) -> Iterator[tuple[FieldPath, Fields, list[str]]]:
-    """Yield each field that `kept` does not name, with its kept siblings and the absent ones of these."""
+    """Yield each field that is not `declared`, with its declared siblings and the absent ones of these."""
     if isinstance(value, list):
         for index, item in enumerate(value):
-            yield from _unread_fields(item, kept, (*path, index))
-    elif isinstance(value, Mapping) and isinstance(kept, Mapping):
+            yield from _unread_fields(item, declared, (*path, index))
+    elif isinstance(value, Mapping) and isinstance(declared, Mapping):
         for name, inner in value.items():
-            if name not in kept:
-                yield (*path, name), kept, [each for each in kept if each not in value]
-            yield from _unread_fields(inner, kept.get(name, kept.get("*")), (*path, name))
+            if name not in declared:
+                yield (*path, name), declared, [each for each in declared if each not in value]
+            yield from _unread_fields(inner, declared.get(name, declared.get("*")), (*path, name))
 
 
-def _is_near(one: str, other: str) -> bool:
-    """Return whether they differ at most by one added or changed letter, or by two swapped ones."""
+def _is_one_typo_apart(one: str, other: str) -> bool:
+    """Return whether two names differ at most by one added or changed letter, or two swapped ones."""
     while one and one[0] == other[:1]:
         one, other = one[1:], other[1:]
     return one[1:] in (other, other[1:]) or one in (other[1:], other[:2][::-1] + other[2:])

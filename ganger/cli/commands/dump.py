@@ -51,7 +51,7 @@ def command(
     """
     from ganger.cli.console import counted
     from ganger.cli.whole_files import whole_or_not_at_all
-    from ganger.domain.workloads.read_scope import summed_up
+    from ganger.domain.workloads.read_scope import summarize_missing_rights
     from ganger.sources.api_server.opening import open_cluster
     from ganger.sources.reading.dumping import write_dump
     from ganger.sources.reading.files import Tally
@@ -75,5 +75,9 @@ def command(
         else:
             with whole_or_not_at_all(output, private=True) as part, open_archive(part, "w") as file:
                 saved, lacks = write_dump(source, file, tally.declarations)
-    for sentence in (f"saved {counted(saved) or 'no objects'}", *tally.notes, *summed_up(lacks)):
+    for sentence in (
+        f"saved {counted(saved) or 'no objects'}",
+        *tally.notes,
+        *summarize_missing_rights(lacks),
+    ):
         note(sentence)

@@ -32,7 +32,7 @@ def command(settings: Settings, context: str | None, kubeconfig: Path | None) ->
 
 def _kinds(context: str | None, kubeconfig: Path | None, settings: Settings) -> Sequence[Kind]:
     """The kinds that the cluster serves, or those of every cluster if it cannot be asked."""
-    from ganger.domain.workloads.needed_kinds import EVERYWHERE
+    from ganger.domain.workloads.needed_kinds import ALWAYS_SERVED_KINDS
     from ganger.sources.api_server.errors import NoKubeconfig, Unreachable
     from ganger.sources.api_server.opening import find_access, kinds_to_read
 
@@ -43,4 +43,4 @@ def _kinds(context: str | None, kubeconfig: Path | None, settings: Settings) -> 
     except (NoKubeconfig, Unreachable) as error:
         note(str(error))
         note("The command has the kinds that every cluster serves: no PodGroups, other gangs or devices.")
-        return EVERYWHERE
+        return ALWAYS_SERVED_KINDS

@@ -357,12 +357,12 @@ def _load(
 
 def _load_of_running(observed: ObservedCluster, settings: Settings, opened: ExitStack) -> "Load":
     from ganger.cli.observing import sources_of
-    from ganger.domain.workloads.read_scope import summed_up
+    from ganger.domain.workloads.read_scope import summarize_missing_rights
     from ganger.plan.saved_load import load_of_listed
     from ganger.sources.reading.files import Tally
 
     (source,) = sources_of(observed, (), opened, tally := Tally(declarations=settings.declarations or ()))
     load = load_of_listed(source, "the cluster", tally.declarations)
-    for sentence in (*tally.notes, *summed_up(source.lacks)):
+    for sentence in (*tally.notes, *summarize_missing_rights(source.lacks)):
         note(sentence)
     return load

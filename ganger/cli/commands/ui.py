@@ -115,7 +115,7 @@ def _followed(
     None if the user may not watch the Pods.
     """
     from ganger.cli.open_cluster import open_for_writing
-    from ganger.domain.workloads.read_scope import summed_up
+    from ganger.domain.workloads.read_scope import summarize_missing_rights
     from ganger.record.recorder import Recorder
     from ganger.sources.api_server.client import ApiClient
     from ganger.sources.api_server.opening import find_access
@@ -136,7 +136,7 @@ def _followed(
         lacks=rights.lacks,
         declarations=declarations,
     )
-    for sentence in (f"following {client.who}", *summed_up(rights.lacks)):
+    for sentence in (f"following {client.who}", *summarize_missing_rights(rights.lacks)):
         note(sentence)
     return str(store), recorder, access.name
 

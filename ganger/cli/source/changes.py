@@ -20,8 +20,8 @@ from ganger.domain.kube.kinds import KINDS, known_kind
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.pods_of_jobs import qualified_kind
 from ganger.domain.workloads.jobs.registry import readers_with
-from ganger.domain.workloads.kubectl_apply import check_installed
-from ganger.domain.workloads.own_kinds import as_manifest, is_declaration
+from ganger.domain.workloads.kubectl_apply import validate_kinds_installed
+from ganger.domain.workloads.own_kinds import as_manifest, is_job_kind_manifest
 from ganger.whatif.applying import apply_any
 from ganger.whatif.deleted_jobs import delete_any
 from ganger.whatif.node_changes import NodeChanges, NodesLike
@@ -55,7 +55,7 @@ class AskedChanges:
         answers: list[DryRunAnswer] = []
 
         def send(document: Document) -> Document:
-            if is_declaration(document.value):
+            if is_job_kind_manifest(document.value):
                 return document
             try:
                 answers.append(sender.send(as_wanted([document.value])[0]))
@@ -105,7 +105,7 @@ class AskedChanges:
         outcomes += delete_any(cluster, [(each.kind, each.key) for each in self.delete])
         if self.apply is not None:
             with naming_the_place(self.apply):
-                check_installed(cluster.state, self.manifests, self.apply.skipped)
+                validate_kinds_installed(cluster.state, self.manifests, self.apply.skipped)
                 outcomes += apply_any(cluster, self.manifests, self.dry_run.accepted)
         return outcomes
 

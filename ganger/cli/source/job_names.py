@@ -13,7 +13,7 @@ from ganger.cli.targets import AskedName, split_name
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.shown import JobCounts
 from ganger.domain.kube.kinds import known_kind
-from ganger.domain.workloads.jobs.owners import kind_word
+from ganger.domain.workloads.jobs.owners import normalize_kind
 from ganger.history.lookup.made_by import is_workload
 
 _CANDIDATES: Final = 10
@@ -53,7 +53,11 @@ def _completed(questions: Questions, target: AskedName, at: str | None) -> Asked
     if isinstance(questions, LocalQuestions) or (kind is not None and (namespace is not None or target.only)):
         return target
     jobs = _unstarted(questions, target.namespace if target.only else None, at)
-    meant = [job for job in jobs if job.name == name and kind_word(kind or job.kind) == kind_word(job.kind)]
+    meant = [
+        job
+        for job in jobs
+        if job.name == name and normalize_kind(kind or job.kind) == normalize_kind(job.kind)
+    ]
     if kind is None and not meant:
         meant = [job for job in jobs if name in job.name]
     if len(meant) == 1:

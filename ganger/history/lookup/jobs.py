@@ -3,9 +3,9 @@
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.jobs.makers import Makers
-from ganger.domain.workloads.jobs.ownership import namespaces_in, ownership_in, records_in
-from ganger.domain.workloads.jobs.viewing import root_of
+from ganger.domain.workloads.jobs.ownership import namespaces_in, ownership_in, pods_and_groups_in
 from ganger.worker.cluster import Cluster
 
 
@@ -17,18 +17,18 @@ def job_of(cluster: Cluster, state: State, record: Pod | Group, makers: Makers |
     """
     ownership = ownership_in(state, makers or Makers.of(cluster), record.namespace)
     if (node := ownership.node_of.get(record.subject)) is not None:
-        return node.line[-1].ref
-    root = root_of(state, record)
+        return node.owner_chain[-1].ref
+    root = root_group_of(state, record)
     if root is None:
         return Ref.of(record.subject)
     if (node := ownership.node_of.get(root.subject)) is not None:
-        return node.line[-1].ref
+        return node.owner_chain[-1].ref
     if isinstance(record, Group):
         pods = (
             pod for leaf in state.leaves_of(root.kind, root.key) for pod in ownership.members.get(leaf, ())
         )
         nodes = {ownership.node_of.get(pod.subject) for pod in pods}
-        jobs = {None if each is None else each.line[-1].ref for each in nodes}
+        jobs = {None if each is None else each.owner_chain[-1].ref for each in nodes}
         if len(jobs) == 1 and (job := jobs.pop()) is not None:
             return job
     return Ref.of(root.subject)
@@ -40,6 +40,6 @@ def all_jobs(cluster: Cluster, state: State, namespace: str | None) -> list[Ref]
     for place in namespaces_in(state) if namespace is None else [namespace]:
         ownership = ownership_in(state, Makers.of(cluster), place)
         found.update(ref for ref, node in ownership.jobs.items() if node.parent is None)
-        unowned = (each for each in records_in(state, place) if each.subject not in ownership.node_of)
+        unowned = (each for each in pods_and_groups_in(state, place) if each.subject not in ownership.node_of)
         found.update(job_of(cluster, state, each) for each in unowned)
     return sorted(found, key=lambda ref: (ref.namespace, ref.name, ref.kind))

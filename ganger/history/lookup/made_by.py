@@ -9,9 +9,9 @@ from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind, kind_named
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.jobs.makers import Makers
-from ganger.domain.workloads.jobs.owners import KIND_WORDS, Maker, kind_word
-from ganger.domain.workloads.jobs.viewing import root_of
+from ganger.domain.workloads.jobs.owners import KIND_WORDS, Maker, normalize_kind
 from ganger.history.lookup.deleted import DeletedObject, deleted_like
 from ganger.history.lookup.find import FoundObject, ambiguous, found_in
 from ganger.worker.cluster import Cluster
@@ -29,7 +29,7 @@ def made_by(
     some, or else with similar names; also if nothing is known of such a kind. Deleted objects count where
     no others are left.
     """
-    kind = kind_word(workload)
+    kind = normalize_kind(workload)
     asked = f"{kind}/{name}"
     records: list[Pod | Group] = [*state.composites.values(), *state.groups.values(), *state.pods.values()]
     near = [each for each in records if each.namespace == namespace]
@@ -54,15 +54,15 @@ def made_by(
 def deleted_pods_of(cluster: Cluster, state: State, name: str, namespace: str) -> list[DeletedObject]:
     """The newest deleted Pods of the workloads with this name."""
     gone = islice(deleted_like(cluster, state, name, namespace, [POD]), _MOST_DELETED_PODS)
-    return [each for each in gone if Maker.of(each.metadata).has_name(name)]
+    return [each for each in gone if Maker.of(each.metadata).has_job_named(name)]
 
 
 def owned_like(cluster: Cluster, state: State, part: str) -> list[FoundObject]:
     """The gangs and single Pods of the workloads with `part` in their name, which may follow `namespace/`."""
     records: list[Pod | Group] = [*state.composites.values(), *state.groups.values(), *state.pods.values()]
     found: dict[FoundObject, None] = {}
-    for record, maker in Makers.of(cluster).each(records):
-        owner = maker.subject(record.namespace)
+    for record, maker in Makers.of(cluster).with_makers(records):
+        owner = maker.job_subject(record.namespace)
         if owner is not None and part in (owner if "/" in part else owner.rpartition("/")[2]):
             found[FoundObject(*_whole(state, record), owner)] = None
     return list(found)
@@ -70,17 +70,19 @@ def owned_like(cluster: Cluster, state: State, part: str) -> list[FoundObject]:
 
 def is_workload(word: str) -> bool:
     """Whether `word` is a well-known kind of workload, in singular, plural or short."""
-    return kind_word(word) in KIND_WORDS
+    return normalize_kind(word) in KIND_WORDS
 
 
 def _known_workloads(cluster: Cluster, records: Sequence[Pod | Group]) -> set[str]:
     """The kinds of workloads that ganger knows, and those that have made something in this cluster."""
-    owners = {owner.kind.lower() for _, each in Makers.of(cluster).each(records) for owner in each.owners}
+    owners = {
+        owner.kind.lower() for _, each in Makers.of(cluster).with_makers(records) for owner in each.owners
+    }
     return {*KIND_WORDS, *owners}
 
 
 def _similar_workloads(cluster: Cluster, records: Sequence[Pod | Group], kind: str, name: str) -> str:
-    known = {maker for _, each in Makers.of(cluster).each(records) for maker in each.names(kind)}
+    known = {maker for _, each in Makers.of(cluster).with_makers(records) for maker in each.job_names(kind)}
     similar = get_close_matches(name, sorted(known))
     return f"similar: {', '.join(f'{kind}/{each}' for each in similar)}" if similar else ""
 
@@ -91,7 +93,7 @@ def _deleted_of(
     """The deleted gangs and single Pods of a workload. Only those which are named after it are found."""
     gone = deleted_like(cluster, state, name, namespace)
     return deleted_gangs(
-        [each for each in gone if name in Maker.of(each.metadata).names(kind)], f"{kind}/{name}"
+        [each for each in gone if name in Maker.of(each.metadata).job_names(kind)], f"{kind}/{name}"
     )
 
 
@@ -109,7 +111,9 @@ def deleted_gangs(gone: Sequence[DeletedObject], asked: str) -> list[FoundObject
 
 def _belonging(cluster: Cluster, records: Sequence[Pod | Group], kind: str, name: str) -> list[Pod | Group]:
     """Those of `records` that a workload has made."""
-    return [record for record, each in Makers.of(cluster).each(records) if name in each.names(kind)]
+    return [
+        record for record, each in Makers.of(cluster).with_makers(records) if name in each.job_names(kind)
+    ]
 
 
 def as_gangs(state: State, records: Iterable[Pod | Group]) -> list[tuple[Kind, str]]:
@@ -123,7 +127,7 @@ def as_gangs(state: State, records: Iterable[Pod | Group]) -> list[tuple[Kind, s
 
 
 def _whole(state: State, record: Pod | Group) -> tuple[Kind, str]:
-    root = root_of(state, record)
+    root = root_group_of(state, record)
     if root is None:
         return POD, record.key
     return (POD_GROUP if root.kind == POD_GROUP.name else COMPOSITE_POD_GROUP), root.key

@@ -15,8 +15,8 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.makers import Makers
-from ganger.domain.workloads.jobs.owners import kind_word
-from ganger.domain.workloads.jobs.ownership import JobNode, namespaces_in, ownership_in, records_in
+from ganger.domain.workloads.jobs.owners import normalize_kind
+from ganger.domain.workloads.jobs.ownership import JobNode, namespaces_in, ownership_in, pods_and_groups_in
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.other_kinds import job_kinds_in
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
@@ -43,7 +43,7 @@ class JobFinder:
         """The job `kind/name`. `kind` is in singular, plural or short."""
         short = (each.declared.kind for each in self._readers.values() if kind in each.declared.kind.short)
         kind = next((each.singular for each in short if not is_workload(kind)), kind)
-        word = kind_word(kind)
+        word = normalize_kind(kind)
         if found := self._called(word, name, self._namespace) or self._deleted(name, word, self._namespace):
             return found[0]
         try:
@@ -77,7 +77,7 @@ class JobFinder:
         """
         exact = self._tops(self._namespace, lambda name: name == text)
         read = [node.ref for node in exact if node.read is not None]
-        is_taken = any(record.name == text for record in records_in(self._state, self._namespace))
+        is_taken = any(record.name == text for record in pods_and_groups_in(self._state, self._namespace))
         if not (read or is_taken):
             read = [node.ref for node in exact] or self._deleted(text, None, self._namespace)
         if read:
@@ -87,7 +87,9 @@ class JobFinder:
         except NotFound:
             if not (jobs := self._like(text)):
                 raise
-            others = (each for each in records_in(self._state, jobs[0].namespace) if text in each.name)
+            others = (
+                each for each in pods_and_groups_in(self._state, jobs[0].namespace) if text in each.name
+            )
             if len(jobs) == 1 and any(job_of(self._cluster, self._state, each) != jobs[0] for each in others):
                 raise
             return _only_one(text, jobs)
@@ -127,7 +129,9 @@ class JobFinder:
     def _called(self, word: str, name: str, namespace: str) -> list[Ref]:
         """The jobs with this name, the one of exactly this kind first."""
         nodes = [node for node in self._of_kind(word, namespace) if node.ref.name == name]
-        return [node.ref for node in sorted(nodes, key=lambda node: kind_word(node.owner.qualified) != word)]
+        return [
+            node.ref for node in sorted(nodes, key=lambda node: normalize_kind(node.owner.qualified) != word)
+        ]
 
     def _of_kind(self, word: str, namespace: str) -> Iterator[JobNode]:
         return (node for node in self._jobs(namespace).values() if _is_called(node.owner.qualified, word))
@@ -138,7 +142,7 @@ class JobFinder:
     def _tops(self, namespace: str, fits: Callable[[str], bool]) -> list[JobNode]:
         """The jobs whose name `fits`, without the parts of such jobs."""
         nodes = (node for node in self._jobs(namespace).values() if fits(node.ref.name))
-        return [node for node in nodes if not any(fits(above.ref.name) for above in node.line[1:])]
+        return [node for node in nodes if not any(fits(above.ref.name) for above in node.owner_chain[1:])]
 
     def _like(self, text: str) -> list[Ref]:
         """The nearest jobs with `text` in their name: exact names first, and deleted jobs last."""
@@ -171,9 +175,9 @@ class JobFinder:
 
     def _not_allowed(self, kind: str, name: str) -> NotFound | None:
         """An error which names the rule that ganger lacks to read jobs of `kind`; None if it lacks none."""
-        word = kind_word(kind)
+        word = normalize_kind(kind)
         declared = next(
-            (each.declared for key, each in self._readers.items() if kind_word(key) == word), None
+            (each.declared for key, each in self._readers.items() if normalize_kind(key) == word), None
         )
         if declared is not None and is_kind_read(self._state, declared, self._namespace):
             return None
@@ -185,7 +189,7 @@ class JobFinder:
 
     def _not_found(self, kind: str, name: str) -> NotFound | None:
         """An error which names jobs that may have been meant; None if none of those was read."""
-        word = kind_word(kind)
+        word = normalize_kind(kind)
         read = (
             each
             for each in job_kinds_in(self._state)
@@ -205,7 +209,7 @@ class JobFinder:
 
 def _is_called(qualified: str, word: str | None) -> bool:
     """Whether `word` can mean this kind. `job` means that of Volcano, too."""
-    return word in (None, kind_word(qualified), qualified.partition(".")[0].lower())
+    return word in (None, normalize_kind(qualified), qualified.partition(".")[0].lower())
 
 
 def _only_one(text: str, jobs: Sequence[Ref]) -> Ref:

@@ -135,14 +135,14 @@ def _has_name(cluster: Cluster, state: State, found: Sequence[FoundObject], name
         return True
     records = (record_of(state, each.kind.name, each.key) for each in found)
     owned = [each for each in records if isinstance(each, Pod | Group)]
-    return any(made.has_name(name) for _, made in Makers.of(cluster).each(owned))
+    return any(made.has_job_named(name) for _, made in Makers.of(cluster).with_makers(owned))
 
 
 def _deleted_named(gone: Sequence[DeletedObject], text: str) -> list[FoundObject]:
     """The deleted objects that `text` names: exactly, else as their workload."""
     if exact := [each for each in gone if each.key.partition("/")[2] == text]:
         return _only_deleted(exact, text)
-    return deleted_gangs([each for each in gone if Maker.of(each.metadata).has_name(text)], text)
+    return deleted_gangs([each for each in gone if Maker.of(each.metadata).has_job_named(text)], text)
 
 
 def _only_deleted(meant: Sequence[DeletedObject], text: str) -> list[FoundObject]:
@@ -173,8 +173,8 @@ def _made_by_one(
     """`found` if a workload called `name` has made all of it, else nothing."""
     if len({each.key.partition("/")[0] for each in found}) > 1 or any(each.kind is not POD for each in found):
         return []
-    made = list(Makers.of(cluster).each([state.pods[each.key] for each in found]))
-    if not all(each.has_name(name) for _, each in made):
+    made = list(Makers.of(cluster).with_makers([state.pods[each.key] for each in found]))
+    if not all(each.has_job_named(name) for _, each in made):
         return []
     return [FoundObject(kind, key, name) for kind, key in as_gangs(state, [record for record, _ in made])]
 

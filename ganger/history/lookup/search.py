@@ -11,7 +11,7 @@ from ganger.domain.log.events import PodAdded
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.makers import Makers
-from ganger.domain.workloads.jobs.owners import kind_word
+from ganger.domain.workloads.jobs.owners import normalize_kind
 from ganger.domain.workloads.jobs.ownership import namespaces_in, ownership_in
 from ganger.history.lookup.find import FoundObject, groups_above
 from ganger.history.lookup.made_by import is_workload, owned_like
@@ -61,7 +61,7 @@ def _jobs(cluster: Cluster, state: State, text: str, sees: Callable[[str], bool]
     kind, part = _kind_and_part(text)
     if kind is not None or not state.read_objects:
         return []
-    word = kind_word(text.partition("/")[0]) if part != text else None
+    word = normalize_kind(text.partition("/")[0]) if part != text else None
     return [
         ref
         for place in sorted(namespaces_in(state))
@@ -69,7 +69,7 @@ def _jobs(cluster: Cluster, state: State, text: str, sees: Callable[[str], bool]
         for ref, node in sorted(ownership_in(state, Makers.of(cluster), place).jobs.items())
         if node.read is not None and node.parent is None
         if part in (ref.key if "/" in part else ref.name)
-        if word in (None, kind_word(node.owner.qualified), ref.kind.lower())
+        if word in (None, normalize_kind(node.owner.qualified), ref.kind.lower())
     ]
 
 

@@ -109,8 +109,8 @@ class _QueueFile:
     def check_flavors(self, known: set[str]) -> None:
         """Kueue takes a queue whose flavor does not exist, but admits nothing to it."""
         for document in self.objects.values():
-            for group in Section(document.value).at("spec").each("resourceGroups"):
-                for index, flavor in enumerate(group.each("flavors")):
+            for group in Section(document.value).at("spec").items_of("resourceGroups"):
+                for index, flavor in enumerate(group.items_of("flavors")):
                     if (name := flavor.text("name")) not in known:
                         field = f"spec.resourceGroups[{group.path[-1]}].flavors[{index}].name"
                         rule = "neither this file nor the store or trace has such a ResourceFlavor; "

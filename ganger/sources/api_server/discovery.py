@@ -11,7 +11,7 @@ import msgspec
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.own_kinds import mismatch_with
+from ganger.domain.workloads.own_kinds import describe_kind_mismatch
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import RequestRefused
 
@@ -146,4 +146,4 @@ def unused_declarations(
     known = {kind.qualified for kind in read}
     unused = [each for each in declarations if each.job_kind.qualified not in known]
     served = served_kinds(client, None) if unused else ()
-    return [text for each in unused for kind in served if (text := mismatch_with(each, kind))]
+    return [text for each in unused for kind in served if (text := describe_kind_mismatch(each, kind))]

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.workloads import kubectl_apply
-from ganger.domain.workloads.other_kinds import is_meant
+from ganger.domain.workloads.other_kinds import matches_kind_word
 from ganger.sources.api_server.client import ApiClient, Reply
 from ganger.sources.api_server.discovery import served_kinds
 from ganger.sources.api_server.errors import RequestRefused
@@ -49,20 +49,23 @@ class DryRunSender:
         ref = kubectl_apply.ref_of(written, self._namespace)
         earlier, self._earlier = self._earlier, [*self._earlier, written]
         if (kind := self._served.get((written["apiVersion"], ref.kind))) is None:
-            return DryRunAnswer(ref, written, doubt=kubectl_apply.doubt_about_kind(ref, written, earlier))
+            return DryRunAnswer(ref, written, doubt=kubectl_apply.unserved_kind_clause(ref, written, earlier))
         namespace = ref.namespace if kind.namespaced else ""
         ref, path = replace(ref, namespace=namespace), Collection(kind, quote(namespace) or None).path
         manifest = {**written, "metadata": {**written["metadata"], "namespace": namespace}}
         is_replaced = any(
-            is_meant(each.kind, kind.group, kind.name) and each.key == ref.key for each in self._deleted
+            matches_kind_word(each.kind, kind.group, kind.name) and each.key == ref.key
+            for each in self._deleted
         )
         try:
             reply, is_new = self._apply(path, manifest, is_replaced=is_replaced)
         except RequestRefused as error:
             refusal = kubectl_apply.ServerRefusal(ref, error.code, error.words)
-            return DryRunAnswer(ref, written, doubt=refusal.doubt(earlier, deletes=bool(self._deleted)))
+            return DryRunAnswer(
+                ref, written, doubt=refusal.doubt_clause(earlier, deletes=bool(self._deleted))
+            )
         returned = self._client.decoded(reply.body, dict[str, Any], path)
-        judged, warnings = kubectl_apply.object_to_judge(manifest, returned, is_new=is_new)
+        judged, warnings = kubectl_apply.manifest_from_dry_run(manifest, returned, is_new=is_new)
         warnings += () if kubectl_apply.is_secret(ref) else reply.warnings
         return DryRunAnswer(replace(ref, name=judged["metadata"].get("name") or ref.name), judged, warnings)
 
@@ -88,13 +91,13 @@ class DryRunSender:
             if unread is not None:
                 raise unread if unread.code == HTTPStatus.FORBIDDEN else error from None
         # The server looks for the name last, so it accepts the manifest. It returns it under another name.
-        reply = client.dry_run("POST", path, kubectl_apply.with_other_name(manifest), _QUERY)
+        reply = client.dry_run("POST", path, kubectl_apply.with_generate_name(manifest), _QUERY)
         generated = json.encode(client.decoded(reply.body, dict[str, Any], path)["metadata"]["name"])
         return reply._replace(body=reply.body.replace(generated, json.encode(name))), True
 
     def _patch(self, path: str, manifest: Manifest, stored: Manifest) -> Reply:
         def patch_as(form: str) -> Reply:
-            patch = kubectl_apply.patch_for(manifest, stored, is_strategic=form != "merge")
+            patch = kubectl_apply.build_apply_patch(manifest, stored, is_strategic=form != "merge")
             return self._client.dry_run("PATCH", path, patch, _QUERY, f"application/{form}-patch+json")
 
         try:

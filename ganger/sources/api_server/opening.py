@@ -16,21 +16,26 @@ from ganger.domain.kube.kinds import NODE, POD, Kind, known_kind
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.log.events import KindListed
 from ganger.domain.observing.observer import Observation
-from ganger.domain.workloads.foreign.registry import adapter_for, adapter_with_scheduler
+from ganger.domain.workloads.gang_systems.registry import adapter_for_kind, adapter_for_scheduler
 from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.jobs.owners import kind_word
+from ganger.domain.workloads.jobs.owners import normalize_kind
 from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.needed_kinds import (
     CLAIM_RESOURCES,
-    groups_with,
-    listed_as,
+    listed_kind_name,
+    needed_api_groups,
     needed_kinds,
-    optional_among,
+    optional_resources,
 )
-from ganger.domain.workloads.other_kinds import is_confidential, is_meant, other_kind, owners_of
-from ganger.domain.workloads.read_kinds.keeping import as_json
+from ganger.domain.workloads.other_kinds import (
+    is_confidential,
+    matches_kind_word,
+    owners_of,
+    undeclared_job_kind,
+)
+from ganger.domain.workloads.read_kinds.field_selection import as_json
 from ganger.domain.workloads.read_kinds.published_policy import LEASE, LEASES, POLICY
-from ganger.domain.workloads.read_scope import ASK_A_SERVER, sentences_about
+from ganger.domain.workloads.read_scope import ASK_A_SERVER, describe_forbidden_kinds
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.discovery import served_kinds, unused_declarations
 from ganger.sources.api_server.errors import ClusterError, RequestRefused
@@ -51,7 +56,7 @@ from ganger.sources.reading.files import Moment, Source, Tally
 SOURCE: Final = "api"
 """The kind of source in ClusterObserved."""
 
-_WITH_READERS: Final = frozenset(map(kind_word, READER_OF))
+_WITH_READERS: Final = frozenset(map(normalize_kind, READER_OF))
 _SERVICE_ACCOUNT: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 
 
@@ -78,12 +83,12 @@ def find_access(
 def kinds_to_read(access: Access, declarations: Sequence[JobKind] = ()) -> list[Kind]:
     """The kinds that an answer needs and that the cluster serves. Raises ClusterError."""
     with closing(ApiClient(access)) as client:
-        return needed_kinds(served_kinds(client, groups_with(declarations)), declarations)
+        return needed_kinds(served_kinds(client, needed_api_groups(declarations)), declarations)
 
 
 def is_unknown_word(asked: str) -> bool:
     """Whether only the server can tell which kind a user's word means."""
-    return bool(asked) and known_kind(asked) is None and kind_word(asked) not in _WITH_READERS
+    return bool(asked) and known_kind(asked) is None and normalize_kind(asked) not in _WITH_READERS
 
 
 def spelt_out(access: Access, asked: str) -> str:
@@ -94,7 +99,7 @@ def spelt_out(access: Access, asked: str) -> str:
     word, _, group = asked.lower().partition(".")
     with closing(ApiClient(access)) as client:
         served = [kind for kind in served_kinds(client, None) if group in ("", kind.group)]
-    if any(is_meant(asked, kind.group, kind.name) for kind in served):
+    if any(matches_kind_word(asked, kind.group, kind.name) for kind in served):
         return asked
     meant = (kind for kind in served if word in (kind.plural, *kind.short))
     return next((kind.qualified.lower() for kind in meant), asked)
@@ -127,16 +132,18 @@ def open_cluster(
     access = find_access(context, kubeconfig, overrides=overrides)
     with closing(ApiClient(access)) as client:
         namespace, tally = namespace or access.namespace, tally or Tally()
-        groups = groups_with(tally.declarations)
+        groups = needed_api_groups(tally.declarations)
         served = served_kinds(client, None if is_unknown_word(asked) or with_owners else groups)
         needed = needed_kinds((kind for kind in served if kind.group in groups), tally.declarations)
         tally.notes += unused_declarations(client, tally.declarations, needed)
         known = {kind.resource for kind in needed}
         further = [kind for kind in served if not (kind.resource in known or is_confidential(kind.name))]
         others = [
-            kind for kind in further if kind.namespaced and (with_owners or other_kind(kind.group, kind.name))
+            kind
+            for kind in further
+            if kind.namespaced and (with_owners or undeclared_job_kind(kind.group, kind.name))
         ]
-        meant = [kind for kind in others if is_meant(asked, kind.group, kind.name)]
+        meant = [kind for kind in others if matches_kind_word(asked, kind.group, kind.name)]
         named = {kind for word in also for kind in _kinds_to_save(word, served)}
         meant += [kind for kind in further if kind in named]
         begun, lacks = _begun(client, [*meant, *needed], namespace)
@@ -147,7 +154,7 @@ def open_cluster(
         listed = [
             KindListed(kind=name, namespace=place or "")
             for (kind, place), _ in begun
-            if (name := listed_as(kind.group, kind.name)) and name != NODE.name
+            if (name := listed_kind_name(kind.group, kind.name)) and name != NODE.name
         ]
         yield Source(
             SOURCE,
@@ -162,7 +169,7 @@ def open_cluster(
 def _kinds_to_save(word: str, served: Sequence[Kind]) -> list[Kind]:
     """The kinds that a word after `--also` means. Raises ClusterError if there is none, or it is private."""
     name, _, group = word.lower().partition(".")
-    found = [kind for kind in served if is_meant(word, kind.group, kind.name)] or [
+    found = [kind for kind in served if matches_kind_word(word, kind.group, kind.name)] or [
         kind for kind in served if group in ("", kind.group) and name in (kind.plural, *kind.short)
     ]
     if any(is_confidential(kind.name) for kind in found):
@@ -184,12 +191,15 @@ def _begun(
     begun: list[tuple[Collection, Page]] = []
     lacks: list[str] = []
     forbidden: list[Kind] = []
-    optional = optional_among(kinds)
+    optional = optional_resources(kinds)
     for kind in kinds:
         try:
             page = _allowed(client, Collection(kind))
         except RequestRefused as error:
-            if adapter_for(kind.group, kind.name) is None and kind.resource not in CLAIM_RESOURCES | optional:
+            if (
+                adapter_for_kind(kind.group, kind.name) is None
+                and kind.resource not in CLAIM_RESOURCES | optional
+            ):
                 raise
             lacks.append(f"{kind.resource} could not be read: {error}")  # a webhook of theirs may be down
             continue
@@ -208,7 +218,7 @@ def _begun(
                 break
         else:
             read_in[kind] = None
-    lacks += sentences_about(read_in, optional)
+    lacks += describe_forbidden_kinds(read_in, optional)
     if not begun:
         advice = f"name your namespace with -n, or {ASK_A_SERVER}"
         text = f"{client.who} lets this user read nothing in namespace {namespace}: {advice}"
@@ -301,7 +311,7 @@ def with_scheduler_leases(client: ApiClient, moments: Iterator[Moment], tally: T
         yield moment
         if moment.seen.kind == POD.name and (found := _SCHEDULER_NAME.search(as_json(moment.seen.object))):
             names[found[1].decode()] = None
-    unknown = [name for name in names if name != DEFAULT_SCHEDULER and adapter_with_scheduler(name) is None]
+    unknown = [name for name in names if name != DEFAULT_SCHEDULER and adapter_for_scheduler(name) is None]
     for name in unknown[:_MOST_LEASES]:
         try:
             lease = client.read(f"{LEASES}/{name}", msgspec.Raw)

@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from ganger.domain.kube.kinds import POD, Kind
 from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.needed_kinds import groups_with, needed_kinds, optional_among
-from ganger.domain.workloads.read_scope import sentences_about
+from ganger.domain.workloads.needed_kinds import needed_api_groups, needed_kinds, optional_resources
+from ganger.domain.workloads.read_scope import describe_forbidden_kinds
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.discovery import served_kinds
 from ganger.sources.api_server.errors import RequestRefused
@@ -37,7 +37,7 @@ def watch_rights(
     namespaces = asked or [own]
     if any(_is_refused(client, Collection(POD, each)) for each in namespaces):
         return None
-    kinds = needed_kinds(served_kinds(client, groups_with(declarations)), declarations)
+    kinds = needed_kinds(served_kinds(client, needed_api_groups(declarations)), declarations)
     read_in: dict[Kind, str | None] = {}
     for kind in kinds:
         places: Sequence[str | None] = namespaces if kind.namespaced else [None]
@@ -46,7 +46,9 @@ def watch_rights(
         elif kind.namespaced:
             read_in[kind] = " and ".join(namespaces)
     forbidden = frozenset(kind.resource for kind, place in read_in.items() if place is None)
-    return WatchRights(namespaces, forbidden, tuple(sentences_about(read_in, optional_among(kinds))))
+    return WatchRights(
+        namespaces, forbidden, tuple(describe_forbidden_kinds(read_in, optional_resources(kinds)))
+    )
 
 
 def _is_refused(client: ApiClient, collection: Collection) -> bool:

@@ -13,13 +13,13 @@ from msgspec import Raw
 from ganger.domain.kube.kinds import POD
 from ganger.domain.observing.observer import UNREADABLE, Change, Observation
 from ganger.domain.state.objects import DISRUPTION_TARGET
-from ganger.domain.workloads.kept.kept_objects import (
-    KeptCondition,
-    KeptContainer,
-    KeptMetadata,
-    KeptPod,
-    KeptPodSpec,
-    KeptPodStatus,
+from ganger.domain.workloads.trimming.trimmed_objects import (
+    TrimmedCondition,
+    TrimmedContainer,
+    TrimmedMetadata,
+    TrimmedPod,
+    TrimmedPodSpec,
+    TrimmedPodStatus,
 )
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import RequestRefused
@@ -143,27 +143,27 @@ _CHANGES: Final[dict[bytes, Change]] = {
 _NULL: Final = Raw(b"null")
 
 
-class _WatchedMetadata(KeptMetadata, kw_only=True):
+class _WatchedMetadata(TrimmedMetadata, kw_only=True):
     resource_version: str | None = None
 
 
-class _WatchedContainer(KeptContainer):
+class _WatchedContainer(TrimmedContainer):
     ports: Raw = _NULL
     resources: Raw = _NULL
 
 
-class _WatchedSpec(KeptPodSpec):
+class _WatchedSpec(TrimmedPodSpec):
     affinity: Raw = _NULL
     containers: list[_WatchedContainer] | None = None
     init_containers: list[_WatchedContainer] | None = None
     tolerations: Raw = _NULL
 
 
-class _WatchedStatus(KeptPodStatus):
+class _WatchedStatus(TrimmedPodStatus):
     conditions: Raw = None  # not _NULL: a manifest leaves out only the default
 
 
-class _WatchedPod(KeptPod, kw_only=True):
+class _WatchedPod(TrimmedPod, kw_only=True):
     metadata: _WatchedMetadata
     spec: _WatchedSpec = msgspec.field(default_factory=_WatchedSpec)
     status: _WatchedStatus = msgspec.field(default_factory=_WatchedStatus)
@@ -173,7 +173,7 @@ class _WatchedPod(KeptPod, kw_only=True):
 
 
 _decode: Final = msgspec.json.Decoder(_WatchedPod).decode
-_decode_conditions: Final = msgspec.json.Decoder(list[KeptCondition] | None).decode
+_decode_conditions: Final = msgspec.json.Decoder(list[TrimmedCondition] | None).decode
 
 
 def pod_in(line: bytes) -> tuple[str, Observation] | None:

@@ -23,12 +23,18 @@ from ganger.domain.kube.times import rfc3339
 from ganger.domain.observing.event_slots import is_kept
 from ganger.domain.observing.observer import UNREADABLE, Observation
 from ganger.domain.state.objects import TERMINAL_PHASES
-from ganger.domain.workloads.foreign.registry import ADAPTERS
-from ganger.domain.workloads.kept.kept_objects import Kept, KeptEvent, KeptNode, KeptPod, KeptPodStatus
-from ganger.domain.workloads.kept.observed_manifests import read_as
+from ganger.domain.workloads.gang_systems.registry import ADAPTERS
 from ganger.domain.workloads.read_kinds.events import SUCCESSES
 from ganger.domain.workloads.registry import READ_KINDS
 from ganger.domain.workloads.reporters.kubelet import STARTED
+from ganger.domain.workloads.trimming.observed_manifests import decode_as
+from ganger.domain.workloads.trimming.trimmed_objects import (
+    Trimmed,
+    TrimmedEvent,
+    TrimmedNode,
+    TrimmedPod,
+    TrimmedPodStatus,
+)
 from ganger.sources.audit.entries import NONE, AuditedRequest
 
 FOREIGN_GANGS: Final = {
@@ -48,7 +54,7 @@ RESOURCES: Final = OF_SCHEDULING | {
 MOST_REMEMBERED: Final = 1_000
 
 
-class _ContainerStatus(Kept):
+class _ContainerStatus(Trimmed):
     image: str | None = None
     last_state: dict[str, Any] | None = None
     name: str | None = None
@@ -57,19 +63,19 @@ class _ContainerStatus(Kept):
     state: dict[str, Any] | None = None
 
 
-class _AuditedStatus(KeptPodStatus):
+class _AuditedStatus(TrimmedPodStatus):
     container_statuses: list[_ContainerStatus] | None = None
     init_container_statuses: list[_ContainerStatus] | None = None
     message: str | None = None
 
 
-class _AuditedPod(KeptPod, kw_only=True):
+class _AuditedPod(TrimmedPod, kw_only=True):
     status: _AuditedStatus = msgspec.field(default_factory=_AuditedStatus)
 
 
 _PODS: Final = ("", "pods")
 _FORMS: Final[dict[tuple[str, str], msgspec.json.Decoder[Any]]] = {
-    ("", "nodes"): msgspec.json.Decoder(KeptNode),
+    ("", "nodes"): msgspec.json.Decoder(TrimmedNode),
     _PODS: msgspec.json.Decoder(_AuditedPod),
 }
 """How the objects are read of which there are many, so that little of each is held."""
@@ -169,7 +175,7 @@ class FollowedObjects:
         place = Place(request.api_group, request.resource, request.namespace, request.name)
         try:
             for where, seen in self._observed(place, request):
-                event = read_as(seen.object, KeptEvent) if seen.kind == EVENT.name else None
+                event = decode_as(seen.object, TrimmedEvent) if seen.kind == EVENT.name else None
                 if event is not None and not is_kept(event):
                     self._known.pop(where, None)  # no request shows when an Event expires
                     if event.reason not in SUCCESSES and event.reason != STARTED:

@@ -17,7 +17,7 @@ from ganger.domain.kube.kinds import KINDS, NODE, POD, Kind
 from ganger.domain.kube.times import LATEST, rfc3339
 from ganger.domain.kube.wording import named, number_of, so_many
 from ganger.domain.observing.observer import Observation
-from ganger.domain.workloads.foreign.registry import adapter_for
+from ganger.domain.workloads.gang_systems.registry import adapter_for_kind
 from ganger.sources.audit.entries import NONE, AuditedRequest, requests_in
 from ganger.sources.audit.followed_objects import (
     FOREIGN_GANGS,
@@ -182,7 +182,7 @@ _PLURALS: Final = {
 def _called(resource: _Resource) -> str:
     """`Pods`, `PodGroups of Volcano`."""
     kind = FOREIGN_GANGS.get(resource)
-    adapter = None if kind is None else adapter_for(resource[0], kind)
+    adapter = None if kind is None else adapter_for_kind(resource[0], kind)
     return _PLURALS[resource] if adapter is None else f"{kind}s of {adapter.system}"
 
 

@@ -15,11 +15,18 @@ from ganger.domain.observing.observer import UNREADABLE, Observation
 from ganger.domain.observing.resized_pods import SizedPod
 from ganger.domain.observing.version_inference import VersionedObject
 from ganger.domain.state.stored_manifests import INFER_GANG
-from ganger.domain.workloads.foreign.registry import adapter_for, said_in
+from ganger.domain.workloads.gang_systems.registry import adapter_for_kind, verdict_from_event
 from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.jobs.registry import READER_OF, Readers, readers_with
-from ganger.domain.workloads.kept.declaration import (
+from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS, OWN
+from ganger.domain.workloads.other_kinds import undeclared_job_kind
+from ganger.domain.workloads.own_kinds import as_manifest
+from ganger.domain.workloads.read_kinds.field_selection import as_json, decode_exactly, select_fields
+from ganger.domain.workloads.read_kinds.pod_status import TROUBLE_FIELDS, drop_termination_messages
+from ganger.domain.workloads.read_kinds.pod_templates import template_fields
+from ganger.domain.workloads.trimming.claim_fields import CLAIM_FIELDS
+from ganger.domain.workloads.trimming.declaration import (
     ADMISSION_GATES,
     Fields,
     ReadKind,
@@ -27,22 +34,15 @@ from ganger.domain.workloads.kept.declaration import (
     fields,
     fields_of,
 )
-from ganger.domain.workloads.kept.kept_fields import CLAIM_FIELDS
-from ganger.domain.workloads.kept.kept_objects import (
-    COUNTED_ANNOTATIONS,
-    KeptCondition,
-    KeptEvent,
-    KeptMetadata,
-    KeptNode,
-    KeptPod,
+from ganger.domain.workloads.trimming.observed_manifests import GROUP_KINDS, WHOLE_FIELDS, decode_as
+from ganger.domain.workloads.trimming.trimmed_objects import (
+    RETAINED_ANNOTATIONS,
+    TrimmedCondition,
+    TrimmedEvent,
+    TrimmedMetadata,
+    TrimmedNode,
+    TrimmedPod,
 )
-from ganger.domain.workloads.kept.observed_manifests import GROUP_KINDS, WHOLE_FIELDS, read_as
-from ganger.domain.workloads.needed_kinds import DECLARED, EVENTS, OWN
-from ganger.domain.workloads.other_kinds import other_kind
-from ganger.domain.workloads.own_kinds import as_manifest
-from ganger.domain.workloads.read_kinds.keeping import as_json, decode_exactly, only
-from ganger.domain.workloads.read_kinds.pod_status import TROUBLE_FIELDS, drop_output
-from ganger.domain.workloads.read_kinds.pod_templates import template_fields
 from ganger.sources.reading.files import Source
 from ganger.sources.saved.dumps import FIELD, AskedKind, DumpFacts
 
@@ -103,36 +103,36 @@ def read_part(seen: Observation, readers: Readers = READER_OF) -> dict[str, Any]
     """
     name, text = (seen.api_group, seen.kind), as_json(seen.object)
     reader = readers.get(f"{seen.kind}.{seen.api_group}")
-    declared = reader.declared if reader else DECLARED.get(name) or other_kind(*name)
+    declared = reader.declared if reader else DECLARED.get(name) or undeclared_job_kind(*name)
     body, kept = decode_exactly(text), _fields_read(*name, declared)
-    if name in EVENTS and said_in(event := read_as(text, KeptEvent)) is None:
+    if name in EVENTS and verdict_from_event(event := decode_as(text, TrimmedEvent)) is None:
         if not may_be_kept(event):
             return None
         kept = {**kept, "message": Value.TEXT, "note": Value.TEXT}
     if declared is not None and declared.narrow_status is not None and isinstance(body.get("status"), dict):
         body["status"] = declared.narrow_status(body["status"])
-    part = only(body, kept, () if declared is None else declared.annotations)
+    part = select_fields(body, kept, () if declared is None else declared.annotations)
     if declared is not None and declared.derive is not None:
         part = declared.derive(body["metadata"]["name"], text) | part
     if OWN.get(name) is POD:
-        drop_output(part.get("status"))
+        drop_termination_messages(part.get("status"))
     return {"apiVersion": f"{seen.api_group}/{seen.version}".lstrip("/"), "kind": seen.kind, **part}
 
 
 @cache
 def _fields_read(api_group: str, kind: str, declared: ReadKind | None) -> Fields:
     """Return the fields of a kind. Of one that nothing reads, such as an owner, these are the metadata."""
-    name, adapter = (api_group, kind), adapter_for(api_group, kind)
+    name, adapter = (api_group, kind), adapter_for_kind(api_group, kind)
     own_annotations = () if declared is None else (*declared.annotations, ADMISSION_GATES, INFER_GANG)
     lists = [
         *(_lists_of_own_kind(OWN[name]) if name in OWN else ()),
-        fields_of(KeptEvent) if name in EVENTS else {},
+        fields_of(TrimmedEvent) if name in EVENTS else {},
         {} if declared is None else declared.kept,
         {} if adapter is None else fields_of(adapter.form),
         _OF_JOB if declared is BatchJobReader.declared else {},
     ]
-    annotations = dict.fromkeys((*COUNTED_ANNOTATIONS, *own_annotations), Value.PLAIN)
-    metadata = {**fields_of(KeptMetadata), **fields("resourceVersion", annotations=annotations)}
+    annotations = dict.fromkeys((*RETAINED_ANNOTATIONS, *own_annotations), Value.PLAIN)
+    metadata = {**fields_of(TrimmedMetadata), **fields("resourceVersion", annotations=annotations)}
     in_templates = () if declared is None else declared.annotations
     body = reduce(lambda first, second: _union(first, second, in_templates), lists)
     return {**body, **fields("apiVersion kind", metadata=metadata)}
@@ -140,12 +140,12 @@ def _fields_read(api_group: str, kind: str, declared: ReadKind | None) -> Fields
 
 def _lists_of_own_kind(kind: Kind) -> list[Fields]:
     if kind is POD:
-        return [fields_of(KeptPod), fields_of(SizedPod), TROUBLE_FIELDS]
+        return [fields_of(TrimmedPod), fields_of(SizedPod), TROUBLE_FIELDS]
     if kind is NODE:
-        return [fields_of(KeptNode), fields_of(VersionedObject)]
+        return [fields_of(TrimmedNode), fields_of(VersionedObject)]
     whole = dict.fromkeys(WHOLE_FIELDS, Value.PLAIN)
     if kind in GROUP_KINDS:
-        return [{**whole, "status": fields("resourceClaimStatuses", conditions=fields_of(KeptCondition))}]
+        return [{**whole, "status": fields("resourceClaimStatuses", conditions=fields_of(TrimmedCondition))}]
     return [CLAIM_FIELDS.get(kind, whole)]
 
 

@@ -29,11 +29,11 @@ from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.events import KindListed
 from ganger.domain.observing.observer import Change, Observation
 from ganger.domain.workloads.jobs.job_kind import JobKind
-from ganger.domain.workloads.kept.kept_objects import plain
-from ganger.domain.workloads.needed_kinds import is_only_read, is_read
-from ganger.domain.workloads.other_kinds import Named, other_kind, parts_of_jobs
-from ganger.domain.workloads.own_kinds import is_declaration, mismatch_with, read_declarations
+from ganger.domain.workloads.needed_kinds import is_needed_kind, is_read_only_kind
+from ganger.domain.workloads.other_kinds import ObjectName, select_job_parts, undeclared_job_kind
+from ganger.domain.workloads.own_kinds import describe_kind_mismatch, is_job_kind_manifest, read_declarations
 from ganger.domain.workloads.registry import READ_KINDS
+from ganger.domain.workloads.trimming.trimmed_objects import to_plain_json
 from ganger.sources.audit.entries import is_audit_log
 from ganger.sources.saved.dumps import absent_kinds_among, empty_kinds_in, facts_in
 from ganger.sources.saved.limits import MOST_OF_OBJECT
@@ -109,7 +109,7 @@ def listed_objects(saved: SavedObject) -> Iterator[ListedObject]:
     for value in saved.manifests():
         is_export = "kind" not in value and value.keys() & _EXPORTED.keys()
         for body, place in _exported(value, saved.source) if is_export else [(value, saved.place)]:
-            yield ListedObject(body, msgspec.Raw(msgspec.json.encode(plain(body))), place)
+            yield ListedObject(body, msgspec.Raw(msgspec.json.encode(to_plain_json(body))), place)
 
 
 def without_decoding(saved: SavedObject) -> ListedObject | None:
@@ -182,7 +182,7 @@ class Tally:
 
     def count(self, api_group: str, kind: str, name: str, *, is_job: bool = False) -> bool:
         """Count an object; whether it is read. One of any kind is, if it `is_job`."""
-        wanted = is_job or is_read(api_group, kind) or self.declares(api_group, kind)
+        wanted = is_job or is_needed_kind(api_group, kind) or self.declares(api_group, kind)
         if (kind, name) not in self._seen:
             self._seen.add((kind, name))
             (self.read if wanted else self.skipped)[kind] += 1
@@ -192,7 +192,7 @@ class Tally:
 
     def takes_declaration(self, listed: ListedObject) -> bool:
         """Add `listed` to `declarations` if it is one; return whether it is. Raises BadRequest."""
-        if found := is_declaration(listed.heading):
+        if found := is_job_kind_manifest(listed.heading):
             in_file = read_declarations([(msgspec.json.decode(listed.text), listed.place)])
             self.declarations = (*in_file, *self.declarations)  # the later one counts, which is the user's
         return found
@@ -400,7 +400,7 @@ def _listed(saved: Saved, name: str, tally: Tally, namespace: str, asked: str) -
     found: list[tuple[Observation, str, str, int]] = []
     skipped: Counter[str] = Counter()
     times: set[str] = set()
-    undeclared: list[tuple[Named, ListedObject]] = []
+    undeclared: list[tuple[ObjectName, ListedObject]] = []
 
     def take(listed: ListedObject, api_group: str, kind: str, key: str, *, is_job: bool = False) -> None:
         if tally.count(api_group, kind, key, is_job=is_job):
@@ -416,11 +416,11 @@ def _listed(saved: Saved, name: str, tally: Tally, namespace: str, asked: str) -
 
     for listed, (api_group, kind, key) in releasing(objects()):
         times.update(_times_in(listed.heading))
-        if key.startswith("/") and (is_read(api_group, kind) or tally.declares(api_group, kind)):
+        if key.startswith("/") and (is_needed_kind(api_group, kind) or tally.declares(api_group, kind)):
             listed = in_namespace(listed, namespace)
             _, _, key = _identity(listed.heading, listed.place)
-        if other_kind(api_group, kind) and not key.startswith("/"):
-            undeclared.append((Named(api_group, kind, *key.split("/", 1)), listed))
+        if undeclared_job_kind(api_group, kind) and not key.startswith("/"):
+            undeclared.append((ObjectName(api_group, kind, *key.split("/", 1)), listed))
         else:
             take(listed, api_group, kind, key)
     dumps = [each for file in saved.files for each in facts_in(file)]
@@ -429,10 +429,10 @@ def _listed(saved: Saved, name: str, tally: Tally, namespace: str, asked: str) -
         read = (seen.object for seen, *_ in releasing(found))
         for group, kind in sorted({each[:2] for each, _ in undeclared}):
             other = Kind(name=kind, group=group, versions=(), plural=f"{kind.lower()}s")
-            tally.notes += filter(None, (mismatch_with(each, other) for each in tally.declarations))
+            tally.notes += filter(None, (describe_kind_mismatch(each, other) for each in tally.declarations))
         texts = {each: listed.text for each, listed in undeclared}
         jobs = {*(each.kind for each in asked_for), *(each.job_kind.qualified for each in tally.declarations)}
-        parts = parts_of_jobs(texts, read, asked, jobs)
+        parts = select_job_parts(texts, read, asked, jobs)
         for each, listed in undeclared:
             take(listed, each.group, each.kind, f"{each.namespace}/{each.name}", is_job=each in parts)
     at = _newest([*times, *(each.time for each in dumps)])
@@ -482,7 +482,7 @@ def _is_needed(body: dict[str, Any]) -> bool:
     if kind is None:
         return "apiVersion" in body and "items" in body
     name = str(body.get("apiVersion") or "").rpartition("/")[0], str(kind)
-    return "metadata" in body and is_read(*name) and not is_only_read(*name)
+    return "metadata" in body and is_needed_kind(*name) and not is_read_only_kind(*name)
 
 
 def _version_of(body: dict[str, Any]) -> int:

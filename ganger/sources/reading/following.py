@@ -15,9 +15,9 @@ from ganger.domain.observing.observer import Observer
 from ganger.domain.observing.version_inference import VersionInference
 from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.jobs.registry import readers_in
-from ganger.domain.workloads.kept.kept_objects import whole
-from ganger.domain.workloads.needed_kinds import turn_of
+from ganger.domain.workloads.needed_kinds import kind_read_order
 from ganger.domain.workloads.own_kinds import declaration_events
+from ganger.domain.workloads.trimming.trimmed_objects import decode_whole
 from ganger.sources.reading.files import Moment, Source
 from ganger.sources.reading.one_moment import one_moment
 from ganger.sources.reading.same_cluster import check_pods_have_nodes
@@ -82,7 +82,7 @@ def _in_order(sources: Sequence[Source]) -> Iterator[Moment]:
         first = list(islice(changes, 1))
         begin = max((moment.at for moment in first), default=0)
         listed = [_since_created(moment, begin) for source in lists for moment in releasing(source.moments)]
-        listed.sort(key=lambda moment: (moment.at, turn_of(moment.seen.api_group, moment.seen.kind)))
+        listed.sort(key=lambda moment: (moment.at, kind_read_order(moment.seen.api_group, moment.seen.kind)))
         return heapq.merge(listed, chain(first, changes), key=lambda moment: moment.at)
     moments = one_moment(sources)
     if len(sources) > 1:
@@ -98,7 +98,7 @@ def _since_created(moment: Moment, begin: int) -> Moment:
     """
     if moment.seen.kind != NODE.name:
         return moment
-    created = whole(moment.seen.object)["metadata"].get("creationTimestamp")
+    created = decode_whole(moment.seen.object)["metadata"].get("creationTimestamp")
     with suppress(TypeError, ValueError):
         return replace(moment, at=max(begin, parse_rfc3339(created)))
     return moment

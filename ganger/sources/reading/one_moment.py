@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.workloads.needed_kinds import turn_of
+from ganger.domain.workloads.needed_kinds import kind_read_order
 from ganger.sources.reading.files import BadSource, Moment, Source
 from ganger.sources.reading.same_cluster import check_same_cluster, outline_of
 from ganger.sources.saved.mapped_text import releasing
@@ -27,7 +27,9 @@ def one_moment(lists: Sequence[Source]) -> list[Moment]:
         other = newest.get(identity)
         if other is None or not 0 < moment.version < other.version:
             newest[identity] = moment
-    return sorted(newest.values(), key=lambda moment: turn_of(moment.seen.api_group, moment.seen.kind))
+    return sorted(
+        newest.values(), key=lambda moment: kind_read_order(moment.seen.api_group, moment.seen.kind)
+    )
 
 
 # Two lists of one cluster, as what happened between them.

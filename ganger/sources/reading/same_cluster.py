@@ -7,7 +7,7 @@ import msgspec
 
 from ganger.domain.admission.priority import SYSTEM_CLASSES
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, PRIORITY_CLASS
-from ganger.domain.workloads.kept.kept_objects import Source
+from ganger.domain.workloads.trimming.trimmed_objects import Source
 from ganger.sources.reading.files import BadSource, Moment
 
 _MADE_ONCE: Final = frozenset(

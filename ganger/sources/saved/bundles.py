@@ -7,7 +7,7 @@ import re
 from typing import Any, Final
 
 from ganger.domain.kube.kinds import EVENT, KINDS
-from ganger.domain.workloads.jobs.owners import kind_word
+from ganger.domain.workloads.jobs.owners import normalize_kind
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.needed_kinds import BUILT_IN
 from ganger.sources.saved.mapped_text import Text
@@ -55,7 +55,9 @@ def is_about_scheduling(path: str, content: Text, asked: str = "") -> bool:
         or bool(implied_by_path(path))
         or len(content) > MAX_FILE_BYTES
         or bool(_NAMES_A_KIND.search(content))
-        or bool(asked and re.search(_KIND_IS + re.escape(kind_word(asked).encode()), content, re.IGNORECASE))
+        or bool(
+            asked and re.search(_KIND_IS + re.escape(normalize_kind(asked).encode()), content, re.IGNORECASE)
+        )
     )
 
 
@@ -67,7 +69,7 @@ def is_needed(path: str, content: Text, asked: str) -> bool:
     folder, _, name = path.rpartition("/")
     words = (name.partition(".")[0], folder.rpartition("/")[2].partition(".")[0])
     kind = implied_by_path(path).get("kind") or next(filter(None, map(KIND_NAMES.get, words)), None)
-    jobs = [kind_word(asked)] if asked else [each.declared.kind.name for each in READERS]
+    jobs = [normalize_kind(asked)] if asked else [each.declared.kind.name for each in READERS]
     needed = "|".join(map(re.escape, [*(each.name for each in KINDS), *jobs])).encode()
     text = content if kind is None else f"kind: {kind}".encode()
     return re.search(rb"%b(?:%b)(?:List)?\b" % (_KIND_IS, needed), text, re.IGNORECASE) is not None

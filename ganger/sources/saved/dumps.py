@@ -12,7 +12,7 @@ from ganger.domain.kube.kinds import CLAIM_KINDS, DEVICE_CLASS, POD, RESOURCE_CL
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import KindListed
 from ganger.domain.observing.observer import Observation
-from ganger.domain.workloads.read_kinds.keeping import as_json
+from ganger.domain.workloads.read_kinds.field_selection import as_json
 from ganger.sources.saved.mapped_text import releasing
 from ganger.sources.saved.reader import SavedFile
 

@@ -5,7 +5,7 @@ from collections.abc import Iterable, Iterator
 from typing import Final
 
 from ganger.domain.kube.kinds import EVENT, KINDS
-from ganger.domain.workloads.read_scope import refused_to_kubectl
+from ganger.domain.workloads.read_scope import describe_kubectl_refusal
 from ganger.domain.workloads.registry import READ_KINDS
 from ganger.sources.saved.mapped_text import Text
 
@@ -68,7 +68,7 @@ def forbidden_in(messages: Iterable[str]) -> Iterator[str]:
             kind = KIND_NAMES.get(plural, "")
             kinds = kind + plural[len(kind) :] if plural.startswith(kind.lower()) else plural
             where = f" of namespace {namespace}" if namespace else ""
-            yield refused_to_kubectl(kinds + where, plural)
+            yield describe_kubectl_refusal(kinds + where, plural)
 
 
 # What a file is that should have had the objects of a cluster, and what to do about it.

@@ -15,7 +15,7 @@ from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Group, Pod
-from ganger.domain.workloads.kept.verdicts import GATED
+from ganger.domain.workloads.trimming.verdicts import GATED
 from ganger.history.observed_preemptions import preemption_of_group, preemption_of_pod
 from ganger.why.answer.conclusions import SchedulingStatus
 from ganger.why.answer.explanation import SchedulerVerdict
@@ -136,14 +136,14 @@ def _not_admitted_status(
 
 
 def _not_admitted_cause(unit: SchedulingUnit, findings: Sequence[Finding]) -> RootCause | None:
-    from ganger.domain.workloads.foreign.missing_quota import missing_quota
+    from ganger.domain.workloads.gang_systems.missing_quota import parse_missing_quota
 
     path = (unit.analysis.group or unit.analysis.object.subject,)
     quota, room = (
         first_finding_with_code(findings, Code.QUEUE_QUOTA_EXCEEDED),
         first_finding_with_code(findings, Code.SCHEDULING_ROOM),
     )
-    if quota is not None and (lacking := missing_quota(unit.reported.message)):
+    if quota is not None and (lacking := parse_missing_quota(unit.reported.message)):
         return RootCause(kind=CauseKind.QUOTA, path=path, clauses=quota.clauses, resource=lacking[0].resource)
     if room is None or room.status is not Effect.BLOCKS:
         return unit.analysis.cause
@@ -215,7 +215,7 @@ def _same_name_group_notes(unit: SchedulingUnit) -> Iterator[Phrase]:
     if unit.state.observed is None or not isinstance(unit.record, Group):
         return
     from ganger.domain.observing.gangs.memberships import also_called
-    from ganger.domain.workloads.foreign.registry import ADAPTERS
+    from ganger.domain.workloads.gang_systems.registry import ADAPTERS
 
     for adapter in ADAPTERS:
         key = also_called(unit.record.key, adapter.system)

@@ -16,10 +16,10 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.reducer import fork_as_observed_only
 from ganger.domain.state.state import State
 from ganger.domain.workloads.creation.missing_pods import events_of_job
+from ganger.domain.workloads.jobs.job_view import JobView, view_of
 from ganger.domain.workloads.jobs.makers import Makers
-from ganger.domain.workloads.jobs.viewing import JobView, view_of
-from ganger.domain.workloads.kept.declaration import ReadKind
 from ganger.domain.workloads.read_kinds.objects import is_kind_read, object_of, objects_of_kind
+from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.history.lookup.jobs import job_of
 from ganger.why.case.scheduling_unit import SchedulingUnit
 from ganger.why.explaining.analysis import Analysis

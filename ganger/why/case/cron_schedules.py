@@ -11,8 +11,8 @@ from zoneinfo import ZoneInfo, ZoneInfoNotFoundError
 from cronsim import CronSim, CronSimError
 
 from ganger.domain.kube.times import SECOND
-from ganger.domain.workloads.jobs.manifests import Section, sections_of
-from ganger.domain.workloads.validation.cron import WITH_ZONE, CronSchedule, cron_schedule
+from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
+from ganger.domain.workloads.validation.cron import ZONED_SCHEDULE, CronSchedule, parse_cron_schedule
 
 _OVERDUE_GRACE_US: Final = 60 * SECOND
 """The delay until a run is overdue: a controller needs time, and a dump's lists differ in age."""
@@ -40,7 +40,7 @@ class CronRuns(NamedTuple):
 
 def compute_cron_runs(cron_job: Mapping[str, Any], now: int) -> CronRuns:
     """Return the missed and next runs. Raises ValueError, with field and rule, for an invalid field."""
-    _, spec, status = sections_of(cron_job)
+    _, spec, status = name_spec_and_status(cron_job)
     last, created = (
         status.time("lastScheduleTime"),
         Section(cron_job).at("metadata").time("creationTimestamp"),
@@ -54,7 +54,7 @@ def compute_cron_runs(cron_job: Mapping[str, Any], now: int) -> CronRuns:
         misses_more=second is not None and second <= overdue,
         coming=next_run_time(spec, now),
         deadline=spec.number("startingDeadlineSeconds", None),
-        active=tuple(each.text("name") for each in status.each("active")),
+        active=tuple(each.text("name") for each in status.items_of("active")),
     )
 
 
@@ -73,12 +73,12 @@ def next_run_time(spec: Section, after: int) -> int | None:
     """The first time of the schedule after `after`; None if there is none. Raises as `compute_cron_runs`."""
     schedule, zone = _schedule_and_zone(spec)
     try:
-        parsed = cron_schedule(schedule)
+        parsed = parse_cron_schedule(schedule)
         if parsed.every_s:
             return (after // SECOND + parsed.every_s) * SECOND
         found = _next_matching_time(parsed, datetime.fromtimestamp(after // SECOND, zone))
     except (OverflowError, ValueError) as error:
-        raise spec.invalid("schedule", str(error)) from None
+        raise spec.invalid_value_error("schedule", str(error)) from None
     return None if found is None else int(found.timestamp()) * SECOND
 
 
@@ -86,12 +86,12 @@ def _schedule_and_zone(spec: Section) -> tuple[str, tzinfo]:
     schedule, name, field = spec.text("schedule"), spec.text("timeZone"), "timeZone"
     if not schedule:
         raise ValueError("spec.schedule: Required value")
-    if found := WITH_ZONE.fullmatch(schedule):
+    if found := ZONED_SCHEDULE.fullmatch(schedule):
         schedule, name, field = found[2], found[1], "schedule"
     try:
         return schedule, ZoneInfo(name) if name else UTC
     except (OSError, ValueError, ZoneInfoNotFoundError):
-        raise spec.invalid(field, "this machine does not know the time zone") from None
+        raise spec.invalid_value_error(field, "this machine does not know the time zone") from None
 
 
 def _next_matching_time(schedule: CronSchedule, after: datetime) -> datetime | None:

@@ -20,9 +20,9 @@ from ganger.domain.state.conditions import was_binding_refused
 from ganger.domain.state.gpu.job_records import job_subject_of_entity
 from ganger.domain.state.objects import Group, Pod, StatusCondition
 from ganger.domain.state.queue import Entity, LastOutcome
-from ganger.domain.workloads.creation.refusals import creation_refusal
+from ganger.domain.workloads.creation.refusals import parse_creation_refusal
 from ganger.domain.workloads.jobs.reader import PodRole
-from ganger.domain.workloads.read_scope import is_list
+from ganger.domain.workloads.read_scope import is_single_moment
 from ganger.history.history import attempt_in
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
@@ -80,7 +80,9 @@ def _waits_in_kueue(case: Case, unit: SchedulingUnit) -> bool:
         return False
     if facts.has_ended or facts.operator_status or queued_workload(case) is None:
         return False
-    if any(map(creation_refusal, case.kube_events_about(job.parts[0].uid))) or job.groups != (unit.group,):
+    if any(map(parse_creation_refusal, case.kube_events_about(job.parts[0].uid))) or job.groups != (
+        unit.group,
+    ):
         return False
     return unit.standing is SchedulingState.NOT_ADMITTED and not unit.reported.waits_for_capacity
 
@@ -104,7 +106,7 @@ def _first_equal_refused_case(case: Case, unit: SchedulingUnit) -> Case:
         _pod_equality_key(pod, has_terms=state.has_affinity_terms)
         for pod in case.cached(pods_in_attempt_order)
     )
-    is_awake = not is_list(state) and state.queue.is_woken(entity)
+    is_awake = not is_single_moment(state) and state.queue.is_woken(entity)
     likeness = _job_equality_key(case), pods, unit.group and _group_equality_key(unit.group), is_awake
     if not unit.is_scheduled_by_ganger:
         first = _first_case_with_key(case, (likeness, _reported_refusal_key(case, unit)))
@@ -145,7 +147,7 @@ def _templates_equality_key(case: Case) -> Hashable:
         labels = {k: v for k, v in (metadata.get("labels") or {}).items() if v not in (top.ref.name, top.uid)}
         return role._replace(marks=(), template={**role.template, "metadata": {**metadata, "labels": labels}})
 
-    reserved = top.reader.reserved(top.manifest, top.facts)
+    reserved = top.reader.roles_for_quota(top.manifest, top.facts)
     roles = [list(map(without_job_labels, each)) for each in (reserved, case.job.missing)]
     return case.ref.namespace, msgspec.json.encode((roles, top.facts.makes, top.facts.unchecked))
 

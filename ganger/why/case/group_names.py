@@ -48,7 +48,8 @@ def group_titles_in_cluster(case: Case) -> dict[str, str]:
 
 
 def _original_object_name(case: Case, group: Group) -> str:
-    from ganger.domain.workloads.foreign.groups import OBJECT_NAME  # only gangs of other systems come here
+    # Only gangs of other systems come here.
+    from ganger.domain.workloads.gang_systems.groups import OBJECT_NAME
 
     return str(annotations_of(case, group).get(OBJECT_NAME, group.name))
 

@@ -15,10 +15,10 @@ from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.state.gating import GANG_MINIMUM, parse_gang_minimum
 from ganger.domain.state.objects import POD_GROUP, Group
+from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import FieldPath, JobPart, PodRole
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.jobs.viewing import JobView
-from ganger.domain.workloads.kept.kept_objects import KAI_MINIMUM
+from ganger.domain.workloads.trimming.trimmed_objects import KAI_MINIMUM
 from ganger.why.case.case import Case
 from ganger.why.case.group_names import annotations_of, minimum_field_phrase, third_party_object_of
 from ganger.why.case.kueue.lookup import queued_workload

@@ -17,7 +17,7 @@ from ganger.domain.log.events import GroupAttempted, PodEvicted
 from ganger.domain.log.scheduler_version import RULES, parse_rules_revision
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_scope import is_forbidden, lacks_other_namespaces, own_namespaces
+from ganger.domain.workloads.read_scope import is_forbidden, lacks_other_namespaces, readable_namespaces
 from ganger.history.history import BOUND, NODE_DECIDED, attempt_in, newest_of
 from ganger.history.lookup.find import found_in, namespaces_with
 from ganger.store.chain import StoredEvent
@@ -242,7 +242,7 @@ class PastCluster:
     def _not_found_error(self, kind: Kind, key: str) -> NotFound:
         name = key.rpartition("/")[2]
         text = str(not_found(kind, name))
-        if is_forbidden(self.state, kind) and key.rpartition("/")[0] not in own_namespaces(self.state):
+        if is_forbidden(self.state, kind) and key.rpartition("/")[0] not in readable_namespaces(self.state):
             text = f'cannot tell whether {kind.name} "{name}" exists: {kind.plural} could not be read'
         if self.state.observed is None:
             begins, ends = self.cluster.log.begins_after(), self.state.position

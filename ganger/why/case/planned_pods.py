@@ -23,26 +23,26 @@ from ganger.domain.state.objects import PREEMPT_LOWER, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
-from ganger.domain.workloads.creation.as_created import as_created
+from ganger.domain.workloads.creation.template_defaults import template_as_created
+from ganger.domain.workloads.jobs.job_pod_group import OwnGang, build_job_gang
 from ganger.domain.workloads.jobs.manifests import Section
-from ganger.domain.workloads.jobs.own_gang import OwnGang, own_gang
 from ganger.domain.workloads.jobs.pods_of_jobs import (
     MADE_FOR_ROLE,
     PodMaker,
-    in_order_of_creation,
     owner_reference,
+    roles_in_creation_order,
 )
 from ganger.domain.workloads.jobs.reader import JobPart, PodRole
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.jobs.unchecked_fields import unchecked_clauses
-from ganger.domain.workloads.kept.kept_objects import KeptPod
-from ganger.domain.workloads.kept.observed_manifests import read_as
-from ganger.domain.workloads.kept.required_topologies import (
-    Constraint,
-    Required,
-    constraint_of,
-    required_of_pod,
+from ganger.domain.workloads.trimming.observed_manifests import decode_as
+from ganger.domain.workloads.trimming.required_topologies import (
+    GangTopology,
+    TopologyRequirement,
+    pod_topology_requirements,
+    resolve_gang_topology,
 )
+from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPod
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import is_finished_or_remote
@@ -181,7 +181,7 @@ class _JobPlanner:
             return leaders
         roles = [role for role in self._job.missing if role.number] or self._roles_from_group()
         sets, reason = self._pod_sets_of(roles)
-        label, refusal = Constraint() if reason else self._topology_constraint(roles)
+        label, refusal = GangTopology() if reason else self._topology_constraint(roles)
         if reason or refusal:
             return PlannedJob(self._trial, None, reason or refusal)
         number = len(self._waiting) + sum(role.number for role in roles)
@@ -222,16 +222,16 @@ class _JobPlanner:
 
     def _pod_sets_of(self, roles: Sequence[PodRole]) -> tuple[list[tuple[PodRole, Manifest]], str]:
         """The Pods of each role as they are created, and why they cannot be planned."""
-        roles = in_order_of_creation(roles, self._top.facts if self._top else None)
+        roles = roles_in_creation_order(roles, self._top.facts if self._top else None)
         try:
             sets = [(role, self._pod_set_of(role)) for role in roles if role.template is not None]
         except ValueError as error:
             return [], f"it is invalid: {error}"
         return sets, self._unplannable_reason(roles, sets)
 
-    def _topology_constraint(self, roles: Sequence[PodRole]) -> Constraint:
+    def _topology_constraint(self, roles: Sequence[PodRole]) -> GangTopology:
         """Return the topology that the templates require of `ganger schedule`; a queue uses selectors."""
-        required: list[Required] = []
+        required: list[TopologyRequirement] = []
         for role in () if self._state.observed is None or self._placings else roles:
             from ganger.domain.observing.gangs.gang_members import (
                 is_ours,
@@ -240,8 +240,8 @@ class _JobPlanner:
             metadata, spec = ((role.template or {}).get(part) or {} for part in ("metadata", "spec"))
             if is_ours(spec.get("schedulerName"), self._state.schedules):
                 annotations, labels = metadata.get("annotations") or {}, metadata.get("labels") or {}
-                required += required_of_pod(annotations, labels, spec.get("nodeSelector") or {})
-        return constraint_of(required, self._declared_topology(roles))
+                required += pod_topology_requirements(annotations, labels, spec.get("nodeSelector") or {})
+        return resolve_gang_topology(required, self._declared_topology(roles))
 
     def _declared_topology(self, roles: Sequence[PodRole]) -> str | None:
         """Return the topology key of the PodGroup that the Pods will join, by template or Job spec."""
@@ -252,7 +252,7 @@ class _JobPlanner:
         top = self._top
         if self._leaves or top is None or top.facts is None or (own := own_gang_of(top)) is None:
             return None
-        terms = Section(own.objects[-1]).at("spec", "schedulingConstraints").each("topology")
+        terms = Section(own.objects[-1]).at("spec", "schedulingConstraints").items_of("topology")
         return next((each.text("key") for each in terms), None)
 
     def _set_topology_event(self, group: Group, label: str) -> Payload:
@@ -276,7 +276,7 @@ class _JobPlanner:
 
     def _pod_set_of(self, role: PodRole) -> Manifest:
         assert role.template is not None
-        template = as_created(self._state, self._namespace, role.template)
+        template = template_as_created(self._state, self._namespace, role.template)
         spec = deepcopy(dict(template.get("spec") or {}))
         self._apply_admission(spec, role.name)
         of_group = self._trial.manifest_at(self._leaves[0].manifest)["spec"] if self._leaves else {}
@@ -417,22 +417,23 @@ class _JobPlanner:
 def own_gang_of(top: JobPart) -> OwnGang | None:
     """Return the gang that a Job declares in `spec.scheduling`; None for any other job."""
     is_job = top.declared is BatchJobReader.declared
-    return own_gang(top.manifest) if is_job and top.manifest is not None else None
+    return build_job_gang(top.manifest) if is_job and top.manifest is not None else None
 
 
 def _pod_set_names_gang(pods: Manifest) -> bool:
-    from ganger.domain.workloads.foreign.registry import ADAPTERS
+    from ganger.domain.workloads.gang_systems.registry import ADAPTERS
 
-    pod = read_as(
-        {"metadata": {"name": "pod", "labels": pods["labels"], "annotations": pods["annotations"]}}, KeptPod
+    pod = decode_as(
+        {"metadata": {"name": "pod", "labels": pods["labels"], "annotations": pods["annotations"]}},
+        TrimmedPod,
     )
-    return bool(pods["spec"].get("schedulingGroup")) or any(each.gang_of(pod) for each in ADAPTERS)
+    return bool(pods["spec"].get("schedulingGroup")) or any(each.gang_name_of(pod) for each in ADAPTERS)
 
 
 def _is_queue_gate(state: State, gate: str) -> bool:
     if state.observed is None and not state.read_objects:
         return False  # no queue runs here that would remove it
-    from ganger.domain.workloads.foreign.registry import ADAPTERS
+    from ganger.domain.workloads.gang_systems.registry import ADAPTERS
 
     return any(system.owns_gate(gate) for system in ADAPTERS)
 

@@ -29,7 +29,7 @@ from ganger.why.case.pending_pods import PendingPods
 from ganger.why.case.same_cause import causes_in_messages
 
 if TYPE_CHECKING:
-    from ganger.domain.workloads.foreign.adapter import Adapter
+    from ganger.domain.workloads.gang_systems.adapter import Adapter
 
 
 class SchedulerReports:
@@ -141,7 +141,7 @@ class SchedulerReports:
         """Return the queueing system that blocks the creation or the scheduling of the Pods, if any."""
         if self.state.observed is None:
             return None
-        from ganger.domain.workloads.foreign.registry import ADAPTERS
+        from ganger.domain.workloads.gang_systems.registry import ADAPTERS
 
         gates = {gate for pod in self.unit.pods for gate in pod.spec.gates}
         if gates:

@@ -14,12 +14,12 @@ from ganger.domain.findings.finding import Quoted
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Group, Pod
-from ganger.domain.workloads.jobs.manifests import sections_of
-from ganger.domain.workloads.kept.verdicts import GATED
+from ganger.domain.workloads.jobs.manifests import name_spec_and_status
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, PROGRESS, ROUTINE, is_eviction
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.read_kinds.objects import object_of
-from ganger.domain.workloads.read_kinds.pod_status import trouble_of
+from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
+from ganger.domain.workloads.trimming.verdicts import GATED
 from ganger.why.case.case import Case
 
 _RECENT_US: Final = 600 * SECOND
@@ -102,7 +102,7 @@ def _all_groups_of_job(case: Case) -> list[Group]:
 
 
 def _pod_warnings(case: Case, pod: Pod) -> Iterator[ObjectWarning]:
-    ref, status, by = Ref.of(pod.subject), trouble_of(case.state, pod), pod.spec.scheduler
+    ref, status, by = Ref.of(pod.subject), stored_trouble_status(case.state, pod), pod.spec.scheduler
     is_settled = pod.phase == "Succeeded" or (pod.phase == "Running" and status is None)
     yield from _event_warnings(
         ref, case.kube_events_about(pod.uid), since=pod.started_us or 0, now=case.now if is_settled else None
@@ -159,8 +159,8 @@ def _parse_conditions(manifest: Mapping[str, Any] | None, by: str) -> list[tuple
     """Return type, status and quote of each condition; none if malformed, which another check reports."""
     try:
         return [
-            (name := each.text("type"), each.text("status"), each.quoted(by, reason or name, message))
-            for each in (sections_of(manifest)[2].each("conditions") if manifest else ())
+            (name := each.text("type"), each.text("status"), each.quote_status(by, reason or name, message))
+            for each in (name_spec_and_status(manifest)[2].items_of("conditions") if manifest else ())
             for reason, message in [(each.text("reason"), each.text("message"))]
         ]
     except ValueError:

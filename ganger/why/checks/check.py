@@ -5,7 +5,7 @@ from collections.abc import Iterable
 from typing import ClassVar
 
 from ganger.domain.findings.finding import Finding
-from ganger.domain.workloads.kept.declaration import ReadKind
+from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.why.case.case import Case
 
 

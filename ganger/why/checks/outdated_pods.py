@@ -99,8 +99,8 @@ def _placement_differences(wanted: Section, actual: Section) -> Iterator[str]:
     for key, value in wanted.at("nodeSelector").fields.items():
         if actual.at("nodeSelector").fields.get(key) != value:
             yield f"the template selects {key}={value}"
-    tolerated = {each.text("key") for each in actual.each("tolerations")}
-    for each in wanted.each("tolerations"):
+    tolerated = {each.text("key") for each in actual.items_of("tolerations")}
+    for each in wanted.items_of("tolerations"):
         if each.text("key") not in tolerated:
             yield f"the template tolerates {each.text('key') or 'all taints'}"
     for container, made in _containers_paired_by_name(wanted, actual):
@@ -120,8 +120,10 @@ def _image_differences(wanted: Section, actual: Section) -> Iterator[str]:
 
 def _containers_paired_by_name(wanted: Section, actual: Section) -> Iterator[tuple[Section, Section]]:
     for field in ("containers", "initContainers"):
-        made = {each.text("name"): each for each in actual.each(field)}
-        yield from ((each, made[name]) for each in wanted.each(field) if (name := each.text("name")) in made)
+        made = {each.text("name"): each for each in actual.items_of(field)}
+        yield from (
+            (each, made[name]) for each in wanted.items_of(field) if (name := each.text("name")) in made
+        )
 
 
 def _effective_requests(container: Section) -> Mapping[str, Any]:

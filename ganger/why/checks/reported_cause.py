@@ -75,10 +75,10 @@ def _main_unknown_finding(findings: Sequence[Finding]) -> Finding | None:
 
 def _refusal_finding(case: Case, doubt: Finding) -> Finding | None:
     """Return a finding that quotes the scheduler, unless its message is vague or out of date."""
-    from ganger.domain.workloads.foreign.registry import is_vague
+    from ganger.domain.workloads.gang_systems.registry import is_vague_message
 
     unit, said = case.unit, doubt.said
-    if unit is None or said is None or said != unit.reported.refusal_quote or is_vague(said.message):
+    if unit is None or said is None or said != unit.reported.refusal_quote or is_vague_message(said.message):
         return None
     if unit.standing is SchedulingState.FITS and unit.dry_run.refuses_at_refusal_time:
         return None
@@ -105,10 +105,10 @@ def _next_step_text(reasons: Sequence[str]) -> str:
 
 
 def _warning_finding(case: Case, doubt: Finding) -> Finding | None:
-    from ganger.domain.workloads.foreign.registry import is_vague
+    from ganger.domain.workloads.gang_systems.registry import is_vague_message
 
     for about, said, may_be_cause in case.cached(current_warnings):
-        if may_be_cause and said.message and not is_vague(said.message):
+        if may_be_cause and said.message and not is_vague_message(said.message):
             summary = (about, " has a warning")
             clause = (about, f" has the warning {said.reason}, and has made no progress since")
             return replace(_reported_finding(doubt.stage, summary, clause), said=said)

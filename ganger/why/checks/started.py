@@ -15,16 +15,16 @@ from ganger.domain.findings.shown import JobCounts
 from ganger.domain.job_life import fewest_pods, pods_lacking
 from ganger.domain.kube.resources import is_sidecar
 from ganger.domain.state.objects import Group, Pod
-from ganger.domain.workloads.jobs.reader import Progress
-from ganger.domain.workloads.read_kinds.pod_status import trouble_of
-from ganger.domain.workloads.reporters.kubelet import ContainerReport, containers_in
+from ganger.domain.workloads.jobs.reader import OperatorProgress
+from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
+from ganger.domain.workloads.reporters.kubelet import ContainerReport, container_reports
 from ganger.why.case.case import Case
 from ganger.why.case.cron_runs import may_miss_runs
 from ganger.why.checks.common.node_health import is_node_lost
 
 _PER_POD_STAGES: Final = (Stage.CREATION, Stage.SCHEDULING)
 """The stages whose blocked Pods do not count once a gang has its minimum."""
-_NOT_BEGUN: Final = (Progress.WAITS, Progress.WAITS_FOR_READY)
+_NOT_BEGUN: Final = (OperatorProgress.WAITS, OperatorProgress.WAITS_FOR_READY)
 _CANNOT_TELL: Final = (Code.QUEUE_SENT_ELSEWHERE, Code.CONTROLLER_PODS_NOT_READ, Code.CONTROLLER_NO_PODS)
 
 
@@ -38,9 +38,7 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
         return not ended.is_blocking
     if runs_elsewhere(case):
         return True
-    if any(each.code in _CANNOT_TELL for each in findings) or any(
-        one.misses_declaration for one in job.parts
-    ):
+    if any(each.code in _CANNOT_TELL for each in findings) or any(one.violates_job_kind for one in job.parts):
         return None
     blocking = {finding.stage for finding in findings if finding.is_blocking}
     if not blocking.issubset(_PER_POD_STAGES):
@@ -48,9 +46,9 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
     if not blocking and any(each.code == Code.CONTROLLER_SCHEDULE_UNKNOWN for each in findings):
         return None
     if facts is not None and case.forked_at is None:
-        if facts.says(*_NOT_BEGUN):
+        if facts.reports_progress(*_NOT_BEGUN):
             return False
-        if facts.says(Progress.RUNS) and not facts.roles:
+        if facts.reports_progress(OperatorProgress.RUNS) and not facts.roles:
             return True  # on the Pods of another job
     if job.pods and all(pod.phase == "Succeeded" for pod in job.pods) and not job.missing:
         return Stage.CREATION not in blocking
@@ -67,7 +65,12 @@ def has_started(case: Case, findings: Sequence[Finding]) -> bool | None:
 def runs_elsewhere(case: Case) -> bool:
     """Return True if another controller manages the job and reports it running, as MultiKueue does."""
     facts = case.job.parts[0].facts if case.job.parts and not case.job.pods else None
-    return facts is not None and bool(facts.manager) and not facts.suspended and facts.says(Progress.RUNS)
+    return (
+        facts is not None
+        and bool(facts.manager)
+        and not facts.suspended
+        and facts.reports_progress(OperatorProgress.RUNS)
+    )
 
 
 def is_pod_running(case: Case, pod: Pod) -> bool:
@@ -82,11 +85,11 @@ def runs_on_lost_node(case: Case, pod: Pod) -> bool:
 
 def failing_containers(case: Case, pod: Pod) -> list[ContainerReport]:
     """Return a running Pod's failing containers. Sidecars count until the main containers have ended."""
-    if (status := trouble_of(case.state, pod)) is None:
+    if (status := stored_trouble_status(case.state, pod)) is None:
         return []
-    containers = list(containers_in(status))
+    containers = list(container_reports(status))
     goes_on = any(not (each.is_init or each.has_ended) for each in containers)
-    failing = (each for each in containers if not each.works(case.now))
+    failing = (each for each in containers if not each.is_healthy(case.now))
     return [each for each in failing if not each.is_init or (goes_on and is_sidecar_of(case, pod, each))]
 
 
@@ -151,7 +154,7 @@ def is_obviously_running(case: Case) -> bool:
     for part in job.parts:
         facts = part.facts
         if case.kube_events_about(part.uid) or (
-            facts and (facts.suspended or facts.failed or facts.says(*_NOT_BEGUN))
+            facts and (facts.suspended or facts.failed or facts.reports_progress(*_NOT_BEGUN))
         ):
             return False
     sizes = Counter(pod.group for pod in job.pods)

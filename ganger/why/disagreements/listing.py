@@ -18,7 +18,7 @@ from ganger.domain.log.events import ALL_ADVICE, DIFFERING_ADVICE, DIFFERS, Advi
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_scope import is_list
+from ganger.domain.workloads.read_scope import is_single_moment
 from ganger.history.times.moments import Moment
 from ganger.why.disagreements.plain_manifests import Manifest
 from ganger.why.disagreements.smallest_example import smallest_example
@@ -125,7 +125,7 @@ def _is_recorded(cluster: Cluster) -> bool:
 
 
 def _compute_advice(cluster: Cluster) -> Iterator[Advised]:
-    if is_list(cluster.state):
+    if is_single_moment(cluster.state):
         scheduler = SecondScheduler(cluster, cluster.state_at(cluster.position))
         yield from filter(None, map(scheduler.on_listed, scheduler.refused()))
         return

@@ -14,7 +14,7 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.makers import ManifestsAt
 from ganger.domain.workloads.queues.gang_queues import GangQueueReader
 from ganger.domain.workloads.queues.kai import KAI_QUEUES, NO_PAST_USE
-from ganger.domain.workloads.queues.kai_shares import shares_in
+from ganger.domain.workloads.queues.kai_shares import fair_shares_in
 from ganger.domain.workloads.queues.volcano import VOLCANO_QUEUES
 from ganger.why.quota.listing import (
     QueuesOfSystem,
@@ -35,7 +35,7 @@ def kai_queues(state: State, manifests_at: ManifestsAt) -> QueuesOfSystem:
     listed = _list_queues(KAI_QUEUES, state, manifests_at, lambda _, queue: queue.limit)
     if not listed.queues:
         return listed
-    shares = shares_in(state, manifests_at)
+    shares = fair_shares_in(state, manifests_at)
     notes = [f"Cannot tell the fair share: {each}" for each in shares.doubts]
     notes += [f"Assumed for the fair share: {NO_PAST_USE}"] if shares.of else []
     queues = tuple(_with_fair_share(each, shares.of.get(each.name, {})) for each in listed.queues)
@@ -63,7 +63,9 @@ def _list_queues(
     notes = [f"Queue {name} of {system} cannot be read: {why}" for name, why in tree.problems.items()]
     if {each.queue for each in tree.gangs.values()} - {*tree.queues, *tree.problems}:
         notes.append(f"Some PodGroups of {system} name a Queue that does not exist or was not read")
-    return QueuesOfSystem(queues, (*notes, *([f"Assumed: {reader.assumed(tree)}"] if queues else ())))
+    return QueuesOfSystem(
+        queues, (*notes, *([f"Assumed: {reader.describe_assumed_config(tree)}"] if queues else ()))
+    )
 
 
 def _build_quota_queue(system: str, tree: GangQueues, queue: GangQueue, limit: ByResource) -> QuotaQueue:

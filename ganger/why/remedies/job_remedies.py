@@ -17,11 +17,11 @@ from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
 from ganger.domain.kube.kinds import POD
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
-from ganger.domain.workloads.creation.as_created import as_created
-from ganger.domain.workloads.jobs.own_gang import MIN_COUNT, decides_own_group
+from ganger.domain.workloads.creation.template_defaults import template_as_created
+from ganger.domain.workloads.jobs.job_pod_group import MIN_COUNT, uses_spec_scheduling
+from ganger.domain.workloads.jobs.job_view import view_of
 from ganger.domain.workloads.jobs.reader import PodRole
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.domain.workloads.jobs.viewing import view_of
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.edit_commands import kubectl_commands_for
 from ganger.why.case.job_edits import (
@@ -194,7 +194,7 @@ class _RemedyTranslator:
     def _spec_with_requests(self, template: Mapping[str, Any]) -> Manifest:
         """The spec of `template` with the requests that its Pods get."""
         spec: Manifest = deepcopy(template["spec"])
-        created = as_created(self._case.state, self._case.ref.namespace, template)["spec"]
+        created = template_as_created(self._case.state, self._case.ref.namespace, template)["spec"]
         for part, made in zip((spec, *containers_of(spec)), (created, *containers_of(created)), strict=True):
             if resources := made.get("resources"):
                 part["resources"] = resources
@@ -264,7 +264,9 @@ def _group_source(case: Case, subject: str) -> tuple[Ref, Phrase] | None:
     if read is not None and read["spec"]["template"]["spec"].get("schedulingGroup"):
         return None
     # Only the Workload that the controller has made itself is an owner.
-    if any(each["kind"] == "Workload" for each in owners) or (read is not None and decides_own_group(read)):
+    if any(each["kind"] == "Workload" for each in owners) or (
+        read is not None and uses_spec_scheduling(read)
+    ):
         return job, (job,)
     workload = Ref("Workload", namespace, made_from["workloadName"])
     return workload, (f"the template {made_from['templateName']} in ", workload)

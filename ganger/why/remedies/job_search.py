@@ -14,7 +14,7 @@ from ganger.domain.log.events import PodDeleted
 from ganger.domain.scheduling.gpu.holds import next_hold_decision
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
-from ganger.domain.workloads.jobs.owners import owner_of
+from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.read_kinds.published_policy import published_policy
 from ganger.why.case.case import Case
 from ganger.why.case.planned_pods import is_about_job, kueue_node_selector, planned_job
@@ -171,7 +171,9 @@ def search_changes_on(
         return dict(as_admission_object(record, trial.manifest_at(record.manifest)))
 
     def workload_of(pod: Pod) -> str | None:
-        return f"{kind}/{key}" if pod.key in job else owner_of(trial.manifest_at(pod.manifest)["metadata"])
+        return (
+            f"{kind}/{key}" if pod.key in job else owning_job_of(trial.manifest_at(pod.manifest)["metadata"])
+        )
 
     if (own := waiting_entity(state, kind, key)) is None:
         return HelpfulChanges()
@@ -222,7 +224,7 @@ def _under_published_policy(original: Trial, goal: Entity) -> Trial:
     """
     state, pod = original.state, next(original.state.pending_of(goal), None)
     published = published_policy(state, pod.spec.scheduler) if pod and state.others_decide else None
-    if not (pod and state.observed and published and published.is_gpu and (policy := published.gpu)):
+    if not (pod and state.observed and published and published.is_gpu and (policy := published.gpu_settings)):
         return original.fork()
     config = replace(state.config, gpu=policy, retry="onChange")
     trial = original.fork().assume([*state.observed.scheduler_change_events((pod.spec.scheduler,)), config])

@@ -21,7 +21,7 @@ from ganger.domain.findings.finding import (
 )
 from ganger.domain.findings.harm import SMALLER, ranked_remedies
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.domain.workloads.jobs.viewing import root_of
+from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.ending_jobs import (
@@ -307,7 +307,7 @@ def _drops_unmodelled_request(case: Case, remedy: Remedy) -> bool:
     """
     if remedy.kind not in ("changeScheduler", "dropRequest") or case.state.observed is None:
         return False
-    from ganger.domain.workloads.foreign.registry import ADAPTERS
+    from ganger.domain.workloads.gang_systems.registry import ADAPTERS
     from ganger.why.case.planned_pods import planned_job
 
     plan, state = planned_job(case), case.state
@@ -341,9 +341,9 @@ def _adapt_to_gang_queue(case: Case, remedy: Remedy) -> Remedy | None:
     if reader is None or any(pod.spec.scheduler in state.schedules for pod in unit.pods):
         return remedy
     tree = reader.read(state, case.manifests_at)
-    if (own := tree.gangs.get((root_of(state, unit.group) or unit.group).uid)) is None:
+    if (own := tree.gangs.get((root_group_of(state, unit.group) or unit.group).uid)) is None:
         return remedy
-    roots = (root_of(state, state.pods[key]) for key in remedy.evicts if key in state.pods)
+    roots = (root_group_of(state, state.pods[key]) for key in remedy.evicts if key in state.pods)
     victims = []
     for root in roots:
         gang = None if root is None else tree.gangs.get(root.uid)

@@ -10,8 +10,8 @@ from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Group, Pod
-from ganger.domain.workloads.jobs.owners import owner_of
-from ganger.domain.workloads.jobs.viewing import root_of, view_of
+from ganger.domain.workloads.jobs.job_view import root_group_of, view_of
+from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.history.observed_preemptions import lost_pods, preemption_of_group
 from ganger.why.case.case import SCHEDULED_KINDS, Case
@@ -65,7 +65,7 @@ def _protected_pods(case: Case) -> ProtectedPods:
 
     plan = planned_job(case)
     return ProtectedPods(
-        case.state, plan.pods, lambda pod: owner_of(plan.trial.manifest_at(pod.manifest)["metadata"])
+        case.state, plan.pods, lambda pod: owning_job_of(plan.trial.manifest_at(pod.manifest)["metadata"])
     )
 
 
@@ -88,8 +88,8 @@ def _are_its_preemptor(case: Case, pods: Sequence[Pod]) -> bool:
     """Whether a preemption of the job names `pods` of one other job, their group or their owner."""
     if not (named := case.cached(_named_in_preemptions)):
         return False
-    records: list[Pod | Group] = [*pods, *(root for pod in pods if (root := root_of(case.state, pod)))]
-    owner = owner_of(case.manifests_at([pods[0].manifest])[pods[0].manifest]["metadata"])
+    records: list[Pod | Group] = [*pods, *(root for pod in pods if (root := root_group_of(case.state, pod)))]
+    owner = owning_job_of(case.manifests_at([pods[0].manifest])[pods[0].manifest]["metadata"])
     return owner in named or any(not named.isdisjoint((each.uid, each.key, each.subject)) for each in records)
 
 

@@ -14,10 +14,10 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD
 from ganger.domain.log.events import Added, ObjectObserved, PodAdded
 from ganger.domain.log.upcasters import EVENT_READER
+from ganger.domain.workloads.jobs.job_view import view_of
 from ganger.domain.workloads.jobs.makers import Makers
-from ganger.domain.workloads.jobs.owners import Maker, kind_word, named_above
+from ganger.domain.workloads.jobs.owners import Maker, normalize_kind, parents_by_name
 from ganger.domain.workloads.jobs.registry import READERS
-from ganger.domain.workloads.jobs.viewing import view_of
 from ganger.history.lives import subject_in_log
 from ganger.store.log import PAGE
 from ganger.worker.cluster import Cluster
@@ -56,8 +56,11 @@ def find_owning_job(cluster: Cluster, child: Ref, kind: str, name: str) -> Ref:
         if stored.type == f"{child.kind}Added":
             maker = Maker.of(cluster.manifest_at(stored.position)["metadata"])
             for owner in maker.owners:
-                for each in (owner, maker.above(owner), *named_above(owner)):
-                    if each is not None and (kind_word(each.qualified), each.name) == (kind_word(kind), name):
+                for each in (owner, maker.parent_by_labels(owner), *parents_by_name(owner)):
+                    if each is not None and (normalize_kind(each.qualified), each.name) == (
+                        normalize_kind(kind),
+                        name,
+                    ):
                         return Ref(each.kind, child.namespace, name)
     return child
 
@@ -100,5 +103,5 @@ def _objects_named_after(cluster: Cluster, job: Ref) -> Iterator[_OwnedObject]:
 def _owner_subjects(metadata: Mapping[str, Any], job: Ref) -> frozenset[str]:
     """Return the owners' subjects, and `job` if labels or names lead to it past unread objects."""
     maker = Maker.of(metadata)
-    named = [subject_in_log(job)] if job.name in maker.names(kind_word(job.kind)) else []
+    named = [subject_in_log(job)] if job.name in maker.job_names(normalize_kind(job.kind)) else []
     return frozenset((*named, *(f"{each.kind}/{job.namespace}/{each.name}" for each in maker.owners)))

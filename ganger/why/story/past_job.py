@@ -9,7 +9,7 @@ from ganger.domain.kube.kinds import POD_GROUP, WORKLOAD, known_kind
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.read_scope import is_list
+from ganger.domain.workloads.read_scope import is_single_moment
 from ganger.history.group_titles import GroupTitles
 from ganger.history.lives import Life
 from ganger.store.chain import StoredEvent
@@ -32,7 +32,9 @@ class PastJob:
 
     def __init__(self, excerpt: Excerpt) -> None:
         self.excerpt, cluster = excerpt, excerpt.cluster
-        self._only_moment = cluster.state.position if cluster.is_observed and is_list(cluster.state) else None
+        self._only_moment = (
+            cluster.state.position if cluster.is_observed and is_single_moment(cluster.state) else None
+        )
         self.titles, self.first_state = GroupTitles(cluster), cluster.log.begins_after()
         self._state: State | None = None
         self._findings: dict[int, list[Finding]] = {}

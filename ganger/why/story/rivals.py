@@ -20,7 +20,7 @@ from ganger.domain.quota.objects import QuotaNode
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.reducer import fold
-from ganger.domain.workloads.jobs.owners import owner_of
+from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.domain.workloads.queues.kueue.reading import kueue_reading
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.history.wait import DAEMON_SET
@@ -167,8 +167,8 @@ def _uses_by_owner(
     every = list(dict.fromkeys(each.job for each in uses))
     jobs = every[:_MAX_OWNERS]
     found = cluster.manifests_at({own_manifest, *(manifests[job] for job in jobs)})
-    own = owner_of(found[own_manifest]["metadata"])
-    owners = {job: owner_of(found[manifests[job]]["metadata"]) or job for job in jobs}
+    own = owning_job_of(found[own_manifest]["metadata"])
+    owners = {job: owning_job_of(found[manifests[job]]["metadata"]) or job for job in jobs}
     others = {
         job: owner for job, owner in owners.items() if owner != own and not owner.startswith(DAEMON_SET)
     }
@@ -206,7 +206,7 @@ def rivals_in_kueue(case: Case, since: int, until: tuple[int, int]) -> Rivals:
         elif key not in open_uses and key != own.key:
             created = manifest["metadata"].get("creationTimestamp")
             is_later = bool(moment and created) and parse_rfc3339(created) > (own.created_us or case.now)
-            job, at = owner_of(manifest["metadata"]) or f"Workload/{key}", moment[1] if moment else since
+            job, at = owning_job_of(manifest["metadata"]) or f"Workload/{key}", moment[1] if moment else since
             uses.append(_Use(job, queue, queue == home, at, is_later and queue == home))
             open_uses[key] = uses[-1]
 

@@ -30,16 +30,16 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_view import JobView, view_of
 from ganger.domain.workloads.jobs.makers import ManifestsAt
-from ganger.domain.workloads.jobs.pods_of_jobs import facts_in, name_in, qualified_kind
+from ganger.domain.workloads.jobs.pods_of_jobs import manifest_name, qualified_kind, read_job_facts
 from ganger.domain.workloads.jobs.reader import JobFacts, JobReader
 from ganger.domain.workloads.jobs.registry import READER_OF, Readers, readers_in
 from ganger.domain.workloads.jobs.summaries import with_summary
-from ganger.domain.workloads.jobs.viewing import JobView, view_of
-from ganger.domain.workloads.kept.declaration import ReadKind
 from ganger.domain.workloads.other_kinds import is_job_kind
-from ganger.domain.workloads.read_kinds.keeping import picked
+from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fields
 from ganger.domain.workloads.registry import READ_KINDS
+from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.why.counterfactuals.search_context import as_user_manifest
 from ganger.worker.batch import Batch
 
@@ -111,7 +111,7 @@ def read_kind_of(edit: Edit, readers: Readers) -> ReadKind | None:
 
 def ref_of(kind: ReadKind, manifest: Mapping[str, Any]) -> Ref:
     """The object that `manifest` means. Raises BadRequest if it has no name."""
-    name = name_in(manifest)
+    name = manifest_name(manifest)
     namespace = str(manifest["metadata"].get("namespace") or "default") if kind.kind.namespaced else ""
     return Ref(kind.kind.name, namespace, name)
 
@@ -137,7 +137,7 @@ def read_kind_edit_events(
         return [ObjectGone(key=key, kind=kind.name, uid=stored.uid)]
     else:
         return list(job_deletion_events(view_of(state, manifests_at, ref)))
-    facts = None if reader is None else facts_in(reader, manifest)
+    facts = None if reader is None else read_job_facts(reader, manifest)
     body = Raw(canonical_json(manifest if reader is None else with_summary(reader, manifest, facts)))
     seen = ObjectObserved(key=key, kind=kind.name, object=body, uid=uid if stored is None else stored.uid)
     if reader is None or facts is None or stored is None:
@@ -157,7 +157,7 @@ def _merge_applied(
     metadata = {**known["metadata"], **wanted["metadata"], "name": ref.name, "namespace": ref.namespace}
     metadata["uid"] = known["metadata"].get("uid", "")
     try:
-        trimmed = picked(kind, {**wanted, "metadata": metadata, "status": known.get("status")})
+        trimmed = pick_declared_fields(kind, {**wanted, "metadata": metadata, "status": known.get("status")})
     except ValueError as error:
         raise BadRequest(f'{ref.kind} "{ref.name}" is invalid: {error}') from error
     manifest: dict[str, Any] = json.decode(trimmed.body)

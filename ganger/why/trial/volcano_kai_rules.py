@@ -14,11 +14,10 @@ from ganger.domain.log.events import PAYLOADS, NodeUpdated, Payload, PodDeleted,
 from ganger.domain.state.gpu.minimum import TASK_LABEL
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.foreign.hyper_nodes import hyper_node_domains
-from ganger.domain.workloads.foreign.kai import Kai
-from ganger.domain.workloads.foreign.volcano import MINIMUM_OF_TASKS, NETWORK_TOPOLOGY
-from ganger.domain.workloads.kept.declaration import ReadKind
-from ganger.domain.workloads.queues.gang_queues import pending_in
+from ganger.domain.workloads.gang_systems.hyper_nodes import hyper_node_domains
+from ganger.domain.workloads.gang_systems.kai import Kai
+from ganger.domain.workloads.gang_systems.volcano import MINIMUM_OF_TASKS, NETWORK_TOPOLOGY
+from ganger.domain.workloads.queues.gang_queues import pending_pods_of
 from ganger.domain.workloads.queues.kai import GPUS
 from ganger.domain.workloads.read_kinds.gang_queues import (
     HYPER_NODE,
@@ -27,6 +26,7 @@ from ganger.domain.workloads.read_kinds.gang_queues import (
     VOLCANO_POD_GROUP,
 )
 from ganger.domain.workloads.read_kinds.objects import object_of
+from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.why.trial.trial import Trial
 
 NO_SHARED_GPU: Final = "No shared GPU has room, so it needs a free one"
@@ -96,7 +96,7 @@ def _require_task_minimums(trial: Trial, group: Group) -> str:
         "notJudged", ()
     ):
         return ""
-    bound, pending = state.bound_below(group.kind, group.key), pending_in(state, group.key)
+    bound, pending = state.bound_below(group.kind, group.key), pending_pods_of(state, group.key)
     counted, spare = Counter(dict(pod.labels).get(TASK_LABEL) for pod in bound), []
     for pod in pending:
         counted[task := dict(pod.labels).get(TASK_LABEL)] += 1

@@ -19,8 +19,8 @@ from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.reducer import fork_as_observed_only
 from ganger.domain.state.state import State
-from ganger.domain.workloads.creation.as_created import as_created
-from ganger.domain.workloads.creation.missing_pods import creation_of
+from ganger.domain.workloads.creation.missing_pods import pending_creation_of
+from ganger.domain.workloads.creation.template_defaults import template_as_created
 from ganger.domain.workloads.jobs.reader import is_active
 from ganger.why.case.case import Case
 from ganger.why.case.equal_jobs import first_equal_case
@@ -79,11 +79,11 @@ def _gpus_of_wanted_pods(case: Case) -> Iterator[PodCountAndGpus]:
     job = case.job._replace(needed=None)
     top = job.parts[0] if job.parts else None
     if top and top.reader and top.manifest and top.facts and top.facts.suspended and not job.pods:
-        reserved = top.reader.reserved(top.manifest, top.facts)
+        reserved = top.reader.roles_for_quota(top.manifest, top.facts)
         if reserved != top.facts.roles:
             job = job._replace(missing=tuple(reserved))
     yield from gpus_per_pod(case, list(filter(is_active, job.pods)))
-    for each in creation_of(case.state, job).pods:
+    for each in pending_creation_of(case.state, job).pods:
         yield gpus_of_template(case, each.role.number, {**(each.role.template or {}), "spec": each.spec})
 
 
@@ -95,7 +95,9 @@ def _gpus_declared_by_groups(case: Case) -> Iterator[PodCountAndGpus]:
             yield 1, gpu_counts_for(case.state).of_amounts(amounts_of(spec.get("requests") or {}))
         elif not unplannable_group_reason(case.cluster, case.state, group):
             for pods in spec["podSets"]:
-                yield gpus_of_template(case, pods["number"], as_created(case.state, group.namespace, pods))
+                yield gpus_of_template(
+                    case, pods["number"], template_as_created(case.state, group.namespace, pods)
+                )
 
 
 def wait_start_of(case: Case, headline: Finding) -> int | None:

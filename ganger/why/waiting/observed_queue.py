@@ -27,8 +27,8 @@ from ganger.domain.state.objects import Group
 from ganger.domain.state.pre_bind import binding_blocker
 from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
-from ganger.domain.workloads.foreign.adapter import Adapter
-from ganger.domain.workloads.read_scope import is_list
+from ganger.domain.workloads.gang_systems.adapter import Adapter
+from ganger.domain.workloads.read_scope import is_single_moment
 from ganger.history.gaps import not_watched_at
 from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
@@ -94,7 +94,7 @@ def _with_observed_lane(state: State, waiter: QueuedEntity) -> QueuedEntity:
     for pod in (replace(pod, node=pod.nominated) for pod in state.pending_of(entity) if pod.nominated):
         if (found := binding_blocker(state, pod)) is not None and found.waits_for is not None:
             return replace(waiter, lane=BINDING, due=None, waits_for=no_attempt_needed(pod, found.waits_for))
-    if entity.rejected and is_list(state):  # the objects after it in a list are no changes
+    if entity.rejected and is_single_moment(state):  # the objects after it in a list are no changes
         return replace(
             waiter, lane=Lane.UNSCHEDULABLE, due=None, waits_for=what_helps(state, entity, state.at)
         )

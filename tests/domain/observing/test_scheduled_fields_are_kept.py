@@ -18,7 +18,7 @@ from ganger.domain.observing.observer import Observer
 from ganger.domain.state import stored_manifests
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.domain.workloads.kept.kept_objects import KeptNode, KeptPod
+from ganger.domain.workloads.trimming.trimmed_objects import TrimmedNode, TrimmedPod
 from support.objects.build import Manifest
 from support.running.record_writing import seen
 
@@ -153,8 +153,8 @@ def _survives(full: Manifest, path: FieldPath) -> bool:
 @pytest.mark.parametrize(
     ("kind", "kept", "deep_field"),
     [
-        pytest.param("Pod", KeptPod, ("spec", "initContainers", 0, "ports", 0, "hostIP"), id="Pod"),
-        pytest.param("Node", KeptNode, ("status", "images", 0, "sizeBytes"), id="Node"),
+        pytest.param("Pod", TrimmedPod, ("spec", "initContainers", 0, "ports", 0, "hostIP"), id="Pod"),
+        pytest.param("Node", TrimmedNode, ("status", "images", 0, "sizeBytes"), id="Node"),
     ],
 )
 def test_each_field_that_the_scheduler_reads_survives_observation(

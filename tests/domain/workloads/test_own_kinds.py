@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 from ganger.domain.errors import BadRequest
 from ganger.domain.workloads.jobs.readers.declared import DeclaredReader
 from ganger.domain.workloads.own_kinds import read_declarations
-from ganger.domain.workloads.read_kinds.keeping import picked
+from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fields
 from support.objects.own_kinds import ELASTIC_KIND, SECRET, elastic_job, kind_with, template
 
 ROLE = ELASTIC_KIND["spec"]["roles"][0]
@@ -22,7 +22,10 @@ def reader_of(document):
 def facts_of(document, spec, status=()):
     """They must be the same for the job as it is written, and as a log has it."""
     reader, job = reader_of(document), {**elastic_job("wren", 0), "spec": spec, "status": dict(status)}
-    written, logged = reader.facts(job), reader.facts(msgspec.json.decode(picked(reader.declared, job).body))
+    written, logged = (
+        reader.facts(job),
+        reader.facts(msgspec.json.decode(pick_declared_fields(reader.declared, job).body)),
+    )
     for facts in (written, logged):
         assert facts._replace(roles=()) == written._replace(roles=())
         assert [role[:2] for role in facts.roles] == [role[:2] for role in written.roles]
@@ -118,7 +121,9 @@ def test_a_wildcard_keeps_no_number_of_env():
     reader = reader_of(with_role(path=".spec.*", replicas=".PIN"))
     assert (
         b"4711"
-        not in picked(reader.declared, {**elastic_job("wren", 0), "spec": {"env": {"PIN": 4711}}}).body
+        not in pick_declared_fields(
+            reader.declared, {**elastic_job("wren", 0), "spec": {"env": {"PIN": 4711}}}
+        ).body
     )
 
 
@@ -175,4 +180,4 @@ def test_no_declaration_makes_a_log_keep_a_secret(role, inner, field, of_job):
             reader = reader_of(document)
         except BadRequest:
             continue
-        assert SECRET.encode() not in picked(reader.declared, job).body
+        assert SECRET.encode() not in pick_declared_fields(reader.declared, job).body

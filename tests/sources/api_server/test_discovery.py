@@ -3,7 +3,13 @@
 import pytest
 
 from ganger.domain.kube.kinds import KINDS, POD_GROUP, RESOURCE, STORAGE, Kind
-from ganger.domain.workloads.needed_kinds import BUILT_IN, EVERYWHERE, GROUPS, needed_kinds, optional_among
+from ganger.domain.workloads.needed_kinds import (
+    ALWAYS_SERVED_KINDS,
+    BUILT_IN,
+    GROUPS,
+    needed_kinds,
+    optional_resources,
+)
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.discovery import served_kinds
 from ganger.sources.api_server.kubeconfig import Access, ClusterEntry
@@ -77,10 +83,12 @@ def test_events_are_needed_where_another_system_speaks_in_them() -> None:
     groups = Kind(
         name="PodGroup", group="scheduling.volcano.sh", versions=("v1beta1",), plural="podgroups", short=()
     )
-    assert optional_among(needed_kinds([events, POD_GROUP])) == {"events"}
-    assert optional_among(needed_kinds([events, groups])) == set()
+    assert optional_resources(needed_kinds([events, POD_GROUP])) == {"events"}
+    assert optional_resources(needed_kinds([events, groups])) == set()
     assert [kind.name for kind in needed_kinds([events, groups])] == ["PodGroup", "Event"]
 
 
 def test_what_every_cluster_serves_is_needed() -> None:
-    assert [kind.name for kind in needed_kinds(EVERYWHERE)] == [kind.name for kind in EVERYWHERE]
+    assert [kind.name for kind in needed_kinds(ALWAYS_SERVED_KINDS)] == [
+        kind.name for kind in ALWAYS_SERVED_KINDS
+    ]

@@ -3,7 +3,7 @@
 from typing import Final
 
 from ganger.domain.kube.kinds import EVENT, KINDS
-from ganger.domain.workloads.foreign.registry import ADAPTERS
+from ganger.domain.workloads.gang_systems.registry import ADAPTERS
 from ganger.domain.workloads.registry import READ_KINDS
 
 RESOURCES: Final = tuple(

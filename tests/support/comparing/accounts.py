@@ -14,9 +14,9 @@ from ganger.domain.gpus.counts import total_of
 from ganger.domain.job_life import Stage
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.workloads.jobs.reader import is_active
-from ganger.domain.workloads.read_kinds.pod_status import trouble_of
-from ganger.domain.workloads.read_scope import LISTS
-from ganger.domain.workloads.reporters.kubelet import containers_in
+from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
+from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES
+from ganger.domain.workloads.reporters.kubelet import container_reports
 from ganger.history.lookup.jobs import all_jobs, job_of
 from ganger.history.timeline import LEAST_POINTS, timeline
 from ganger.report.filing import REPEATING
@@ -108,7 +108,7 @@ def _is_no_run(case: Case) -> bool:
 
 def _may_have_other_size(case: Case, row: ReportGroup) -> bool:
     """A row keeps the GPUs with which the job started. `why` counts no Pod that has ended or terminates."""
-    is_saved = case.state.observed is not None and case.state.observed.source in LISTS
+    is_saved = case.state.observed is not None and case.state.observed.source in SNAPSHOT_SOURCES
     if row.stage == "ended" or not all(map(is_active, case.job.pods)):
         return True
     return row.started is not None and (not is_saved or _rolls_out(case))
@@ -117,12 +117,12 @@ def _may_have_other_size(case: Case, row: ReportGroup) -> bool:
 def _has_run(case: Case, row: ReportGroup) -> bool:
     """A job that ran, and then crashed or was preempted, keeps its first start."""
     for pod in case.job.pods:
-        if (status := trouble_of(case.state, pod)) is None:
+        if (status := stored_trouble_status(case.state, pod)) is None:
             if pod.phase != "Pending":
                 return True
         elif any(
             each.is_running or any(end and end.began for end in (each.failure, each.before))
-            for each in containers_in(status)
+            for each in container_reports(status)
             if not each.is_init
         ):
             return True

@@ -7,7 +7,7 @@ from ganger.advising.logged_advice import advice_in
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import ALL_ADVICE, Advised
 from ganger.domain.observing.observer import Observation
-from ganger.domain.workloads.needed_kinds import is_read
+from ganger.domain.workloads.needed_kinds import is_needed_kind
 from ganger.record.writer import RecordWriter
 from ganger.store.engine import Store
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
@@ -44,7 +44,7 @@ class Advising:
             )
             for each in changes
         )
-        self.writer.write([each for each in seen if is_read(each.api_group, each.kind)], {})
+        self.writer.write([each for each in seen if is_needed_kind(each.api_group, each.kind)], {})
         advice = self.adviser.advice()
         self.writer.write((), {}, advice)
         return advice

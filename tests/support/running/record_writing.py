@@ -6,7 +6,7 @@ from typing import Any
 
 from ganger.domain.log.events import Event, Keep
 from ganger.domain.observing.observer import Change, Observation
-from ganger.domain.workloads.needed_kinds import is_read
+from ganger.domain.workloads.needed_kinds import is_needed_kind
 from ganger.record.writer import RecordWriter
 from ganger.store.log import EventLog
 from ganger.worker.clocks import VirtualClock
@@ -39,7 +39,7 @@ def seen(body: dict[str, Any], change: Change = "ADDED") -> Observation:
 def observations_of(changes: Iterable[dict[str, Any]]) -> list[Observation]:
     """What a recorder gets of a recording."""
     found = (seen(each["object"], each["type"]) for each in changes if "object" in each)
-    return [each for each in found if is_read(each.api_group, each.kind)]
+    return [each for each in found if is_needed_kind(each.api_group, each.kind)]
 
 
 def listed_pod(key: str, spec: dict[str, Any] | None = None, **metadata: Any) -> dict[str, Any]:

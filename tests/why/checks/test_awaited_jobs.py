@@ -6,7 +6,7 @@ import pytest
 
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.times import SECOND
-from ganger.domain.workloads.needed_kinds import listed_as
+from ganger.domain.workloads.needed_kinds import listed_kind_name
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, made, pod
@@ -153,7 +153,7 @@ def test_a_workload_without_an_owner_is_not_waited_for():
 )
 def test_only_a_list_of_the_jobs_proves_that_an_owner_is_deleted(listed_in, after, is_deleted):
     with case_of(without_job(named_case("own-queue-full"), "older"), "Job/n02/train") as case:
-        case.cluster.state.listed.add((listed_as("batch", "Job"), listed_in))
+        case.cluster.state.listed.add((listed_kind_name("batch", "Job"), listed_in))
         told = why_job(case.cluster, case.ref, now=case.now + after * SECOND, budget=SearchBudget(30))
     assert ("its owner Job older does not exist" in told.findings[0].text) is is_deleted
     assert ("kubectl delete workload.kueue.x-k8s.io job-older-a1d9d -n n02" in commands(told)) is is_deleted

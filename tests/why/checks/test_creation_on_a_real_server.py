@@ -10,12 +10,12 @@ import pytest
 from ganger.domain.creation.pod_security import ENFORCE, violations
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.finding import Quoted
-from ganger.domain.workloads.creation.refusals import creation_refusal
+from ganger.domain.workloads.creation.refusals import parse_creation_refusal
 from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.read_kinds.keeping import picked
-from ganger.domain.workloads.validation.batch_rules import new_zone_faults
+from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fields
+from ganger.domain.workloads.validation.batch_rules import cron_time_zone_faults
 from ganger.domain.workloads.validation.manifest_faults import manifest_faults
-from ganger.whatif.applying import as_updated
+from ganger.whatif.applying import validate_update
 from ganger.whatif.manifest_checks import check_manifest
 from ganger.why.trial.editing import read_kind_for
 from support.api_servers.real_api_server import needs_assets, wait_until
@@ -163,7 +163,7 @@ def _refusal(server, namespace, spec, **params):
 
 
 def _code(message):
-    return creation_refusal(Quoted(by="", reason="FailedCreate", message=message, since=0, last=0)).code
+    return parse_creation_refusal(Quoted(by="", reason="FailedCreate", message=message, since=0, last=0)).code
 
 
 def _listed(server, *paths):
@@ -332,8 +332,8 @@ def test_whatif_takes_the_schedules_that_the_server_takes(server):
 def test_only_a_schedule_that_has_a_time_zone_may_keep_it(server):
     manifest = submitted.manifest("CronJob", {"spec.schedule": "CRON_TZ=UTC 0 0 * * *"})
     assert "cannot use TZ" in server.client.post(f"{_path_of(manifest)}?dryRun=All", json=manifest).text
-    assert [each.field for each in new_zone_faults(manifest, {})] == ["spec.schedule"]
-    assert not any(new_zone_faults(manifest, manifest))
+    assert [each.field for each in cron_time_zone_faults(manifest, {})] == ["spec.schedule"]
+    assert not any(cron_time_zone_faults(manifest, manifest))
 
 
 def test_the_server_refuses_the_claims_that_whatif_refuses(server):
@@ -360,14 +360,14 @@ def test_whatif_refuses_the_edits_that_the_server_refuses(server):
         headers = {"Content-Type": "application/strategic-merge-patch+json"}
         answer = server.client.patch(f"{path}?dryRun=All", json=_merge_patch(old, new), headers=headers)
         assert answer.is_success == (field is None), (kind, changes, answer.text)
-        kept = json.loads(picked(declared, stored).body)
+        kept = json.loads(pick_declared_fields(declared, stored).body)
         for same in (old, stored):
-            as_updated(declared, same, kept, 0)
+            validate_update(declared, same, kept, 0)
         if field is None:
-            as_updated(declared, new, kept, 0)
+            validate_update(declared, new, kept, 0)
         else:
             with pytest.raises(BadRequest, match=re.escape(field)):
-                as_updated(declared, new, kept, 0)
+                validate_update(declared, new, kept, 0)
 
 
 def _merge_patch(old, new):

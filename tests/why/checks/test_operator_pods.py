@@ -9,7 +9,7 @@ from ganger.domain.findings.phrase import Audience
 from ganger.domain.workloads.jobs.operators import OPERATORS, WATCHED
 from ganger.domain.workloads.jobs.readers.apps import DeploymentReader
 from ganger.domain.workloads.jobs.registry import READERS
-from ganger.domain.workloads.read_kinds.keeping import picked
+from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fields
 from ganger.sources.reading.dumping import write_dump
 from ganger.sources.reading.files import Tally, opened_source
 from ganger.why.question import why_job
@@ -141,6 +141,6 @@ def test_a_record_and_a_dump_keep_only_the_watched_namespaces(operator, watched,
     with opened_source(listed, listed.name, Tally()) as source, dumped.open("wb") as file:
         write_dump(source, file)
     for manifest in (operator, json.loads(dumped.read_text())["items"][0]):
-        kept = picked(DeploymentReader.declared, manifest).body
+        kept = pick_declared_fields(DeploymentReader.declared, manifest).body
         assert json.loads(kept).get(WATCHED) == watched
         assert b"hunter2" not in kept + dumped.read_bytes()

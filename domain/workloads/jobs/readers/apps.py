@@ -5,26 +5,26 @@ from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.manifests import Section, dotted, sections_of
+from ganger.domain.workloads.jobs.manifests import Section, format_path, name_spec_and_status
 from ganger.domain.workloads.jobs.operators import WATCHED, watched_namespaces
 from ganger.domain.workloads.jobs.reader import (
+    CreationOrder,
     JobChild,
     JobFacts,
     JobReader,
-    Order,
     PodNaming,
     PodRole,
-    RollingUpdate,
+    RollingUpdateLimits,
     is_active,
-    unfilled,
+    unfilled_roles,
 )
-from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked
-from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, Value, fields
+from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked_fields
+from ganger.domain.workloads.trimming.declaration import CONDITIONS, ReadKind, Value, fields
 
 _REVISION: Final = "deployment.kubernetes.io/revision"
 _CLAIM: Final = fields("accessModes volumeMode", "storageClassName", resources=fields(requests=Value.AMOUNTS))
 CLAIM_TEMPLATES: Final = fields(metadata=fields("", "name"), spec=_CLAIM)
-_ORDERED_READY: Final = Order(
+_ORDERED_READY: Final = CreationOrder(
     "each Pod is created when the one before it is ready (OrderedReady)",
     ("main",),
     "with podManagementPolicy: Parallel",
@@ -43,9 +43,9 @@ class ReplicaSetReader(JobReader):
     has_lone_replicas = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        _, spec, _ = sections_of(manifest)
+        _, spec, _ = name_spec_and_status(manifest)
         return JobFacts(
-            (spec.role("main", spec.number("replicas", 1), {}, {}),), zero=spec.if_zero("replicas")
+            (spec.pod_role("main", spec.number("replicas", 1), {}, {}),), zero=spec.path_if_zero("replicas")
         )
 
 
@@ -71,53 +71,58 @@ class DeploymentReader(ReplicaSetReader):
     rolls_out = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        """A paused Deployment still scales its ReplicaSets, but it makes no first one."""
-        _, spec, status = sections_of(manifest)
-        suspended = () if status.number("replicas", 0) else spec.if_true("paused")
-        return super().facts(manifest)._replace(suspended=suspended, rolling=_rolling_update(spec))
+        """Parse a Deployment. A paused one still scales its ReplicaSets, but makes no first one."""
+        _, spec, status = name_spec_and_status(manifest)
+        suspended = () if status.number("replicas", 0) else spec.path_if_true("paused")
+        return super().facts(manifest)._replace(suspended=suspended, rolling=_rolling_update_limits(spec))
 
-    def current(self, children: Sequence[JobChild]) -> Sequence[JobChild]:
+    def current_children(self, children: Sequence[JobChild]) -> Sequence[JobChild]:
         return [each for each in children if each.pods or each.part.facts is None or not each.part.facts.zero]
 
-    def missing(
+    def missing_pods(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole]:
-        """Without its ReplicaSets, only a condition tells that the surge of a rollout cannot be created."""
-        (role,) = unfilled(facts.roles, list(filter(is_active, pods)))
+        """Count the missing Pods. Without its ReplicaSets, only a condition shows a refused surge."""
+        (role,) = unfilled_roles(facts.roles, list(filter(is_active, pods)))
         of_children = sum(each.number for child in children for each in child.missing or ())
         if not any(map(is_active, pods)):
             of_children = min(of_children, role.number)  # nothing runs that a surge would be added to
-        is_refused = sections_of(manifest)[2].condition(self.controller, "ReplicaFailure") is not None
+        is_refused = (
+            name_spec_and_status(manifest)[2].first_true_condition(self.controller, "ReplicaFailure")
+            is not None
+        )
         is_unseen = is_refused and not facts.zero and all(child.missing is None for child in children)
         return [role._replace(number=max(role.number, of_children, int(is_unseen)))]
 
 
-def _rolling_update(spec: Section) -> RollingUpdate | None:
-    """None if it is paused or recreates its Pods. Source: ResolveFenceposts."""
-    if spec.if_true("paused") or spec.at("strategy").text("type") == "Recreate":
+def _rolling_update_limits(spec: Section) -> RollingUpdateLimits | None:
+    """Return None if the Deployment is paused or recreates its Pods. Source: ResolveFenceposts."""
+    if spec.path_if_true("paused") or spec.at("strategy").text("type") == "Recreate":
         return None
     replicas, limits = spec.number("replicas", 1), spec.at("strategy", "rollingUpdate")
-    surge, unavailable = (_hundredths(limits, name, replicas) for name in ("maxSurge", "maxUnavailable"))
-    return RollingUpdate(replicas, max(unavailable // 100, int(not surge)))
+    surge, unavailable = (
+        _limit_in_hundredths(limits, name, replicas) for name in ("maxSurge", "maxUnavailable")
+    )
+    return RollingUpdateLimits(replicas, max(unavailable // 100, int(not surge)))
 
 
-def _hundredths(limits: Section, name: str, replicas: int) -> int:
+def _limit_in_hundredths(limits: Section, name: str, replicas: int) -> int:
     """A number of Pods or a percentage of `replicas`, in hundredths of a Pod."""
     if not isinstance(value := limits.fields.get(name, "25%"), str):
         return 100 * limits.number(name, 0)
     if not (value.endswith("%") and value[:-1].isdecimal()):
-        raise limits.invalid(name, "must be a whole number or a percentage")
+        raise limits.invalid_value_error(name, "must be a whole number or a percentage")
     return int(value[:-1]) * replicas
 
 
-def revision_of(metadata: Mapping[str, Any]) -> tuple[int, str]:
-    """Sorts the ReplicaSets of a Deployment, the current one last. A rollback uses an old one again."""
+def replica_set_sort_key(metadata: Mapping[str, Any]) -> tuple[int, str]:
+    """Return a key that sorts a Deployment's current ReplicaSet last. A rollback reuses an old one."""
     revision = str((metadata.get("annotations") or {}).get(_REVISION))
     return int(revision) if revision.isdecimal() else 0, str(metadata.get("creationTimestamp"))
 
 
 class StatefulSetReader(ReplicaSetReader):
-    declared = with_unchecked(
+    declared = with_unchecked_fields(
         ReadKind(
             Kind(name="StatefulSet", group="apps", versions=("v1",), plural="statefulsets", short=("sts",)),
             fields(
@@ -140,13 +145,13 @@ class StatefulSetReader(ReplicaSetReader):
     in_the_way = "its Pods that wait"
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        """Pods without devices are replicas of a service, if they start in order or keep data."""
-        name, spec, status = sections_of(manifest)
+        """Parse it. Pods without devices count as lone replicas if they start in order or have claims."""
+        name, spec, status = name_spec_and_status(manifest)
         is_partial = spec.at("updateStrategy", "rollingUpdate").number("partition", 0) > 0
         is_parallel = spec.text("podManagementPolicy") == "Parallel"
         order = None if is_parallel else _ORDERED_READY
         facts = super().facts(manifest)
-        role, pod = with_claims(facts.roles[0], spec), f"{name}-{{index}}"
+        role, pod = with_claim_templates(facts.roles[0], spec), f"{name}-{{index}}"
         may_be_gang = _uses_devices(role) or (is_parallel and role == facts.roles[0])
         own = ("statefulset.kubernetes.io/pod-name", pod), ("apps.kubernetes.io/pod-index", "{index}")
         return facts._replace(
@@ -156,26 +161,26 @@ class StatefulSetReader(ReplicaSetReader):
             revision="" if is_partial else status.text("updateRevision"),
         )
 
-    def missing(
+    def missing_pods(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole]:
-        """What its Pods own does not count: each leader of a LeaderWorkerSet owns its workers."""
+        """Count the missing Pods, ignoring Pods of children: a LeaderWorkerSet's leader owns its workers."""
         below = {pod.key for child in children for pod in child.pods}
-        return unfilled(facts.roles, [pod for pod in pods if is_active(pod) and pod.key not in below])
+        return unfilled_roles(facts.roles, [pod for pod in pods if is_active(pod) and pod.key not in below])
 
 
 def _uses_devices(role: PodRole) -> bool:
     spec = Section(role.template or {}, role.path).at("spec")
     sides = (
-        each.at("resources", side) for each in spec.each("containers") for side in ("requests", "limits")
+        each.at("resources", side) for each in spec.items_of("containers") for side in ("requests", "limits")
     )
     return bool(spec.fields.get("resourceClaims")) or any(
         "/" in name for each in sides for name in each.fields
     )
 
 
-def with_claims(role: PodRole, spec: Section) -> PodRole:
-    """Each Pod gets its own claim for each of the volumeClaimTemplates, as for an ephemeral volume."""
+def with_claim_templates(role: PodRole, spec: Section) -> PodRole:
+    """Give each Pod of `role` its own claim for each of the volumeClaimTemplates, as an ephemeral volume."""
     claims = spec.fields.get("volumeClaimTemplates")
     if not claims or role.template is None:
         return role
@@ -183,7 +188,7 @@ def with_claims(role: PodRole, spec: Section) -> PodRole:
         asked = {each["metadata"]["name"]: {"volumeClaimTemplate": {"spec": each["spec"]}} for each in claims}
     except (KeyError, TypeError) as error:
         raise ValueError(
-            f"{dotted(spec.path)}.volumeClaimTemplates: each must have metadata.name and spec"
+            f"{format_path(spec.path)}.volumeClaimTemplates: each must have metadata.name and spec"
         ) from error
     pod = role.template.get("spec") or {}
     volumes = [each for each in pod.get("volumes") or () if each.get("name") not in asked]

@@ -6,29 +6,29 @@ from itertools import islice
 from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.workloads.jobs.manifests import Section, sections_of
-from ganger.domain.workloads.jobs.reader import JobFacts, OperatorStatus, Progress
+from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
+from ganger.domain.workloads.jobs.reader import JobFacts, OperatorProgress, OperatorStatus
 from ganger.domain.workloads.jobs.readers.general import GeneralReader
-from ganger.domain.workloads.kept.declaration import ReadKind, Value, fields
+from ganger.domain.workloads.trimming.declaration import ReadKind, Value, fields
 
 _LOCKS: Final = ("semaphore", "mutex")
-_MOST_STEPS: Final = 8
-_OF_ITS_POD: Final = re.compile(r"[A-Z]\w+(?:: |$)")
-"""How a step repeats the reason for which its Pod is pending. Source: getPendingReason."""
+_MAX_STEPS: Final = 8
+_POD_PENDING_REASON: Final = re.compile(r"[A-Z]\w+(?:: |$)")
+"""The form in which a step repeats why its Pod is pending. Source: getPendingReason."""
 
 
-def _waits(step: Any) -> bool:
-    """The message is why its Pod was refused, or which lock it waits for."""
+def _is_step_blocked(step: Any) -> bool:
+    """Whether a step is pending because its Pod was refused, or because it waits for a lock."""
     message = step.get("message") if isinstance(step, dict) and step.get("phase") == "Pending" else None
-    return bool(message) and not _OF_ITS_POD.match(str(message))
+    return bool(message) and not _POD_PENDING_REASON.match(str(message))
 
 
-def _with_waiting_steps(status: dict[str, Any]) -> dict[str, Any]:
-    """A Workflow can have thousands of steps, and each of them changes its status."""
+def _trim_to_blocked_steps(status: dict[str, Any]) -> dict[str, Any]:
+    """Drop all but a few blocked steps: a Workflow can have thousands, and each changes its status."""
     if not isinstance(steps := status.get("nodes"), dict):
         return status
-    waiting = ((name, steps[name]) for name in sorted(steps) if _waits(steps[name]))
-    return {**status, "nodes": dict(islice(waiting, _MOST_STEPS))}
+    waiting = ((name, steps[name]) for name in sorted(steps) if _is_step_blocked(steps[name]))
+    return {**status, "nodes": dict(islice(waiting, _MAX_STEPS))}
 
 
 WORKFLOW: Final = ReadKind(
@@ -42,7 +42,7 @@ WORKFLOW: Final = ReadKind(
             synchronization={lock: fields(holding={lock: Value.TEXT}) for lock in _LOCKS},
         ),
     ),
-    narrow_status=_with_waiting_steps,
+    narrow_status=_trim_to_blocked_steps,
 )
 
 
@@ -53,14 +53,16 @@ class WorkflowReader(GeneralReader):
     unknown_pods = "the Pods of its steps were not checked"
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        held = sections_of(manifest)[2].at("synchronization")
-        locks = (each.text(lock) for lock in _LOCKS for each in held.at(lock).each("holding"))
+        held = name_spec_and_status(manifest)[2].at("synchronization")
+        locks = (each.text(lock) for lock in _LOCKS for each in held.at(lock).items_of("holding"))
         return super().facts(manifest)._replace(locks=tuple(locks))
 
-    def _word(self, status: Section) -> OperatorStatus | None:
+    def _operator_status(self, status: Section) -> OperatorStatus | None:
         steps = status.at("nodes")
-        step = next((each for each in map(steps.at, sorted(steps.fields)) if _waits(each.fields)), None)
+        step = next(
+            (each for each in map(steps.at, sorted(steps.fields)) if _is_step_blocked(each.fields)), None
+        )
         if step is None:
             return None
-        said = step.quoted(self.controller, "Pending", step.text("message"), "startedAt")
-        return OperatorStatus(Progress.WAITS, "one of its steps is pending, and has no Pod", said)
+        said = step.quote_status(self.controller, "Pending", step.text("message"), "startedAt")
+        return OperatorStatus(OperatorProgress.WAITS, "one of its steps is pending, and has no Pod", said)

@@ -9,20 +9,25 @@ from ganger.domain.kube.job_indexes import JOB_NAME, count_indexes
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.manifests import Section, sections_of
-from ganger.domain.workloads.jobs.own_gang import GROUP_TEMPLATE, SCHEDULING, decides_own_group, gang_minimum
+from ganger.domain.workloads.jobs.job_pod_group import (
+    GROUP_TEMPLATE,
+    SCHEDULING,
+    gang_minimum,
+    uses_spec_scheduling,
+)
+from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import (
     JobChild,
     JobFacts,
     JobReader,
+    OperatorProgress,
     OperatorStatus,
     PodNaming,
     PodRole,
-    Progress,
     is_active,
 )
-from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked
-from ganger.domain.workloads.kept.declaration import CONDITIONS, MIN_PARALLELISM, ReadKind, Value, fields
+from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked_fields
+from ganger.domain.workloads.trimming.declaration import CONDITIONS, MIN_PARALLELISM, ReadKind, Value, fields
 
 JOB_SPEC: Final = fields(
     "parallelism completions completionMode suspend activeDeadlineSeconds backoffLimit podReplacementPolicy",
@@ -39,23 +44,25 @@ BY_NODE_SELECTOR: Final = "alpha.jobset.sigs.k8s.io/node-selector"
 """A JobSet passes these two annotations on to the templates of its Jobs."""
 
 
-def pods_wanted(parallelism: int, completions: int | None, succeeded: int) -> int:
-    """How many Pods a Job wants after so many have succeeded. Without completions, one success is enough."""
+def wanted_after_successes(parallelism: int, completions: int | None, succeeded: int) -> int:
+    """Return how many Pods a Job wants now. Without `completions`, one success is enough."""
     if completions is None:
         return 0 if succeeded else parallelism
     return max(0, min(parallelism, completions - succeeded))
 
 
-def pods_at_once(spec: Section, succeeded: int = 0, given_up: int = 0) -> int:
-    return pods_wanted(spec.number("parallelism", 1), _completions(spec, given_up), succeeded)
+def parallel_pod_count(spec: Section, succeeded: int = 0, given_up: int = 0) -> int:
+    return wanted_after_successes(
+        spec.number("parallelism", 1), _reachable_completions(spec, given_up), succeeded
+    )
 
 
-def _completions(spec: Section, given_up: int) -> int | None:
+def _reachable_completions(spec: Section, given_up: int) -> int | None:
     completions = spec.number("completions", None)
     return None if completions is None else completions - given_up
 
 
-class JobCounts(NamedTuple):
+class BatchJobCounts(NamedTuple):
     """`completions` are without the indexes that have failed. `ended` is in RFC 3339."""
 
     parallelism: int
@@ -65,24 +72,26 @@ class JobCounts(NamedTuple):
     ended: str | None
 
 
-def counts_of(job: Mapping[str, Any]) -> JobCounts:
-    """Raises ValueError as `BatchJobReader.facts` does."""
-    _, spec, status = sections_of(job)
-    true = (each for each in status.each("conditions") if each.text("status") == "True")
+def read_job_counts(job: Mapping[str, Any]) -> BatchJobCounts:
+    """Return the counters of a Job. Raise ValueError as `BatchJobReader.facts` does."""
+    _, spec, status = name_spec_and_status(job)
+    true = (each for each in status.items_of("conditions") if each.text("status") == "True")
     ends = (each.text("lastTransitionTime") for each in true if each.text("type") in _SUCCEEDED + _FAILED)
-    failed, succeeded = _given_up(status), status.number("succeeded", 0)
+    failed, succeeded = _count_failed_indexes(status), status.number("succeeded", 0)
     ended = min(ends, default=job["metadata"].get("deletionTimestamp"))
-    return JobCounts(spec.number("parallelism", 1), _completions(spec, failed), succeeded, failed, ended)
+    return BatchJobCounts(
+        spec.number("parallelism", 1), _reachable_completions(spec, failed), succeeded, failed, ended
+    )
 
 
-def pods_lacking(spec: Section, pods: Sequence[Pod], counted: int = 0, given_up: int = 0) -> int:
-    """How many Pods a Job lacks. Its status has `counted` successes: late, but also those of deleted Pods."""
+def missing_pod_count(spec: Section, pods: Sequence[Pod], counted: int = 0, given_up: int = 0) -> int:
+    """Count the Pods that a Job lacks. `counted` are its status' successes: late, but of deleted Pods too."""
     succeeded = max(counted, sum(pod.phase == "Succeeded" for pod in pods))
-    return max(0, pods_at_once(spec, succeeded, given_up) - sum(map(is_active, pods)))
+    return max(0, parallel_pod_count(spec, succeeded, given_up) - sum(map(is_active, pods)))
 
 
-def naming_in_job(name: str, *, is_indexed: bool) -> PodNaming:
-    """Return how the Job `name` tells its Pods apart. Real names end in a random suffix."""
+def job_pod_naming(name: str, *, is_indexed: bool) -> PodNaming:
+    """Return how the Job `name` names and labels its Pods. Real names end in a random suffix."""
     index = [("batch.kubernetes.io/job-completion-index", "{index}")] if is_indexed else []
     return PodNaming(f"{name}-{{index}}", tuple(index))
 
@@ -93,10 +102,10 @@ def _stated_minimum(spec: Section) -> int | None:
     return gang_minimum(spec) if is_stated else None
 
 
-def _given_up(status: Section) -> int:
-    """How many indexes have used up their backoffLimitPerIndex. They get no more Pods."""
+def _count_failed_indexes(status: Section) -> int:
+    """Count the indexes that have used up their backoffLimitPerIndex. They get no more Pods."""
     if (count := count_indexes(status.text("failedIndexes"))) is None:
-        raise status.invalid("failedIndexes", "must be indexes such as 1,3-5")
+        raise status.invalid_value_error("failedIndexes", "must be indexes such as 1,3-5")
     return count
 
 
@@ -119,47 +128,53 @@ class BatchJobReader(JobReader):
     returns_quota_early = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        name, spec, status = sections_of(manifest)
-        number = pods_at_once(spec, status.number("succeeded", 0), _given_up(status))
-        suspended = spec.if_true("suspend")
-        manager, ready = spec.manager(*self.managers), status.number("ready", 0)
-        runs = OperatorStatus(Progress.RUNS, f"its status counts {so_many(ready, 'ready Pod')}")
-        role = spec.role("main", number, {}, {JOB_NAME: name, "job-name": name})
+        name, spec, status = name_spec_and_status(manifest)
+        number = parallel_pod_count(spec, status.number("succeeded", 0), _count_failed_indexes(status))
+        suspended = spec.path_if_true("suspend")
+        manager, ready = spec.other_manager(*self.managers), status.number("ready", 0)
+        runs = OperatorStatus(OperatorProgress.RUNS, f"its status counts {so_many(ready, 'ready Pod')}")
+        role = spec.pod_role("main", number, {}, {JOB_NAME: name, "job-name": name})
         is_sweep = spec.number("completions", 0) > spec.number("parallelism", 1)  # its Pods never all meet
         return JobFacts(
-            (role._replace(naming=naming_in_job(name, is_indexed=spec.text("completionMode") == "Indexed")),),
-            minimum=_stated_minimum(spec) if decides_own_group(manifest) else None,
+            (
+                role._replace(
+                    naming=job_pod_naming(name, is_indexed=spec.text("completionMode") == "Indexed")
+                ),
+            ),
+            minimum=_stated_minimum(spec) if uses_spec_scheduling(manifest) else None,
             suspended=suspended,
-            succeeded=status.condition(self.controller, *_SUCCEEDED),
-            failed=status.condition(self.controller, *_FAILED),
-            zero=spec.if_zero("parallelism"),
-            deadline=None if suspended else status.after_start(spec.number("activeDeadlineSeconds", None)),
+            succeeded=status.first_true_condition(self.controller, *_SUCCEEDED),
+            failed=status.first_true_condition(self.controller, *_FAILED),
+            zero=spec.path_if_zero("parallelism"),
+            deadline=None
+            if suspended
+            else status.time_after_start(spec.number("activeDeadlineSeconds", None)),
             manager=manager,
             operator_status=runs if manager and 0 < number <= ready else None,
-            blocked=status.condition(self.controller, "SchedulingBlocked"),
+            blocked=status.first_true_condition(self.controller, "SchedulingBlocked"),
             failed_pods=status.number("failed", 0),
             enough_to_work=1 if is_sweep else None,
         )
 
-    def kueue_faults(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
+    def kueue_webhook_errors(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
         least = Section(manifest).at("metadata", "annotations").text(MIN_PARALLELISM)
         parallelism = Section(manifest).at("spec").number("parallelism", 1)
         if least.isascii() and least.isdecimal() and not 0 < int(least) < parallelism:
             rule = f"Kueue needs more than 0, and less than spec.parallelism ({parallelism})"
             yield faults.invalid(f"metadata.annotations[{MIN_PARALLELISM}]", least, rule)
 
-    def missing(
+    def missing_pods(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole]:
-        _, spec, status = sections_of(manifest)
-        number = pods_lacking(spec, pods, status.number("succeeded", 0), _given_up(status))
+        _, spec, status = name_spec_and_status(manifest)
+        number = missing_pod_count(spec, pods, status.number("succeeded", 0), _count_failed_indexes(status))
         return [facts.roles[0]._replace(number=number)]
 
 
 class CronJobReader(JobReader):
     """A CronJob is judged by its Jobs that have not ended, else by its last one."""
 
-    declared = with_unchecked(
+    declared = with_unchecked_fields(
         ReadKind(
             Kind(name="CronJob", group="batch", versions=("v1",), plural="cronjobs", short=("cj",)),
             fields(
@@ -180,21 +195,21 @@ class CronJobReader(JobReader):
     in_the_way = "its present Job"
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        _, spec, _ = sections_of(manifest)
+        _, spec, _ = name_spec_and_status(manifest)
         job = spec.at("jobTemplate", "spec")
-        role = job.role("main", pods_at_once(job), {}, {})
+        role = job.pod_role("main", parallel_pod_count(job), {}, {})
         return JobFacts(
             (role,),
             _stated_minimum(job),
-            suspended=spec.if_true("suspend"),
-            zero=job.if_zero("parallelism"),
+            suspended=spec.path_if_true("suspend"),
+            zero=job.path_if_zero("parallelism"),
             makes={BatchJobReader.declared.name: 1},
         )
 
-    def current(self, children: Sequence[JobChild]) -> Sequence[JobChild]:
-        return list(filter(_goes_on, children)) or sorted(children, key=_age)[-1:]
+    def current_children(self, children: Sequence[JobChild]) -> Sequence[JobChild]:
+        return list(filter(_is_unfinished, children)) or sorted(children, key=_creation_sort_key)[-1:]
 
-    def missing(
+    def missing_pods(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole] | None:
         if not children:
@@ -206,16 +221,16 @@ class CronJobReader(JobReader):
 
 
 def has_last_run_succeeded(cron_job: Mapping[str, Any]) -> bool:
-    """Whether its status says so. Raises ValueError if a time is none."""
+    """Go by the times in the CronJob's status. Raise ValueError if one is invalid."""
     status = Section(cron_job).at("status")
     succeeded = status.time("lastSuccessfulTime")
     return succeeded is not None and succeeded >= (status.time("lastScheduleTime") or 0)
 
 
-def _goes_on(job: JobChild) -> bool:
+def _is_unfinished(job: JobChild) -> bool:
     return any(map(is_active, job.pods)) if job.part.facts is None else not job.part.facts.has_ended
 
 
-def _age(job: JobChild) -> tuple[str, str]:
+def _creation_sort_key(job: JobChild) -> tuple[str, str]:
     metadata = (job.part.manifest or {}).get("metadata", {})
     return metadata.get("creationTimestamp") or "", job.part.ref.name

@@ -15,23 +15,23 @@ from ganger.domain.workloads.jobs.job_kind import (
     EndDeclaration,
     JobKind,
     RoleDeclaration,
-    kept_fields_of,
-    steps_of,
+    retained_fields_of,
+    split_path,
 )
-from ganger.domain.workloads.jobs.manifests import Section, sections_of
+from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import (
     UNKNOWN_CONTROLLER,
+    CreationOrder,
     JobChild,
     JobFacts,
     JobReader,
+    OperatorProgress,
     OperatorStatus,
-    Order,
     PodRole,
-    Progress,
 )
 from ganger.domain.workloads.jobs.readers.general import GeneralReader, general_kind
-from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked
-from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, fields, merged_fields
+from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked_fields
+from ganger.domain.workloads.trimming.declaration import CONDITIONS, ReadKind, fields, merged_fields
 
 
 class _FoundRole(NamedTuple):
@@ -49,37 +49,39 @@ class DeclaredReader(JobReader):
         self.declaration, spec, kind = declaration, declaration.spec, declaration.job_kind
         self.controller, self.name_label = spec.operator or UNKNOWN_CONTROLLER, spec.name_label or ""
         self.managers, self.retries_on_change = spec.managers, spec.retries_on_change
-        self.keeps_its_size, self.ends = not spec.resizable, spec.declares_ends or None
+        self.keeps_its_size, self.ends = not spec.resizable, spec.declares_end_states or None
         if spec.harmless_events:
             self.routine_warning = re.compile(
                 rf"(?:\w+ )?(?:{'|'.join(map(re.escape, spec.harmless_events))})"
             )
         general = general_kind(kind.name, kind.group)
-        self._general = None if spec.declares_ends else GeneralReader(general, self.controller)
+        self._general = None if spec.declares_end_states else GeneralReader(general, self.controller)
         self.has_general_status = self._general is not None
         status = general.kept["status"] if self._general else fields(conditions=CONDITIONS)
-        kept = merged_fields({"status": status}, kept_fields_of(spec))
+        kept = merged_fields({"status": status}, retained_fields_of(spec))
         declared = ReadKind(kind, kept, narrow_status=general.narrow_status if self._general else None)
-        self.declared = with_unchecked(declared, *spec.unchecked) if spec.unchecked else declared
+        self.declared = with_unchecked_fields(declared, *spec.unchecked) if spec.unchecked else declared
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        spec, job, status = self.declaration.spec, Section(manifest), sections_of(manifest)[2]
-        found, not_found = self._roles_in(job)
-        suspended = _Field.at(job, spec.suspend).if_true()
+        spec, job, status = self.declaration.spec, Section(manifest), name_spec_and_status(manifest)[2]
+        found, not_found = self._find_roles(job)
+        suspended = _Field.at(job, spec.suspend).path_if_true()
         manager = _Field.at(job, spec.managed_by).text()
         manager = "" if manager in self.managers else manager
-        runs = manager and status.condition(self.controller, "Running")
+        runs = manager and status.first_true_condition(self.controller, "Running")
         seconds = None if suspended else _Field.at(job, spec.active_deadline_seconds).number()
         later = tuple(each.pods.name for each in found if each.declaration.created_later)
         rule = f"the Pods of {' and '.join(later)} are created when the others are ready"
         facts = JobFacts(
             (*(each.pods for each in found), *([PodRole("main", 0, None)] if not_found else [])),
-            _minimum(_Field.at(job, spec.minimum).number(), found),
+            _gang_minimum(_Field.at(job, spec.minimum).number(), found),
             suspended,
-            deadline=status.after_start(seconds),
+            deadline=status.time_after_start(seconds),
             manager=manager,
-            order=Order(rule, later) if later else None,
-            operator_status=OperatorStatus(Progress.RUNS, "its condition Running is True") if runs else None,
+            order=CreationOrder(rule, later) if later else None,
+            operator_status=OperatorStatus(OperatorProgress.RUNS, "its condition Running is True")
+            if runs
+            else None,
             unchecked=(
                 *(f"the path {path} of its JobKind finds no role in it" for path in not_found),
                 *(
@@ -96,26 +98,27 @@ class DeclaredReader(JobReader):
             facts = facts._replace(assumed=tuple(assumed))
         if self._general is None:
             return facts._replace(
-                succeeded=self._end(job, spec.succeeded), failed=self._end(job, spec.failed)
+                succeeded=self._end_condition(job, spec.succeeded),
+                failed=self._end_condition(job, spec.failed),
             )
         general = self._general.facts({"status": status.fields})
         said = facts.operator_status or general.operator_status
         return facts._replace(succeeded=general.succeeded, failed=general.failed, operator_status=said)
 
-    def missing(
+    def missing_pods(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole] | None:
-        """Raises ValueError if a path finds nothing: then the declaration is wrong, or the job is."""
+        """Count the missing Pods. Raise ValueError if a path finds nothing: declaration or job is wrong."""
         if any(role.template is None for role in facts.roles) and facts.unchecked:
             raise ValueError("; ".join(facts.unchecked))
-        return super().missing(manifest, facts, pods, children)
+        return super().missing_pods(manifest, facts, pods, children)
 
-    def _roles_in(self, job: Section) -> tuple[list[_FoundRole], list[str]]:
+    def _find_roles(self, job: Section) -> tuple[list[_FoundRole], list[str]]:
         """Return the roles, and the paths that find none. A role belongs to the first path that finds it."""
         found: dict[tuple[object, ...], _FoundRole] = {}
         not_found = []
         for role in self.declaration.spec.roles:
-            steps = steps_of(role.path.removeprefix(ROOT))
+            steps = split_path(role.path.removeprefix(ROOT))
             sections = [each for each in _sections_at(job, steps) if self._is_role(job, each, role)]
             if not sections and role.if_missing == "Invalid":
                 raise ValueError(
@@ -124,10 +127,10 @@ class DeclaredReader(JobReader):
             if not sections and role.if_missing == "CannotTell":
                 not_found.append(role.path)
             for section in sections:
-                found.setdefault((*section.path, role.template), self._role(job, section, role))
+                found.setdefault((*section.path, role.template), self._read_role(job, section, role))
         if not found and not not_found:
             not_found = [role.path for role in self.declaration.spec.roles]
-        return _named_apart(list(found.values())), not_found
+        return _roles_with_unique_names(list(found.values())), not_found
 
     def _is_role(self, job: Section, section: Section, role: RoleDeclaration) -> bool:
         """Return False for a role without a template whose absence is no error of the job."""
@@ -135,7 +138,7 @@ class DeclaredReader(JobReader):
         is_alone = EACH_VALUE not in role.path and role.if_missing == "Skip"
         return not is_alone or template.section.fields.get(template.name) is not None
 
-    def _role(self, job: Section, section: Section, role: RoleDeclaration) -> _FoundRole:
+    def _read_role(self, job: Section, section: Section, role: RoleDeclaration) -> _FoundRole:
         *_, before, last = ("", *section.path)
         place = f"{before}{last}" if isinstance(last, int) else "main" if last == "spec" else last
         name = _Field.at(section, role.name, job).text() or str(place).lower()
@@ -148,17 +151,19 @@ class DeclaredReader(JobReader):
         if role.if_missing != "Invalid" and template.section.fields.get(template.name) is None:
             pods = PodRole(name, number, None, (), tuple(marks.items()))
         else:
-            pods = template.section.role(name, number, marks, labels, template.name)
+            pods = template.section.pod_role(name, number, marks, labels, template.name)
         return _FoundRole(role, pods, _Field.at(section, role.min_replicas, job).number(), lacks_replicas)
 
-    def _end(self, job: Section, end: EndDeclaration | None) -> Quoted | None:
+    def _end_condition(self, job: Section, end: EndDeclaration | None) -> Quoted | None:
         if end is None:
             return None
         status, phase = job.at("status"), _Field.at(job, self.declaration.spec.phase).text()
         by_phase = (
-            status.quoted(self.controller, phase, status.text("message")) if phase in end.phases else None
+            status.quote_status(self.controller, phase, status.text("message"))
+            if phase in end.phases
+            else None
         )
-        return status.condition(self.controller, *end.conditions) or by_phase
+        return status.first_true_condition(self.controller, *end.conditions) or by_phase
 
 
 class _Field(NamedTuple):
@@ -176,7 +181,7 @@ class _Field(NamedTuple):
             return cls(
                 Section({name: start.fields if "spec" in start.fields else None}, start.path[:-1]), name
             )
-        *above, name = steps_of(path.removeprefix(ROOT))
+        *above, name = split_path(path.removeprefix(ROOT))
         return cls((job if job and path.startswith(ROOT) else start).at(*above), name)
 
     def text(self) -> str:
@@ -185,8 +190,8 @@ class _Field(NamedTuple):
     def number(self) -> int | None:
         return self.section.number(self.name, None)
 
-    def if_true(self) -> tuple[str | int, ...]:
-        return self.section.if_true(self.name)
+    def path_if_true(self) -> tuple[str | int, ...]:
+        return self.section.path_if_true(self.name)
 
 
 def _sections_at(start: Section, steps: Sequence[str]) -> Iterator[Section]:
@@ -198,12 +203,12 @@ def _sections_at(start: Section, steps: Sequence[str]) -> Iterator[Section]:
         if start.fields.get(name) is None:
             continue
         if steps[1:2] == (EACH_ITEM,):
-            yield from (found for item in start.each(name) for found in _sections_at(item, steps[2:]))
+            yield from (found for item in start.items_of(name) for found in _sections_at(item, steps[2:]))
         else:
             yield from _sections_at(start.at(name), steps[1:])
 
 
-def _named_apart(roles: Sequence[_FoundRole]) -> list[_FoundRole]:
+def _roles_with_unique_names(roles: Sequence[_FoundRole]) -> list[_FoundRole]:
     names = Counter(each.pods.name for each in roles)
     return [
         each._replace(pods=each.pods._replace(name=f"{each.pods.name}-{index}"))
@@ -213,7 +218,7 @@ def _named_apart(roles: Sequence[_FoundRole]) -> list[_FoundRole]:
     ]
 
 
-def _minimum(stated: int | None, roles: Sequence[_FoundRole]) -> int | None:
+def _gang_minimum(stated: int | None, roles: Sequence[_FoundRole]) -> int | None:
     """Return the larger of the job's own minimum and the sum of those of its roles; None for all Pods."""
     if all(each.least is None for each in roles):
         return stated

@@ -6,29 +6,29 @@ from typing import Any, Final
 from ganger.domain.kube.job_indexes import JOB_NAME
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.manifests import Section, sections_of
+from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import (
+    CreationOrder,
+    ExclusiveDomains,
     JobChild,
     JobFacts,
     JobReader,
+    OperatorProgress,
     OperatorStatus,
-    Order,
-    OwnDomains,
     PodNaming,
     PodRole,
-    Progress,
     is_active,
 )
 from ganger.domain.workloads.jobs.readers.batch import (
     BY_NODE_SELECTOR,
     EXCLUSIVE_JOBS,
     JOB_SPEC,
-    naming_in_job,
-    pods_at_once,
-    pods_lacking,
+    job_pod_naming,
+    missing_pod_count,
+    parallel_pod_count,
 )
-from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked
-from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, fields
+from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked_fields
+from ganger.domain.workloads.trimming.declaration import CONDITIONS, ReadKind, fields
 
 JOB_SET_NAME: Final = "jobset.sigs.k8s.io/jobset-name"
 _REPLICATED_JOB: Final = "jobset.sigs.k8s.io/replicatedjob-name"
@@ -42,7 +42,7 @@ UNCHECKED_PATHS: Final = (".spec.volumeClaimPolicies", ".spec.replicatedJobs[*].
 class JobSetReader(JobReader):
     """A replicated job that waits until another is complete is not wanted before that."""
 
-    declared = with_unchecked(
+    declared = with_unchecked_fields(
         ReadKind(
             Kind(name="JobSet", group="jobset.x-k8s.io", versions=("v1alpha2",), plural="jobsets"),
             fields(
@@ -78,8 +78,8 @@ class JobSetReader(JobReader):
     returns_quota_early = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        name, spec, status = sections_of(manifest)
-        replicated, succeeded = spec.required("replicatedJobs"), _succeeded(status)
+        name, spec, status = name_spec_and_status(manifest)
+        replicated, succeeded = spec.required_items("replicatedJobs"), _succeeded_job_counts(status)
         left = {
             each.text("name"): each.number("replicas", 1) - succeeded.get(each.text("name"), 0)
             for each in replicated
@@ -87,63 +87,73 @@ class JobSetReader(JobReader):
         roles, unchecked, begun = [], [], 0
         for each in replicated:
             role, job = each.text("name"), each.at("template", "spec")
-            awaited = (one.text("name") for one in each.each("dependsOn") if one.text("status") == "Complete")
+            awaited = (
+                one.text("name") for one in each.items_of("dependsOn") if one.text("status") == "Complete"
+            )
             jobs = 0 if any(left.get(one, 0) > 0 for one in awaited) else max(0, left[role])
-            if jobs < left[role] and pods_at_once(job):
+            if jobs < left[role] and parallel_pod_count(job):
                 unchecked.append(f"its replicated job {role} begins later (dependsOn), and was not checked")
             begun += jobs + succeeded.get(role, 0)
-            pods = job.role(role, jobs * pods_at_once(job), {_REPLICATED_JOB: role}, {JOB_SET_NAME: name})
-            pods = pods._replace(naming=_naming(f"{name}-{role}-{{unit}}", job))
+            pods = job.pod_role(
+                role, jobs * parallel_pod_count(job), {_REPLICATED_JOB: role}, {JOB_SET_NAME: name}
+            )
+            pods = pods._replace(naming=_pod_naming(f"{name}-{role}-{{unit}}", job))
             if topology := _exclusive_topology(Section(manifest), each):
-                domains = OwnDomains(
-                    topology, _JOB_KEY, "Job", pods_at_once(job), f"{name}-{role}", _PRIORITY
+                domains = ExclusiveDomains(
+                    topology, _JOB_KEY, "Job", parallel_pod_count(job), f"{name}-{role}", _PRIORITY
                 )
                 pods = pods._replace(domains=domains)
             if any(BY_NODE_SELECTOR in notes.fields for notes in _annotations_of(Section(manifest), each)):
                 unchecked.append(f"the nodes that its annotation {BY_NODE_SELECTOR} selects were not checked")
             roles.append(pods)
-        manager = spec.manager(*self.managers)
-        ready = sum(each.number("ready", 0) for each in status.each("replicatedJobsStatus"))
+        manager = spec.other_manager(*self.managers)
+        ready = sum(each.number("ready", 0) for each in status.items_of("replicatedJobsStatus"))
         runs = manager and 0 < begun - sum(succeeded.values()) <= ready
         return JobFacts(
             tuple(roles),
-            suspended=spec.if_true("suspend"),
-            succeeded=status.condition(self.controller, "Completed"),
-            failed=status.condition(self.controller, "Failed"),
+            suspended=spec.path_if_true("suspend"),
+            succeeded=status.first_true_condition(self.controller, "Completed"),
+            failed=status.first_true_condition(self.controller, "Failed"),
             manager=manager,
-            operator_status=OperatorStatus(Progress.RUNS, "its status counts all its Jobs as ready")
+            operator_status=OperatorStatus(OperatorProgress.RUNS, "its status counts all its Jobs as ready")
             if runs
             else None,
-            order=_order(Section(manifest), replicated),
+            order=_creation_order(Section(manifest), replicated),
             restarts=status.number("restarts", 0) < spec.at("failurePolicy").number("maxRestarts", 0),
             makes={"Job.batch": begun},
             unchecked=tuple(unchecked),
         )
 
-    def reserved(self, manifest: Mapping[str, Any], facts: JobFacts) -> Sequence[PodRole]:
-        _, spec, status = sections_of(manifest)
+    def roles_for_quota(self, manifest: Mapping[str, Any], facts: JobFacts) -> Sequence[PodRole]:
+        _, spec, status = name_spec_and_status(manifest)
         found = []
-        for each, role in zip(spec.each("replicatedJobs"), facts.roles, strict=True):
-            jobs = max(0, each.number("replicas", 1) - _succeeded(status).get(role.name, 0))
-            found.append(role._replace(number=jobs * pods_at_once(each.at("template", "spec"))))
+        for each, role in zip(spec.items_of("replicatedJobs"), facts.roles, strict=True):
+            jobs = max(0, each.number("replicas", 1) - _succeeded_job_counts(status).get(role.name, 0))
+            found.append(role._replace(number=jobs * parallel_pod_count(each.at("template", "spec"))))
         return found
 
-    def missing(
+    def missing_pods(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole]:
-        """Each of its Jobs is called `JOBSET-ROLE-INDEX`. One that was read knows best what it lacks."""
-        name, spec, status = sections_of(manifest)
+        """Count the missing Pods by Job, named `JOBSET-ROLE-INDEX`. A Job that was read knows best."""
+        name, spec, status = name_spec_and_status(manifest)
         found = []
-        for each, role in zip(spec.each("replicatedJobs"), facts.roles, strict=True):
+        for each, role in zip(spec.items_of("replicatedJobs"), facts.roles, strict=True):
             job, prefix = each.at("template", "spec"), f"{name}-{role.name}"
             made = [child for child in children if child.part.ref.name.rpartition("-")[0] == prefix]
-            number = sum(_lacking(job, child) for child in made)
+            number = sum(_missing_pods_of_job(job, child) for child in made)
             if role.number:
                 unseen = max(
-                    0, _succeeded(status).get(role.name, 0) - sum(_is_done(job, child) for child in made)
+                    0,
+                    _succeeded_job_counts(status).get(role.name, 0)
+                    - sum(_is_job_done(job, child) for child in made),
                 )
-                number += max(0, each.number("replicas", 1) - len(made) - unseen) * pods_at_once(job)
-            begun = tuple((_key_of(child), _lacking(job, child)) for child in made) if role.domains else ()
+                number += max(0, each.number("replicas", 1) - len(made) - unseen) * parallel_pod_count(job)
+            begun = (
+                tuple((_job_key_label(child), _missing_pods_of_job(job, child)) for child in made)
+                if role.domains
+                else ()
+            )
             domains = role.domains and role.domains._replace(begun=begun)
             found.append(role._replace(number=number, domains=domains))
         return found
@@ -154,27 +164,27 @@ def is_refusal_of_follower(message: str) -> bool:
     return "follower pod node selector" in message or "leader pod not yet scheduled" in message
 
 
-def _naming(name: str, job: Section) -> PodNaming:
-    """Return how the Pods of the Jobs `name` are told apart. JobSet makes them indexed by default."""
-    naming = naming_in_job(name, is_indexed=job.text("completionMode") != "NonIndexed")
+def _pod_naming(name: str, job: Section) -> PodNaming:
+    """Return how the Pods of the Jobs `name` are named and labelled. They are indexed by default."""
+    naming = job_pod_naming(name, is_indexed=job.text("completionMode") != "NonIndexed")
     of_job = (JOB_NAME, name), ("job-name", name), ("jobset.sigs.k8s.io/job-index", "{unit}")
-    return naming._replace(labels=(*of_job, *naming.labels), size=pods_at_once(job))
+    return naming._replace(labels=(*of_job, *naming.labels), size=parallel_pod_count(job))
 
 
-def _order(whole: Section, replicated: Sequence[Section]) -> Order | None:
+def _creation_order(whole: Section, replicated: Sequence[Section]) -> CreationOrder | None:
     rule = "each replicated job is created when those before it are ready"
-    if later := tuple(each.text("name") for each in replicated if each.each("dependsOn")):
-        return Order(f"{rule} (dependsOn)", later, "without dependsOn")
+    if later := tuple(each.text("name") for each in replicated if each.items_of("dependsOn")):
+        return CreationOrder(f"{rule} (dependsOn)", later, "without dependsOn")
     if whole.at("spec", "startupPolicy").text("startupPolicyOrder") == "InOrder":
         later = tuple(each.text("name") for each in replicated[1:])
-        return Order(rule, later, "with startupPolicyOrder: AnyOrder")
+        return CreationOrder(rule, later, "with startupPolicyOrder: AnyOrder")
     later = tuple(each.text("name") for each in replicated if _exclusive_topology(whole, each))
     way_out = f"without the annotation {EXCLUSIVE_JOBS}"
-    return Order(FOLLOWERS, later, way_out, needs_only_node=True) if later else None
+    return CreationOrder(FOLLOWERS, later, way_out, needs_only_node=True) if later else None
 
 
 def _exclusive_topology(whole: Section, replicated: Section) -> str:
-    """The label of nodes by which JobSet's webhook keeps these Jobs apart; empty if it does not."""
+    """The label of nodes by which JobSet's webhook separates these Jobs; empty if it does not."""
     places = _annotations_of(whole, replicated)
     if any(BY_NODE_SELECTOR in each.fields for each in places):
         return ""
@@ -185,24 +195,28 @@ def _annotations_of(whole: Section, replicated: Section) -> tuple[Section, Secti
     return replicated.at("template", "metadata", "annotations"), whole.at("metadata", "annotations")
 
 
-def _key_of(job: JobChild) -> str:
+def _job_key_label(job: JobChild) -> str:
     keys = (value for pod in job.pods for label, value in pod.labels if label == _JOB_KEY)
     return next(keys, job.part.ref.name)
 
 
-def _succeeded(status: Section) -> dict[str, int]:
-    """How many Jobs of each replicated job have succeeded."""
-    return {each.text("name"): each.number("succeeded", 0) for each in status.each("replicatedJobsStatus")}
+def _succeeded_job_counts(status: Section) -> dict[str, int]:
+    """Return the number of Jobs that have succeeded, for each replicated job."""
+    return {
+        each.text("name"): each.number("succeeded", 0) for each in status.items_of("replicatedJobsStatus")
+    }
 
 
-def _lacking(job: Section, child: JobChild) -> int:
-    """A Job that has failed is made again, unless the JobSet fails with it."""
+def _missing_pods_of_job(job: Section, child: JobChild) -> int:
+    """Count the Pods that a Job lacks. A failed Job is made again, unless the JobSet fails with it."""
     if child.part.facts is not None and child.part.facts.failed is not None:
-        return pods_at_once(job)
+        return parallel_pod_count(job)
     return (
-        pods_lacking(job, child.pods) if child.missing is None else sum(role.number for role in child.missing)
+        missing_pod_count(job, child.pods)
+        if child.missing is None
+        else sum(role.number for role in child.missing)
     )
 
 
-def _is_done(job: Section, child: JobChild) -> bool:
-    return not _lacking(job, child) and not any(map(is_active, child.pods))
+def _is_job_done(job: Section, child: JobChild) -> bool:
+    return not _missing_pods_of_job(job, child) and not any(map(is_active, child.pods))

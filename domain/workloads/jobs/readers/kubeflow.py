@@ -1,7 +1,7 @@
 """The jobs of Kubeflow's training-operator 1.9 and of its mpi-operator, which `kubeflow_kinds.json` declares.
 
 That file is JSON, since a parser of YAML would slow down the start of every command. These kinds are not
-resizable, since the Pods that exist keep the old size in WORLD_SIZE or TF_CONFIG.
+resizable, since the Pods that exist retain the old size in WORLD_SIZE or TF_CONFIG.
 """
 
 import pkgutil
@@ -13,11 +13,11 @@ import msgspec
 from ganger.domain.workloads.jobs.job_kind import JobKind, read_job_kind
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.operators import Operator
-from ganger.domain.workloads.jobs.reader import JobFacts, Order
+from ganger.domain.workloads.jobs.reader import CreationOrder, JobFacts
 from ganger.domain.workloads.jobs.readers.declared import DeclaredReader
-from ganger.domain.workloads.kept.declaration import fields, merged_fields
+from ganger.domain.workloads.trimming.declaration import fields, merged_fields
 
-_LAUNCHER_LAST: Final = Order(
+_LAUNCHER_LAST: Final = CreationOrder(
     "the launcher is created when all workers are ready", ("launcher",), "without launcherCreationPolicy"
 )
 
@@ -38,7 +38,7 @@ class MPIJobReader(DeclaredReader):
         return super().facts(manifest)._replace(order=_LAUNCHER_LAST if waits else None)
 
     def operator(self, manifest: Mapping[str, Any] | None) -> Operator | None:
-        """The training-operator also runs the MPIJobs of version v1."""
+        """Return either operator for version v1, since the training-operator runs those MPIJobs too."""
         is_v1 = (manifest or {}).get("apiVersion") == "kubeflow.org/v1"
         return Operator("(?:mpi|training)-operator") if is_v1 else super().operator(manifest)
 

@@ -6,21 +6,21 @@ from typing import Any, Final
 
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.manifests import Section, sections_of
+from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import (
+    CreationOrder,
+    ExclusiveDomains,
     JobChild,
     JobFacts,
     JobReader,
+    OperatorProgress,
     OperatorStatus,
-    Order,
-    OwnDomains,
     PodNaming,
     PodRole,
-    Progress,
     is_active,
 )
-from ganger.domain.workloads.jobs.readers.apps import CLAIM_TEMPLATES, with_claims
-from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, Value, fields
+from ganger.domain.workloads.jobs.readers.apps import CLAIM_TEMPLATES, with_claim_templates
+from ganger.domain.workloads.trimming.declaration import CONDITIONS, ReadKind, Value, fields
 
 LEADER_WORKER_SET_NAME: Final = "leaderworkerset.sigs.k8s.io/name"
 _LEADER: Final = "leaderworkerset.sigs.k8s.io/worker-index", "0"
@@ -30,12 +30,12 @@ _EXCLUSIVE_SUBGROUPS: Final = "leaderworkerset.sigs.k8s.io/subgroup-exclusive-to
 _GROUP_KEY: Final = "leaderworkerset.sigs.k8s.io/group-key"
 EXCLUSIVE_GROUPS: Final = "leaderworkerset.sigs.k8s.io/exclusive-topology"
 
-_LEADER_READY: Final = Order(
+_LEADER_READY: Final = CreationOrder(
     "workers are created when their leader is ready (LeaderReady)",
     ("worker",),
     "with startupPolicy: LeaderCreated",
 )
-_LEADER_BOUND: Final = Order(
+_LEADER_BOUND: Final = CreationOrder(
     "workers are created when their leader has a node (exclusive-topology)",
     ("worker",),
     f"without the annotation {EXCLUSIVE_GROUPS}",
@@ -74,40 +74,40 @@ class LeaderWorkerSetReader(JobReader):
     is_managed_by_kueue = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        name, spec, status = sections_of(manifest)
+        name, spec, status = name_spec_and_status(manifest)
         group, replicas = spec.at("leaderWorkerTemplate"), spec.number("replicas", 1)
         labels, workers = {LEADER_WORKER_SET_NAME: name}, max(0, group.number("size", 1) - 1)
         of_leader = "leaderTemplate" if "leaderTemplate" in group.fields else "workerTemplate"
         unready = "by its status, some of its groups are not ready"
-        said = status.condition(self.controller, "Progressing")
-        leader = group.role("leader", replicas, dict([_LEADER]), labels, of_leader)
-        worker = group.role("worker", replicas * workers, {}, labels, "workerTemplate")
+        said = status.first_true_condition(self.controller, "Progressing")
+        leader = group.pod_role("leader", replicas, dict([_LEADER]), labels, of_leader)
+        worker = group.pod_role("worker", replicas * workers, {}, labels, "workerTemplate")
         of_workers = PodNaming(f"{name}-{{unit}}-{{index}}", (_GROUP, (_LEADER[0], "{index}")), workers, 1)
-        leader = _in_group(leader, group, PodNaming(f"{name}-{{unit}}", (_GROUP,), 1))
-        worker = _in_group(worker, group, of_workers)
+        leader = _with_group_additions(leader, group, PodNaming(f"{name}-{{unit}}", (_GROUP,), 1))
+        worker = _with_group_additions(worker, group, of_workers)
         notes = Section(manifest).at("metadata", "annotations")
         by_subgroups = (f"its annotation {_EXCLUSIVE_SUBGROUPS} was not checked",)
         if topology := notes.text(EXCLUSIVE_GROUPS):
-            leader = leader._replace(domains=OwnDomains(topology, _GROUP_KEY, "group", 1, name))
-            worker = worker._replace(domains=OwnDomains(topology, _GROUP_KEY, "group", workers, name))
+            leader = leader._replace(domains=ExclusiveDomains(topology, _GROUP_KEY, "group", 1, name))
+            worker = worker._replace(domains=ExclusiveDomains(topology, _GROUP_KEY, "group", workers, name))
         return JobFacts(
             (leader, worker),
-            zero=spec.if_zero("replicas"),
-            order=_order(Section(manifest)),
+            zero=spec.path_if_zero("replicas"),
+            order=_creation_order(Section(manifest)),
             enough_to_work=1 + workers,
-            operator_status=None if said is None else OperatorStatus(Progress.UNREADY, unready, said),
+            operator_status=None if said is None else OperatorStatus(OperatorProgress.UNREADY, unready, said),
             unchecked=by_subgroups if _EXCLUSIVE_SUBGROUPS in notes.fields else (),
             makes={"StatefulSet.apps": 1 + (replicas if workers else 0)},
         )
 
-    def missing(
+    def missing_pods(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole]:
-        """A leader is called `SET-GROUP`, and a worker `SET-GROUP-INDEX`.
+        """Count the missing leaders, called `SET-GROUP`, and workers, called `SET-GROUP-INDEX`.
 
         The StatefulSet of the leaders is called `SET`. Its replicas include the surge of a rollout.
         """
-        name, active = sections_of(manifest)[0], list(filter(is_active, pods))
+        name, active = name_spec_and_status(manifest)[0], list(filter(is_active, pods))
         leaders = sum(_LEADER in pod.labels or pod.name.rpartition("-")[0] == name for pod in active)
         leader, worker = facts.roles
         of_leaders = (each.part.facts for each in children if each.part.ref.name == name)
@@ -123,18 +123,18 @@ class LeaderWorkerSetReader(JobReader):
         ]
 
 
-def _in_group(role: PodRole, group: Section, naming: PodNaming) -> PodRole:
+def _with_group_additions(role: PodRole, group: Section, naming: PodNaming) -> PodRole:
     """Add what the controller gives each Pod of a `group`: its claims, and the size of the group."""
     template = Section(role.template or {}, role.path)
     notes = {**template.at("metadata", "annotations").fields, _SIZE: str(group.number("size", 1))}
     metadata = {**template.at("metadata").fields, "annotations": notes}
-    return with_claims(
+    return with_claim_templates(
         role._replace(template={**template.fields, "metadata": metadata}, naming=naming), group
     )
 
 
-def _order(whole: Section) -> Order | None:
-    """Source: LeaderWorkerSet 0.10, pod_controller.go."""
+def _creation_order(whole: Section) -> CreationOrder | None:
+    """Return when workers are created, if only after their leader. Source: LWS 0.10, pod_controller.go."""
     is_exclusive = EXCLUSIVE_GROUPS in whole.at("metadata", "annotations").fields
     if whole.at("spec").text("startupPolicy") != "LeaderReady":
         return _LEADER_BOUND if is_exclusive else None

@@ -8,22 +8,22 @@ from ganger.domain.errors import FieldError
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.jobs.manifests import Section, dotted, sections_of
+from ganger.domain.workloads.jobs.manifests import Section, format_path, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import (
+    CreationOrder,
     JobChild,
     JobFacts,
     JobReader,
+    OperatorProgress,
     OperatorStatus,
-    Order,
     PodRole,
-    Progress,
     is_active,
-    unfilled,
+    unfilled_roles,
 )
 from ganger.domain.workloads.jobs.readers.general import GeneralReader, general_kind
-from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked
-from ganger.domain.workloads.kept.declaration import CONDITIONS, MOST_POD_SETS, ReadKind, Value, fields
+from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked_fields
 from ganger.domain.workloads.read_kinds.pod_templates import SECURITY_CONTEXT
+from ganger.domain.workloads.trimming.declaration import CONDITIONS, MAX_POD_SETS, ReadKind, Value, fields
 
 _OPERATOR: Final = "ray.io/kuberay-operator"
 _ORIGIN: Final = "ray.io/originated-from-cr-name"
@@ -43,7 +43,7 @@ _CLUSTER_SPEC: Final = fields(
 
 _ON_OTHER_CLUSTER: Final = "it has no rayClusterSpec, and the RayCluster that it selects was not checked"
 _SUBMITTER: Final = "submitter"
-_AFTER_CLUSTER: Final = Order("the submitter is created when the RayCluster is ready", (_SUBMITTER,))
+_AFTER_CLUSTER: Final = CreationOrder("the submitter is created when the RayCluster is ready", (_SUBMITTER,))
 
 # The containers that the operator adds. Source: KubeRay 1.7, common/pod.go and common/job.go.
 _AUTOSCALER: Final = {
@@ -60,7 +60,7 @@ _SUBMIT: Final = {
 }
 
 
-def _unchecked_below(cluster: str) -> list[str]:
+def _unchecked_paths_below(cluster: str) -> list[str]:
     """Return the paths below a `cluster` spec that add a claim, a head, a container or a rule for nodes."""
     paths = (
         "gcsFaultToleranceOptions.storage",
@@ -71,22 +71,25 @@ def _unchecked_below(cluster: str) -> list[str]:
     return [f"{cluster}.{path}" for path in paths]
 
 
-def _of_ray(role: PodRole, *names: str) -> dict[str, Any]:
-    """These fields of the container that runs Ray, which is the first."""
-    first = Section(role.template or {}).at("spec").each("containers")[0].fields
+def _ray_container_fields(role: PodRole, *names: str) -> dict[str, Any]:
+    """Return these fields of the container that runs Ray, which is the first."""
+    first = Section(role.template or {}).at("spec").items_of("containers")[0].fields
     return {name: first[name] for name in names if name in first}
 
 
 def _with_container(role: PodRole, container: Mapping[str, Any], field: str = "containers") -> PodRole:
     spec = Section(role.template or {}, role.path).at("spec")
-    containers = [*(each.fields for each in spec.each(field)), {**_of_ray(role, "image"), **container}]
+    containers = [
+        *(each.fields for each in spec.items_of(field)),
+        {**_ray_container_fields(role, "image"), **container},
+    ]
     return role._replace(template={**(role.template or {}), "spec": {**spec.fields, field: containers}})
 
 
-def _roles(spec: Section, labels: Mapping[str, str]) -> tuple[PodRole, ...]:
-    """The operator keeps the replicas of a group between its minimum and its maximum."""
-    head = spec.at("headGroupSpec").role("head", 1, {_NODE_TYPE: "head"}, labels)
-    if spec.if_true("enableInTreeAutoscaling"):
+def _cluster_roles(spec: Section, labels: Mapping[str, str]) -> tuple[PodRole, ...]:
+    """Return the head and the worker groups, whose replicas the operator clamps to their bounds."""
+    head = spec.at("headGroupSpec").pod_role("head", 1, {_NODE_TYPE: "head"}, labels)
+    if spec.path_if_true("enableInTreeAutoscaling"):
         options = spec.at("autoscalerOptions")
         own = {
             name: options.at(name).fields
@@ -95,96 +98,98 @@ def _roles(spec: Section, labels: Mapping[str, str]) -> tuple[PodRole, ...]:
         }
         head = _with_container(head, {**_AUTOSCALER, **own})
     roles = [head]
-    for group in spec.each("workerGroupSpecs"):
+    for group in spec.items_of("workerGroupSpecs"):
         replicas = max(group.number("replicas", 0), group.number("minReplicas", 0))
-        replicas = 0 if group.if_true("suspend") else min(replicas, group.number("maxReplicas", replicas))
+        replicas = (
+            0 if group.path_if_true("suspend") else min(replicas, group.number("maxReplicas", replicas))
+        )
         name, number = group.text("groupName"), replicas * group.number("numOfHosts", 1)
-        role = group.role(name, number, {"ray.io/group": name}, {**labels, _NODE_TYPE: "worker"})
-        waiting = {**_WAIT_FOR_HEAD, **_of_ray(role, "securityContext")}
+        role = group.pod_role(name, number, {"ray.io/group": name}, {**labels, _NODE_TYPE: "worker"})
+        waiting = {**_WAIT_FOR_HEAD, **_ray_container_fields(role, "securityContext")}
         roles.append(_with_container(role, waiting, "initContainers"))
     return tuple(roles)
 
 
-def _roles_of_job(spec: Section, status: Section) -> tuple[PodRole, ...]:
-    """An API server sets the default mode. So an object with a status lacks it only if that was not kept."""
+def _ray_job_roles(spec: Section, status: Section) -> tuple[PodRole, ...]:
+    """Return the roles. An API server defaults the mode, so with a status it lacks only if trimmed."""
     if "rayClusterSpec" not in spec.fields:
         return ()
-    head, *workers = _roles(spec.at("rayClusterSpec"), {})
+    head, *workers = _cluster_roles(spec.at("rayClusterSpec"), {})
     mode = spec.text("submissionMode") or ("" if status.fields else "K8sJobMode")
     if mode == "SidecarMode":
         return _with_container(head, _SUBMIT), *workers
     if mode != "K8sJobMode":
         return head, *workers
     if spec.at("submitterPodTemplate").fields:
-        return head, *workers, spec.role(_SUBMITTER, 1, {}, {}, "submitterPodTemplate")
-    default = {"containers": [{**_of_ray(head, "image"), **_SUBMIT}], "restartPolicy": "Never"}
+        return head, *workers, spec.pod_role(_SUBMITTER, 1, {}, {}, "submitterPodTemplate")
+    default = {"containers": [{**_ray_container_fields(head, "image"), **_SUBMIT}], "restartPolicy": "Never"}
     return head, *workers, PodRole(_SUBMITTER, 1, {"spec": default})
 
 
-def _unchecked(spec: Section) -> tuple[str, ...]:
-    """The groups of a cluster that have no Pod until the autoscaler adds one."""
-    groups = spec.each("workerGroupSpecs") if spec.if_true("enableInTreeAutoscaling") else ()
+def _autoscaled_group_clauses(spec: Section) -> tuple[str, ...]:
+    """Return a clause for each group of a cluster that has no Pod until the autoscaler adds one."""
+    groups = spec.items_of("workerGroupSpecs") if spec.path_if_true("enableInTreeAutoscaling") else ()
     return tuple(
         f"its worker group {each.text('groupName')} gets Pods only from the autoscaler, and was not checked"
         for each in groups
-        if not (each.number("replicas", 0) or each.number("minReplicas", 0) or each.if_true("suspend"))
-        and not each.if_zero("maxReplicas")
+        if not (each.number("replicas", 0) or each.number("minReplicas", 0) or each.path_if_true("suspend"))
+        and not each.path_if_zero("maxReplicas")
     )
 
 
-def _least_pods(spec: Section) -> int:
+def _minimum_pod_count(spec: Section) -> int:
     """The head, and the workers below which no autoscaler goes."""
-    groups = (each for each in spec.each("workerGroupSpecs") if not each.if_true("suspend"))
+    groups = (each for each in spec.items_of("workerGroupSpecs") if not each.path_if_true("suspend"))
     return 1 + sum(each.number("minReplicas", 0) * each.number("numOfHosts", 1) for each in groups)
 
 
-def _kueue_faults(manifest: Mapping[str, Any], *path: str) -> Iterator[FieldError]:
+def _kueue_cluster_errors(manifest: Mapping[str, Any], *path: str) -> Iterator[FieldError]:
     """Yield what Kueue refuses of the cluster at `path`. Source: Kueue 0.19, raycluster/common.go."""
     spec, notes = Section(manifest).at(*path), Section(manifest).at("metadata", "annotations")
-    if (scaled := spec.if_true("enableInTreeAutoscaling")) and notes.fields.get(_ELASTIC) != "true":
+    if (scaled := spec.path_if_true("enableInTreeAutoscaling")) and notes.fields.get(_ELASTIC) != "true":
         rule = f'Kueue allows it only in an elastic job, which has the annotation {_ELASTIC}: "true"'
-        yield faults.invalid(dotted(scaled), True, rule)
-    if len(groups := spec.each("workerGroupSpecs")) >= MOST_POD_SETS:
-        rule = f"must have at most {MOST_POD_SETS - 1} groups in a queue of Kueue"
-        yield faults.invalid(dotted((*path, "workerGroupSpecs")), len(groups), rule)
+        yield faults.invalid(format_path(scaled), True, rule)
+    if len(groups := spec.items_of("workerGroupSpecs")) >= MAX_POD_SETS:
+        rule = f"must have at most {MAX_POD_SETS - 1} groups in a queue of Kueue"
+        yield faults.invalid(format_path((*path, "workerGroupSpecs")), len(groups), rule)
     for group in (each for each in groups if each.text("groupName") == "head"):
         yield faults.invalid(
-            dotted((*group.path, "groupName")), "head", "Kueue reserves it for the head group"
+            format_path((*group.path, "groupName")), "head", "Kueue reserves it for the head group"
         )
 
 
-def _word(manifest: Mapping[str, Any]) -> OperatorStatus | None:
-    """Of a RayJob. Source: KubeRay 1.7, rayjob_controller.go."""
-    _, spec, status = sections_of(manifest)
-    stage, cluster = status.text("jobDeploymentStatus"), status.text("rayClusterName")
-    if stage == "Running" and status.text("jobStatus") == "RUNNING":
-        return OperatorStatus(Progress.RUNS, "its jobStatus is RUNNING")
-    if stage == "Running" and status.text("jobStatus") == "PENDING":
+def _ray_job_status(manifest: Mapping[str, Any]) -> OperatorStatus | None:
+    """Interpret the status of a RayJob. Source: KubeRay 1.7, rayjob_controller.go."""
+    _, spec, status = name_spec_and_status(manifest)
+    phase, cluster = status.text("jobDeploymentStatus"), status.text("rayClusterName")
+    if phase == "Running" and status.text("jobStatus") == "RUNNING":
+        return OperatorStatus(OperatorProgress.RUNS, "its jobStatus is RUNNING")
+    if phase == "Running" and status.text("jobStatus") == "PENDING":
         meaning = (
             "its jobStatus is PENDING: Ray sets up its runtime_env, or lacks resources for its entrypoint"
         )
-        said = status.quoted("kuberay-operator", "PENDING", status.text("message"), "startTime")
-        return OperatorStatus(Progress.WAITS, meaning, said if said.message else None)
-    if stage == "Waiting":
+        said = status.quote_status("kuberay-operator", "PENDING", status.text("message"), "startTime")
+        return OperatorStatus(OperatorProgress.WAITS, meaning, said if said.message else None)
+    if phase == "Waiting":
         return OperatorStatus(
-            Progress.WAITS, "it is Waiting until its user submits the job and sets spec.jobId"
+            OperatorProgress.WAITS, "it is Waiting until its user submits the job and sets spec.jobId"
         )
-    if stage != "Initializing":
+    if phase != "Initializing":
         return None
     meaning = "it is Initializing, and is submitted only when all Pods of its RayCluster are ready"
     if cluster and "rayClusterSpec" not in spec.fields:
         namespace = Section(manifest).at("metadata").text("namespace")
-        return OperatorStatus(Progress.WAITS, meaning, awaited=Ref("RayCluster", namespace, cluster))
-    return OperatorStatus(Progress.WAITS_FOR_READY, meaning)
+        return OperatorStatus(OperatorProgress.WAITS, meaning, awaited=Ref("RayCluster", namespace, cluster))
+    return OperatorStatus(OperatorProgress.WAITS_FOR_READY, meaning)
 
 
 class RayClusterReader(JobReader):
-    declared = with_unchecked(
+    declared = with_unchecked_fields(
         ReadKind(
             Kind(name="RayCluster", group="ray.io", versions=("v1",), plural="rayclusters"),
             fields(spec=_CLUSTER_SPEC),
         ),
-        *_unchecked_below(".spec"),
+        *_unchecked_paths_below(".spec"),
     )
     controller = "kuberay-operator"
     name_label = "ray.io/cluster"
@@ -194,19 +199,19 @@ class RayClusterReader(JobReader):
     ends = False
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        name, spec, _ = sections_of(manifest)
-        roles = _roles(spec, {self.name_label: name})
+        name, spec, _ = name_spec_and_status(manifest)
+        roles = _cluster_roles(spec, {self.name_label: name})
         return JobFacts(
             roles,
-            suspended=spec.if_true("suspend"),
-            manager=spec.manager(_OPERATOR),
-            is_autoscaled=bool(spec.if_true("enableInTreeAutoscaling")),
-            unchecked=_unchecked(spec),
-            enough_to_work=_least_pods(spec),
+            suspended=spec.path_if_true("suspend"),
+            manager=spec.other_manager(_OPERATOR),
+            is_autoscaled=bool(spec.path_if_true("enableInTreeAutoscaling")),
+            unchecked=_autoscaled_group_clauses(spec),
+            enough_to_work=_minimum_pod_count(spec),
         )
 
-    def kueue_faults(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
-        yield from _kueue_faults(manifest, "spec") if queue else ()
+    def kueue_webhook_errors(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
+        yield from _kueue_cluster_errors(manifest, "spec") if queue else ()
 
 
 class RayServiceReader(GeneralReader):
@@ -222,33 +227,35 @@ class RayServiceReader(GeneralReader):
         )
         declared = general_kind("RayService", "ray.io", "v1")._replace(kept=kept)
         super().__init__(
-            with_unchecked(declared, *_unchecked_below(".spec.rayClusterConfig")), "kuberay-operator"
+            with_unchecked_fields(declared, *_unchecked_paths_below(".spec.rayClusterConfig")),
+            "kuberay-operator",
         )
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        """Kueue suspends `rayClusterConfig`. Later, only the RayCluster says whether it is suspended."""
+        """Parse it. Kueue suspends `rayClusterConfig`; later, only the RayCluster shows a suspension."""
         general, cluster = super().facts(manifest), Section(manifest).at("spec", "rayClusterConfig")
         if not cluster.fields:
             return general
         return general._replace(
-            roles=_roles(cluster, {}),
-            suspended=general.suspended or (cluster.if_true("suspend") if self.is_new(manifest) else ()),
-            is_autoscaled=bool(cluster.if_true("enableInTreeAutoscaling")),
+            roles=_cluster_roles(cluster, {}),
+            suspended=general.suspended
+            or (cluster.path_if_true("suspend") if self.has_made_nothing(manifest) else ()),
+            is_autoscaled=bool(cluster.path_if_true("enableInTreeAutoscaling")),
             makes={"RayCluster.ray.io": 1},
-            unchecked=_unchecked(cluster),
-            enough_to_work=_least_pods(cluster),
+            unchecked=_autoscaled_group_clauses(cluster),
+            enough_to_work=_minimum_pod_count(cluster),
         )
 
-    def kueue_faults(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
-        yield from _kueue_faults(manifest, "spec", "rayClusterConfig") if queue else ()
+    def kueue_webhook_errors(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
+        yield from _kueue_cluster_errors(manifest, "spec", "rayClusterConfig") if queue else ()
 
-    def is_new(self, manifest: Mapping[str, Any]) -> bool:
-        status = sections_of(manifest)[2]
-        return not (status.each("conditions") or status.text("serviceStatus"))
+    def has_made_nothing(self, manifest: Mapping[str, Any]) -> bool:
+        status = name_spec_and_status(manifest)[2]
+        return not (status.items_of("conditions") or status.text("serviceStatus"))
 
 
 class RayJobReader(JobReader):
-    declared = with_unchecked(
+    declared = with_unchecked_fields(
         ReadKind(
             Kind(name="RayJob", group="ray.io", versions=("v1",), plural="rayjobs"),
             fields(
@@ -265,7 +272,7 @@ class RayJobReader(JobReader):
                 ),
             ),
         ),
-        *_unchecked_below(".spec.rayClusterSpec"),
+        *_unchecked_paths_below(".spec.rayClusterSpec"),
     )
     controller = "kuberay-operator"
     name_label = _ORIGIN
@@ -276,49 +283,51 @@ class RayJobReader(JobReader):
     ends = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        """A RayJob that selects a cluster of others has no role."""
-        _, spec, status = sections_of(manifest)
-        stage, suspended = status.text("jobDeploymentStatus"), spec.if_true("suspend")
-        has_failed = stage in ("Failed", "ValidationFailed") or (
-            stage == "Complete" and status.text("jobStatus") == "FAILED"
+        """Parse a RayJob. One that selects an existing cluster has no role."""
+        _, spec, status = name_spec_and_status(manifest)
+        phase, suspended = status.text("jobDeploymentStatus"), spec.path_if_true("suspend")
+        has_failed = phase in ("Failed", "ValidationFailed") or (
+            phase == "Complete" and status.text("jobStatus") == "FAILED"
         )
-        said = status.quoted(
-            self.controller, status.text("reason") or stage, status.text("message"), "endTime"
+        end_report = status.quote_status(
+            self.controller, status.text("reason") or phase, status.text("message"), "endTime"
         )
-        word = _word(manifest)
-        runs = word is not None and word.progress is Progress.RUNS
-        roles = _roles_of_job(spec, status)
-        is_to_submit = stage != "Running" and any(role.name == _SUBMITTER for role in roles)
+        operator_status = _ray_job_status(manifest)
+        runs = operator_status is not None and operator_status.progress is OperatorProgress.RUNS
+        roles = _ray_job_roles(spec, status)
+        is_to_submit = phase != "Running" and any(role.name == _SUBMITTER for role in roles)
         return JobFacts(
             roles,
             order=_AFTER_CLUSTER if is_to_submit else None,
-            minimum=_least_pods(spec.at("rayClusterSpec")) if runs else None,
-            operator_status=word,
+            minimum=_minimum_pod_count(spec.at("rayClusterSpec")) if runs else None,
+            operator_status=operator_status,
             makes={"RayCluster.ray.io": int(bool(roles)), "Job.batch": int(is_to_submit)},
             suspended=suspended,
-            succeeded=said if stage == "Complete" and not has_failed else None,
-            failed=said if has_failed else None,
-            deadline=None if suspended else status.after_start(spec.number("activeDeadlineSeconds", None)),
-            manager=spec.manager(_OPERATOR),
-            unchecked=_unchecked(spec.at("rayClusterSpec")) if roles else (_ON_OTHER_CLUSTER,),
+            succeeded=end_report if phase == "Complete" and not has_failed else None,
+            failed=end_report if has_failed else None,
+            deadline=None
+            if suspended
+            else status.time_after_start(spec.number("activeDeadlineSeconds", None)),
+            manager=spec.other_manager(_OPERATOR),
+            unchecked=_autoscaled_group_clauses(spec.at("rayClusterSpec")) if roles else (_ON_OTHER_CLUSTER,),
         )
 
-    def kueue_faults(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
+    def kueue_webhook_errors(self, manifest: Mapping[str, Any], queue: str) -> Iterator[FieldError]:
         """Source: Kueue 0.19, rayjob_webhook.go."""
         spec = Section(manifest).at("spec")
         if not (queue and spec.at("rayClusterSpec").fields):
             return
         if spec.fields.get("clusterSelector"):
             yield faults.forbidden("spec.clusterSelector", "Kueue does not allow it beside rayClusterSpec")
-        yield from _kueue_faults(manifest, "spec", "rayClusterSpec")
-        if not spec.if_true("shutdownAfterJobFinishes"):
+        yield from _kueue_cluster_errors(manifest, "spec", "rayClusterSpec")
+        if not spec.path_if_true("shutdownAfterJobFinishes"):
             rule = "must be true in a queue of Kueue, since the RayCluster would keep its quota after the job"
             yield faults.invalid("spec.shutdownAfterJobFinishes", False, rule)
 
-    def missing(
+    def missing_pods(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole] | None:
-        """The autoscaler changes the replicas of the RayCluster, not those of the RayJob."""
+        """Count the missing Pods by the RayCluster: the autoscaler changes its replicas, not the job's."""
         if not facts.roles:
             return None
         jobs = [child for child in children if child.part.ref.kind == "Job"]
@@ -336,4 +345,4 @@ class RayJobReader(JobReader):
                 return [*roles, *submitters]
         submitting = {pod.key for job in jobs for pod in job.pods}
         members = [pod for pod in pods if is_active(pod) and pod.key not in submitting]
-        return [*unfilled(of_cluster, members), *submitters]
+        return [*unfilled_roles(of_cluster, members), *submitters]

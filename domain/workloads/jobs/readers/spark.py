@@ -10,11 +10,18 @@ from typing import Any, Final
 import msgspec
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.workloads.jobs.manifests import Section, sections_of
-from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, OperatorStatus, Order, PodRole, Progress
-from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked
-from ganger.domain.workloads.kept.declaration import ReadKind, Value, fields
+from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
+from ganger.domain.workloads.jobs.reader import (
+    CreationOrder,
+    JobFacts,
+    JobReader,
+    OperatorProgress,
+    OperatorStatus,
+    PodRole,
+)
+from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked_fields
 from ganger.domain.workloads.read_kinds.pod_templates import SECURITY_CONTEXT
+from ganger.domain.workloads.trimming.declaration import ReadKind, Value, fields
 
 # Of `sparkConf`, only the properties that decide the Pods are read. Others can be secrets.
 # Sources: Spark's Config.scala for Kubernetes, and spark-operator 2, submission.go. The operator passes the
@@ -22,11 +29,11 @@ from ganger.domain.workloads.read_kinds.pod_templates import SECURITY_CONTEXT
 
 
 UNREAD: Final = "unreadSparkConf"
-"""The derived field that names the properties which shape the Pods, and whose values are not kept."""
+"""The derived field that names the properties which shape the Pods, and whose values are not stored."""
 
 _NAME_LABEL: Final = "sparkoperator.k8s.io/app-name"
 _ROLES: Final = ("driver", "executor")
-_OF_ROLE: Final = {
+_ROLE_PROPERTIES: Final = {
     "cores": "spark.{}.cores",
     "coreRequest": "spark.kubernetes.{}.request.cores",
     "coreLimit": "spark.kubernetes.{}.limit.cores",
@@ -34,7 +41,7 @@ _OF_ROLE: Final = {
     "memoryOverhead": "spark.{}.memoryOverhead",
 }
 _FIELDS: Final[Mapping[str, tuple[str, ...]]] = {
-    **{name.format(role): (role, field) for role in _ROLES for field, name in _OF_ROLE.items()},
+    **{name.format(role): (role, field) for role in _ROLES for field, name in _ROLE_PROPERTIES.items()},
     **{f"spark.{role}.resource.gpu.amount": (role, "gpu", "quantity") for role in _ROLES},
     **{f"spark.{role}.resource.gpu.vendor": (role, "gpu", "name") for role in _ROLES},
     **{
@@ -44,7 +51,7 @@ _FIELDS: Final[Mapping[str, tuple[str, ...]]] = {
     "spark.executor.instances": ("executor", "instances"),
     "spark.kubernetes.memoryOverheadFactor": ("memoryOverheadFactor",),
 }
-"""The field of the spec that says the same as each property."""
+"""The field of the spec that is equivalent to each property."""
 _NUMBERS: Final = ("cores", "quantity", "instances", "initialExecutors", "minExecutors")
 _NOT_READ: Final = re.compile(
     r"spark\.kubernetes\.(?:(?:driver|executor)\.)?(?:node\.selector|podTemplateFile|scheduler\.name)"
@@ -69,15 +76,15 @@ def with_spark_conf(spec: Section) -> Section:
     conf = spec.at("sparkConf")
     for name, path in _FIELDS.items():
         if name in conf.fields:
-            spec = _with_default(spec, path, _value(conf, name, path[-1]))
+            spec = _with_default(spec, path, _parse_property(conf, name, path[-1]))
     return spec
 
 
-def _value(conf: Section, name: str, field: str) -> object:
+def _parse_property(conf: Section, name: str, field: str) -> object:
     text = conf.text(name).strip()
     if field in _NUMBERS:
         if not re.fullmatch(r"[0-9]{1,9}", text):
-            raise conf.invalid(name, "must be a whole number")
+            raise conf.invalid_value_error(name, "must be a whole number")
         return int(text)
     if field == "enabled":
         return text.lower() == "true"
@@ -122,7 +129,7 @@ _RETRIES: Final = {
 
 
 class SparkApplicationReader(JobReader):
-    declared = with_unchecked(
+    declared = with_unchecked_fields(
         ReadKind(
             Kind(
                 name="SparkApplication",
@@ -161,33 +168,39 @@ class SparkApplicationReader(JobReader):
 
         An older log lacks `sparkConf`. So without `instances`, the number of running executors is not known.
         """
-        name, spec, status = sections_of(manifest)
+        name, spec, status = name_spec_and_status(manifest)
         spec = with_spark_conf(spec)
         dynamic, application = spec.at("dynamicAllocation"), status.at("applicationState")
         state, minimum = application.text("state"), None
-        executors = spec.at("executor").number("instances", 0 if dynamic.if_true("enabled") else 1)
-        if dynamic.if_true("enabled"):
+        executors = spec.at("executor").number("instances", 0 if dynamic.path_if_true("enabled") else 1)
+        if dynamic.path_if_true("enabled"):
             least = dynamic.number("minExecutors", 0)
             first = max(least, executors, dynamic.number("initialExecutors", 0))
             executors, minimum = least if state == "RUNNING" else first, 1 + least
         elif state == "RUNNING" and spec.at("executor").number("instances", None) is None:
             executors = 0
-        said = status.quoted(self.controller, state, application.text("errorMessage"), "terminationTime")
+        state_report = status.quote_status(
+            self.controller, state, application.text("errorMessage"), "terminationTime"
+        )
         is_retried = _is_retried(state, spec.at("restartPolicy"), status)
         retry = f"its state is {state}, and by its restartPolicy it is submitted again"
         unchecked = []
-        if dynamic.if_true("enabled") and not executors:
+        if dynamic.path_if_true("enabled") and not executors:
             unchecked.append("its executors are created on demand (dynamic allocation), and were not checked")
         if isinstance(unread := manifest.get(UNREAD), list):
             unchecked += (f"{each} in its sparkConf was not checked" for each in unread)
         return JobFacts(
-            (_role(name, spec, "driver", 1), _role(name, spec, "executor", executors)),
+            (_compose_role(name, spec, "driver", 1), _compose_role(name, spec, "executor", executors)),
             minimum,
-            spec.if_true("suspend"),
-            succeeded=said if state in ("COMPLETED", "SUCCEEDING") else None,
-            failed=said if state in ("FAILED", "FAILING", "SUBMISSION_FAILED") and not is_retried else None,
-            order=Order("the driver creates the executors when it runs", ("executor",)),
-            operator_status=OperatorStatus(Progress.WAITS, retry, said) if is_retried else None,
+            spec.path_if_true("suspend"),
+            succeeded=state_report if state in ("COMPLETED", "SUCCEEDING") else None,
+            failed=state_report
+            if state in ("FAILED", "FAILING", "SUBMISSION_FAILED") and not is_retried
+            else None,
+            order=CreationOrder("the driver creates the executors when it runs", ("executor",)),
+            operator_status=OperatorStatus(OperatorProgress.WAITS, retry, state_report)
+            if is_retried
+            else None,
             unchecked=tuple(unchecked),
         )
 
@@ -201,15 +214,15 @@ def _is_retried(state: str, policy: Section, status: Section) -> bool:
     return policy.text("type") == "Always" or (policy.text("type") == "OnFailure" and has_more)
 
 
-def _role(name: str, spec: Section, role: str, number: int) -> PodRole:
-    """Spark merges a Pod template with its own values. ganger does not, so such a role has no template."""
+def _compose_role(name: str, spec: Section, role: str, number: int) -> PodRole:
+    """Compose the driver or the executors. A role with a Pod template, which Spark merges, gets none."""
     pod, marks = spec.at(role), {"spark-role": role}
     if pod.at("template").fields:
         return PodRole(role, number, None, (), tuple(marks.items()))
-    limits: dict[str, object] = {"memory": f"{_memory_mib(spec, pod)}Mi"}
+    limits: dict[str, object] = {"memory": f"{_total_memory_mib(spec, pod)}Mi"}
     requests = {**limits, "cpu": pod.text("coreRequest") or str(pod.number("cores", 1))}
     if pod.text("memoryLimit"):
-        limits["memory"] = f"{_mib(pod, 'memoryLimit')}Mi"
+        limits["memory"] = f"{_parse_size_mib(pod, 'memoryLimit')}Mi"
     if pod.text("coreLimit"):
         limits["cpu"] = pod.text("coreLimit")
     if (gpu := pod.at("gpu")).text("name"):
@@ -235,21 +248,21 @@ def _role(name: str, spec: Section, role: str, number: int) -> PodRole:
     return PodRole(role, number, template, (), tuple(marks.items()))
 
 
-def _memory_mib(spec: Section, pod: Section) -> int:
+def _total_memory_mib(spec: Section, pod: Section) -> int:
     """The heap and its overhead, which is a larger share for Python and R."""
-    heap = _mib(pod, "memory") or 1024
+    heap = _parse_size_mib(pod, "memory") or 1024
     factor = spec.text("memoryOverheadFactor") or ("0.4" if spec.text("type") in ("Python", "R") else "0.1")
     if not re.fullmatch(r"\d{0,3}\.?\d{1,9}", factor):
-        raise spec.invalid("memoryOverheadFactor", "must be a number such as 0.1")
-    overhead = _mib(pod, "memoryOverhead")
+        raise spec.invalid_value_error("memoryOverheadFactor", "must be a number such as 0.1")
+    overhead = _parse_size_mib(pod, "memoryOverhead")
     return heap + (max(int(heap * float(factor)), _LEAST_OVERHEAD_MIB) if overhead is None else overhead)
 
 
-def _mib(pod: Section, field: str) -> int | None:
+def _parse_size_mib(pod: Section, field: str) -> int | None:
     """A size as Java writes it, such as `512m` or `2g`."""
     if not pod.text(field):
         return None
     found = _SIZE.fullmatch(pod.text(field))
     if found is None:
-        raise pod.invalid(field, "must be a size such as 512m or 2g")
+        raise pod.invalid_value_error(field, "must be a size such as 512m or 2g")
     return (int(found[1]) << 10 * "kmgt".index((found[2] or "m").lower())) >> 10

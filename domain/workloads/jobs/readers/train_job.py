@@ -1,7 +1,8 @@
 """TrainJob and its runtimes. Source: Kubeflow Trainer 2.3, pkg/runtime.
 
 The controller takes the JobSet in the runtime, patches it, sets the size and the resources of its trainer,
-and creates it. It keeps a snapshot of the runtime. So once the JobSet exists, that alone tells the Pods.
+and creates it. It stores a snapshot of the runtime. So once the JobSet exists, that alone determines the
+Pods.
 """
 
 from collections.abc import Mapping, Sequence
@@ -11,7 +12,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.manifests import Section, sections_of
+from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
 from ganger.domain.workloads.jobs.reader import JobChild, JobFacts, JobReader, PodRole
 from ganger.domain.workloads.jobs.readers.job_set import (
     JOB_SET_NAME,
@@ -19,9 +20,9 @@ from ganger.domain.workloads.jobs.readers.job_set import (
     UNCHECKED_PATHS,
     JobSetReader,
 )
-from ganger.domain.workloads.jobs.unchecked_fields import UNCHECKED, with_unchecked
-from ganger.domain.workloads.kept.declaration import CONDITIONS, ReadKind, Value, fields, merged_fields
+from ganger.domain.workloads.jobs.unchecked_fields import UNCHECKED, with_unchecked_fields
 from ganger.domain.workloads.read_kinds.objects import is_kind_read, object_of
+from ganger.domain.workloads.trimming.declaration import CONDITIONS, ReadKind, Value, fields, merged_fields
 
 _GROUP: Final = "trainer.kubeflow.org"
 _ANCESTOR: Final = "trainer.kubeflow.org/trainjob-ancestor-step"
@@ -58,14 +59,14 @@ def _runtime_kind(name: str, *, namespaced: bool) -> ReadKind:
     )
     of_job_set = (f".spec.template{path}" for path in UNCHECKED_PATHS)
     unchecked = ".spec.mlPolicy.flux", ".spec.podGroupPolicy.volcano", *of_job_set
-    return with_unchecked(ReadKind(kind, fields(spec=spec)), *unchecked)
+    return with_unchecked_fields(ReadKind(kind, fields(spec=spec)), *unchecked)
 
 
 _CLUSTER_RUNTIME: Final = _runtime_kind("ClusterTrainingRuntime", namespaced=False)
 
 
 class TrainJobReader(JobReader):
-    declared = with_unchecked(
+    declared = with_unchecked_fields(
         ReadKind(
             Kind(name="TrainJob", group=_GROUP, versions=("v1alpha1",), plural="trainjobs"),
             fields(
@@ -99,10 +100,11 @@ class TrainJobReader(JobReader):
     is_managed_by_kueue = True
     returns_quota_early = True
 
-    def completed(self, manifest: Mapping[str, Any], state: State) -> Mapping[str, Any]:
-        ref = _runtime_of(manifest)
+    def with_named_objects(self, manifest: Mapping[str, Any], state: State) -> Mapping[str, Any]:
+        ref = _runtime_ref(manifest)
         kind = next(
-            (each for each in self.named_kinds if each.name == f"{ref.kind}.{_group_of(manifest)}"), None
+            (each for each in self.named_kinds if each.name == f"{ref.kind}.{_runtime_api_group(manifest)}"),
+            None,
         )
         if kind is None or not ref.name or not is_kind_read(state, kind, ref.namespace):
             return manifest
@@ -114,21 +116,21 @@ class TrainJobReader(JobReader):
         return {**manifest, _RUNTIME: {"spec": runtime.get("spec")}, UNCHECKED: unchecked}
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        _, spec, status = sections_of(manifest)
+        _, spec, status = name_spec_and_status(manifest)
         facts = JobFacts(
             (PodRole(_NODE, spec.at("trainer").number("numNodes", 1), None),),
-            suspended=spec.if_true("suspend"),
-            succeeded=status.condition(self.controller, "Complete"),
-            failed=status.condition(self.controller, "Failed"),
-            manager=spec.manager(*self.managers),
+            suspended=spec.path_if_true("suspend"),
+            succeeded=status.first_true_condition(self.controller, "Complete"),
+            failed=status.first_true_condition(self.controller, "Failed"),
+            manager=spec.other_manager(*self.managers),
         )
         if _RUNTIME not in manifest:
             unread = "the templates of its Pods are in its runtime, which was not read"
             return facts._replace(unchecked=() if manifest.get(UNCHECKED) else (unread,))
         if manifest[_RUNTIME] is None:
-            return facts._replace(absent=_runtime_of(manifest))
+            return facts._replace(absent=_runtime_ref(manifest))
         try:
-            inner = _JOB_SET.facts(_job_set_of(manifest))
+            inner = _JOB_SET.facts(_build_job_set(manifest))
         except ValueError as error:
             raise ValueError(f"in the JobSet of its runtime, {error}") from None
         is_gang = "coscheduling" in Section(manifest).at(_RUNTIME, "spec", "podGroupPolicy").fields
@@ -140,72 +142,77 @@ class TrainJobReader(JobReader):
             unchecked=(*inner.unchecked, *([circle] if is_gang and inner.order else ())),
         )
 
-    def reserved(self, manifest: Mapping[str, Any], facts: JobFacts) -> Sequence[PodRole]:
-        return _JOB_SET.reserved(_job_set_of(manifest), facts) if manifest.get(_RUNTIME) else facts.roles
+    def roles_for_quota(self, manifest: Mapping[str, Any], facts: JobFacts) -> Sequence[PodRole]:
+        return (
+            _JOB_SET.roles_for_quota(_build_job_set(manifest), facts)
+            if manifest.get(_RUNTIME)
+            else facts.roles
+        )
 
-    def missing(
+    def missing_pods(
         self, manifest: Mapping[str, Any], facts: JobFacts, pods: Sequence[Pod], children: Sequence[JobChild]
     ) -> Sequence[PodRole] | None:
         for child in children:
             if child.missing is not None:
                 return _without_paths(child.missing)
-        return super().missing(manifest, facts, pods, children)
+        return super().missing_pods(manifest, facts, pods, children)
 
 
 def _without_paths(roles: Sequence[PodRole]) -> tuple[PodRole, ...]:
     return tuple(role._replace(path=()) for role in roles)
 
 
-def _group_of(train_job: Mapping[str, Any]) -> str:
+def _runtime_api_group(train_job: Mapping[str, Any]) -> str:
     return Section(train_job).at("spec", "runtimeRef").text("apiGroup") or _GROUP
 
 
-def _runtime_of(train_job: Mapping[str, Any]) -> Ref:
+def _runtime_ref(train_job: Mapping[str, Any]) -> Ref:
     named = Section(train_job).at("spec", "runtimeRef")
     kind = named.text("kind") or _CLUSTER_RUNTIME.kind.name
     namespace = Section(train_job).at("metadata").text("namespace")
     return Ref(kind, "" if kind == _CLUSTER_RUNTIME.kind.name else namespace, named.text("name"))
 
 
-def _job_set_of(train_job: Mapping[str, Any]) -> dict[str, Any]:
+def _build_job_set(train_job: Mapping[str, Any]) -> dict[str, Any]:
     """Return the JobSet that the controller makes of a completed TrainJob."""
-    name, spec, _ = sections_of(train_job)
+    name, spec, _ = name_spec_and_status(train_job)
     runtime = Section(train_job).at(_RUNTIME, "spec")
-    template = _patched(
+    template = _strategic_merge(
         runtime.at("template").fields, {"metadata": {"annotations": spec.at("annotations").fields}}
     )
-    for patch in spec.each("runtimePatches"):
-        template = _patched(template, patch.at("trainingRuntimeSpec", "template").fields)
-    jobs, policy = Section(template).at("spec").required("replicatedJobs"), runtime.at("mlPolicy")
-    plain = [each.text("name") for each in jobs if not _step_of(each)]
+    for patch in spec.items_of("runtimePatches"):
+        template = _strategic_merge(template, patch.at("trainingRuntimeSpec", "template").fields)
+    jobs, policy = Section(template).at("spec").required_items("replicatedJobs"), runtime.at("mlPolicy")
+    plain = [each.text("name") for each in jobs if not _ancestor_step_of(each)]
     workers = _NODE if _NODE in plain else next(iter(plain), "")  # redaction changes the name
     sized = [
-        _patched(
-            each.fields, _sizing(each, spec.at("trainer"), policy, is_worker=each.text("name") == workers)
+        _strategic_merge(
+            each.fields, _size_patch(each, spec.at("trainer"), policy, is_worker=each.text("name") == workers)
         )
         for each in jobs
     ]
-    whole: dict[str, Any] = _patched(
+    whole: dict[str, Any] = _strategic_merge(
         template, {"metadata": {"name": name}, "spec": {"replicatedJobs": sized}}
     )
     return whole
 
 
-def _step_of(job: Section) -> str:
+def _ancestor_step_of(job: Section) -> str:
     return job.at("template", "metadata", "labels").text(_ANCESTOR)
 
 
-def _sizing(job: Section, trainer: Section, policy: Section, *, is_worker: bool) -> dict[str, Any]:
+def _size_patch(job: Section, trainer: Section, policy: Section, *, is_worker: bool) -> dict[str, Any]:
     """Return the patch by which a replicated `job` gets its size, and its container that of the `trainer`."""
-    is_trainer, is_mpi = _step_of(job) == "trainer", "mpi" in policy.fields
-    launcher_is_node = bool(policy.at("mpi").if_true("runLauncherAsNode"))
+    is_trainer, is_mpi = _ancestor_step_of(job) == "trainer", "mpi" in policy.fields
+    launcher_is_node = bool(policy.at("mpi").path_if_true("runLauncherAsNode"))
     size = job.at("template", "spec").number("parallelism", 1)
     if is_trainer and policy.fields:
         size = policy.number("numNodes", 1)
     if (nodes := trainer.number("numNodes", None)) is not None and (is_worker if is_mpi else is_trainer):
         size = max(nodes - 1, 1) if launcher_is_node else nodes
     names = [
-        each.text("name") for each in job.at("template", "spec", "template", "spec").required("containers")
+        each.text("name")
+        for each in job.at("template", "spec", "template", "spec").required_items("containers")
     ]
     container: dict[str, Any] = {"name": _NODE if _NODE in names else names[0]}
     if is_trainer or (is_worker and launcher_is_node):
@@ -215,17 +222,20 @@ def _sizing(job: Section, trainer: Section, policy: Section, *, is_worker: bool)
     if is_trainer and policy.fields.keys() & {"torch", "jax", "xgboost"}:
         container["ports"] = [{"containerPort": _TRAINER_PORT}]
     spec = {"parallelism": size, "completions": size, "template": {"spec": {"containers": [container]}}}
-    return {"template": {"spec": spec}} | ({"replicas": 1} if _step_of(job) in _STEPS else {})
+    return {"template": {"spec": spec}} | ({"replicas": 1} if _ancestor_step_of(job) in _STEPS else {})
 
 
-def _patched(value: Any, patch: Any, field: str = "") -> Any:
+def _strategic_merge(value: Any, patch: Any, field: str = "") -> Any:
     """Return `value`, which is in `field`, after a strategic merge patch."""
     if isinstance(value, Mapping) and isinstance(patch, Mapping):
-        return {**value, **{name: _patched(value.get(name), each, name) for name, each in patch.items()}}
+        return {
+            **value,
+            **{name: _strategic_merge(value.get(name), each, name) for name, each in patch.items()},
+        }
     if (key := _MERGE_KEYS.get(field)) is None or value is None:
         return patch
-    items = {str(each.fields.get(key)): each.fields for each in Section({field: value}).each(field)}
-    for each in Section({field: patch}).each(field):
+    items = {str(each.fields.get(key)): each.fields for each in Section({field: value}).items_of(field)}
+    for each in Section({field: patch}).items_of(field):
         name = str(each.fields.get(key))
-        items[name] = _patched(items.get(name), each.fields)
+        items[name] = _strategic_merge(items.get(name), each.fields)
     return list(items.values())

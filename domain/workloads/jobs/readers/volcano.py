@@ -6,14 +6,14 @@ from collections.abc import Mapping
 from typing import Any
 
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.workloads.jobs.manifests import Section, sections_of
-from ganger.domain.workloads.jobs.reader import JobFacts, JobReader, Order, PodRole
-from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked
-from ganger.domain.workloads.kept.declaration import ReadKind, Value, fields
+from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
+from ganger.domain.workloads.jobs.reader import CreationOrder, JobFacts, JobReader, PodRole
+from ganger.domain.workloads.jobs.unchecked_fields import with_unchecked_fields
+from ganger.domain.workloads.trimming.declaration import ReadKind, Value, fields
 
 
 class VolcanoJobReader(JobReader):
-    declared = with_unchecked(
+    declared = with_unchecked_fields(
         ReadKind(
             Kind(
                 name="Job",
@@ -47,12 +47,12 @@ class VolcanoJobReader(JobReader):
     ends = True
 
     def facts(self, manifest: Mapping[str, Any]) -> JobFacts:
-        name, spec, status = sections_of(manifest)
-        tasks, state = spec.required("tasks"), status.at("state")
+        name, spec, status = name_spec_and_status(manifest)
+        tasks, state = spec.required_items("tasks"), status.at("state")
         phase = state.text("phase")
-        said = state.quoted(self.controller, state.text("reason") or phase, state.text("message"))
+        said = state.quote_status(self.controller, state.text("reason") or phase, state.text("message"))
         minimum = sum(task.number("minAvailable", task.number("replicas", 0)) for task in tasks)
-        roles = tuple(_role(name, spec, task, index) for index, task in enumerate(tasks))
+        roles = tuple(_task_role(name, spec, task, index) for index, task in enumerate(tasks))
         later = tuple(
             role.name for role, task in zip(roles, tasks, strict=True) if task.at("dependsOn").fields
         )
@@ -64,16 +64,16 @@ class VolcanoJobReader(JobReader):
             spec.number("minAvailable", 0) or minimum,
             succeeded=said if phase in ("Completing", "Completed") else None,
             failed=said if phase in ("Aborting", "Aborted", "Terminating", "Terminated", "Failed") else None,
-            order=Order(rule, later, "without dependsOn") if later else None,
+            order=CreationOrder(rule, later, "without dependsOn") if later else None,
             minimum_at=("spec", "minAvailable"),
             resume=resume if phase in ("Aborting", "Aborted") else "",
         )
 
 
-def _role(name: str, spec: Section, task: Section, index: int) -> PodRole:
-    """The scheduler and the priority of the Job are the defaults of its Pods."""
+def _task_role(name: str, spec: Section, task: Section, index: int) -> PodRole:
+    """Return the Pods of a task. The scheduler and the priority of the Job are their defaults."""
     called = task.text("name") or f"default{index}"
-    role = task.role(
+    role = task.pod_role(
         called,
         task.number("replicas", 0),
         {"volcano.sh/task-spec": called},

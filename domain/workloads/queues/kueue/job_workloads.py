@@ -12,27 +12,27 @@ from ganger.domain.quota.answers import QueueStop
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import REQUIRED_TOPOLOGY
+from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.reader import JobPart, PodRole
-from ganger.domain.workloads.jobs.viewing import JobView
-from ganger.domain.workloads.kept.declaration import (
-    MIN_PARALLELISM,
-    MOST_POD_SETS,
-    SLICE_LAYERS,
-    SLICE_TOPOLOGY,
-    TOPOLOGY_ANNOTATIONS,
-)
 from ganger.domain.workloads.queues.kueue.reading import (
     QUEUE_LABEL,
     KueueReading,
-    invalid_object,
+    invalid_object_stop,
     kueue_reading,
 )
 from ganger.domain.workloads.queues.kueue.workloads import (
     StoredWorkload,
     admission_gates,
-    claims_of,
+    format_claim_names,
     pod_set_of,
+)
+from ganger.domain.workloads.trimming.declaration import (
+    MAX_POD_SETS,
+    MIN_PARALLELISM,
+    SLICE_LAYERS,
+    SLICE_TOPOLOGY,
+    TOPOLOGY_ANNOTATIONS,
 )
 
 PRIORITY_LABEL: Final = "kueue.x-k8s.io/priority-class"
@@ -42,7 +42,7 @@ _RAY: Final = "ray.io"
 class JobWorkload(NamedTuple):
     """The `workload` of a job, which `is_stored` unless Kueue has yet to make it.
 
-    `stops` come before all that the model says: its WorkloadPriorityClass is missing, or an object that
+    `stops` come before all stops of the model: its WorkloadPriorityClass is missing, or an object that
     counts is not understood.
     """
 
@@ -52,63 +52,63 @@ class JobWorkload(NamedTuple):
 
 
 def workload_of(state: State, job: JobView) -> JobWorkload | None:
-    """None if the job has no Workload and names no queue.
+    """Return the Workload of `job`; None if it has no Workload and names no queue.
 
     A Workload without quota follows the edits of its job: of the queue, the priority class, the size and the
     templates. One that is not stored is the newest in its queue.
     """
     reading = kueue_reading(state)
-    stored = _stored_for(reading, job)
-    known = None if stored is None else reading.objects.workloads[stored.workload.key]
+    stored = _find_stored_workload(reading, job)
+    existing = None if stored is None else reading.objects.workloads[stored.workload.key]
     top = next((part for part in job.parts if queue_named_by(part)), None)
     stops: list[QueueStop] = []
-    if top is None or (known is not None and (known.reservation is not None or known.finished)):
-        return None if known is None else JobWorkload(known, True, reading.stops_for(known))
-    workload = replace(known or _new(state, top), queue=queue_named_by(top))
+    if top is None or (existing is not None and (existing.reservation is not None or existing.finished)):
+        return None if existing is None else JobWorkload(existing, True, reading.stops_for(existing))
+    workload = replace(existing or _new_workload(state, top), queue=queue_named_by(top))
     try:
         workload = replace(
             workload, kept_out=admission_gates(Section(top.manifest or {})) or workload.kept_out
         )
         if stored is None or not (job.pods or workload.replaces):
-            workload = replace(workload, pod_sets=_pod_sets(state, top, workload, stored, stops))
-        workload = replace(workload, priority=_priority(state, top, stored, stops))
+            workload = replace(workload, pod_sets=_current_pod_sets(state, top, workload, stored, stops))
+        workload = replace(workload, priority=_workload_priority(state, top, stored, stops))
     except ValueError as error:
-        stops.append(invalid_object(top.ref.kind, top.ref.key, str(error)))
+        stops.append(invalid_object_stop(top.ref.kind, top.ref.key, str(error)))
     return JobWorkload(workload, stored is not None, (*stops, *reading.stops_for(workload)))
 
 
 def queue_named_by(part: JobPart) -> str:
     """The LocalQueue in the label of an object; empty if it has none."""
-    return _label(part, QUEUE_LABEL)
+    return _label_value(part, QUEUE_LABEL)
 
 
-def _label(part: JobPart, key: str) -> str:
+def _label_value(part: JobPart, key: str) -> str:
     return str(((part.manifest or {}).get("metadata", {}).get("labels") or {}).get(key, ""))
 
 
-def _stored_for(reading: KueueReading, job: JobView) -> StoredWorkload | None:
+def _find_stored_workload(reading: KueueReading, job: JobView) -> StoredWorkload | None:
     uids = (*(part.uid for part in job.parts), *(pod.uid for pod in job.pods[:1]))
     keys = (*(group.key for group in job.groups if group.foreign), *(pod.group for pod in job.pods[:1]))
     found = (*map(reading.owned.get, uids), *(reading.stored.get(key or "") for key in keys))
     return next(filter(None, found), None)
 
 
-def _new(state: State, top: JobPart) -> KueueWorkload:
+def _new_workload(state: State, top: JobPart) -> KueueWorkload:
     ref, read = top.ref, top.declared and state.read_objects.get(top.declared.name, {}).get(top.ref.key)
-    created = state.at + (read.arrival if read else state.position)  # jobs of one request keep their order
+    created = state.at + (read.arrival if read else state.position)  # jobs of one request stay in order
     name = f"{ref.kind.lower()}-{ref.name}"
     return KueueWorkload(namespace=ref.namespace, name=name, queue="", uid=top.uid, created_us=created)
 
 
-def _pod_sets(
+def _current_pod_sets(
     state: State, top: JobPart, workload: KueueWorkload, stored: StoredWorkload | None, stops: list[QueueStop]
 ) -> tuple[KueuePodSet, ...]:
-    """Those of `workload`, each made anew if the job says something else than the `stored` one."""
+    """Return the pod sets of `workload`, each rebuilt if the job differs from the `stored` Workload."""
     reading, roles = kueue_reading(state), _reserved_roles(top)
     if stored is None and not (roles and all(role.template for role in roles)):
         raise ValueError(top.problem or "spec: it does not say what each of its Pods requests")
-    if stored is None and len(roles) > MOST_POD_SETS:
-        raise ValueError(f"spec: it needs {len(roles)} PodSets, and a Workload has at most {MOST_POD_SETS}")
+    if stored is None and len(roles) > MAX_POD_SETS:
+        raise ValueError(f"spec: it needs {len(roles)} PodSets, and a Workload has at most {MAX_POD_SETS}")
     before = {pods.name: pods for pods in stored.workload.pod_sets} if stored else {}
     sets = {pods.name: pods for pods in workload.pod_sets}
     for role in roles:
@@ -120,13 +120,13 @@ def _pod_sets(
             own = reduce(getitem, role.path, manifest) if role.path else whole
             whole = _with_sidecars(own, stored.specs[role.name.lower()])
         template = Section(whole, role.path)
-        pods, spec = _asked(top, role, template), template.at("spec").fields
+        pods, spec = _pod_set_of_role(top, role, template), template.at("spec").fields
         old = before.get(pods.name)
         if old is not None and old.requests == pods.requests:
             sets[pods.name] = replace(pods, requests=sets[pods.name].requests)
         else:
-            sets[pods.name] = reading.counted(state, workload.namespace, pods, spec)
-            if claims := claims_of(spec):
+            sets[pods.name] = reading.with_counted_requests(state, workload.namespace, pods, spec)
+            if claims := format_claim_names(spec):
                 stops.append(QueueStop("notModelled", top.ref.kind, top.ref.key, "resourceClaims", claims))
         stops += (
             QueueStop("notModelled", top.ref.kind, top.ref.key, name, level)
@@ -139,23 +139,23 @@ def _pod_sets(
 def _reserved_roles(top: JobPart) -> Sequence[PodRole]:
     if top.facts is None or top.reader is None or top.manifest is None:
         return ()
-    return top.reader.reserved(top.manifest, top.facts)
+    return top.reader.roles_for_quota(top.manifest, top.facts)
 
 
 def _with_sidecars(template: Mapping[str, Any], counted: Mapping[str, Any]) -> Mapping[str, Any]:
-    """With the containers that only the spec `counted` has: not each Kueue counts those of KubeRay."""
+    """Add the containers that only the spec `counted` has: not each Kueue counts those of KubeRay."""
     spec = Section(template).at("spec")
-    names = {each.text("name") for each in spec.each("containers")}
-    added = (each for each in Section(counted).each("containers") if each.text("name") not in names)
-    containers = [each.fields for each in (*spec.each("containers"), *added)]
+    names = {each.text("name") for each in spec.items_of("containers")}
+    added = (each for each in Section(counted).items_of("containers") if each.text("name") not in names)
+    containers = [each.fields for each in (*spec.items_of("containers"), *added)]
     return {**template, "spec": {**spec.fields, "containers": containers}}
 
 
-def _asked(top: JobPart, role: PodRole, template: Section) -> KueuePodSet:
+def _pod_set_of_role(top: JobPart, role: PodRole, template: Section) -> KueuePodSet:
     of_job = Section(top.manifest or {}).at("metadata", "annotations")
     least, annotations = of_job.text(MIN_PARALLELISM), template.at("metadata", "annotations")
     if least and not (least.isascii() and least.isdecimal()):
-        raise of_job.invalid(MIN_PARALLELISM, "must be a whole number")
+        raise of_job.invalid_value_error(MIN_PARALLELISM, "must be a whole number")
     return replace(
         pod_set_of(role.name.lower(), role.number, template.at("spec")),
         min_count=min(int(least), role.number) if least else None,
@@ -164,14 +164,16 @@ def _asked(top: JobPart, role: PodRole, template: Section) -> KueuePodSet:
     )
 
 
-def _priority(state: State, top: JobPart, stored: StoredWorkload | None, stops: list[QueueStop]) -> int:
-    """By its WorkloadPriorityClass, else by the first PriorityClass of its Pods, else by the default one."""
-    reading, named = kueue_reading(state), _label(top, PRIORITY_LABEL)
+def _workload_priority(
+    state: State, top: JobPart, stored: StoredWorkload | None, stops: list[QueueStop]
+) -> int:
+    """Use the WorkloadPriorityClass, else the first PriorityClass of the Pods, else the default class."""
+    reading, named = kueue_reading(state), _label_value(top, PRIORITY_LABEL)
     if stored is not None and named in ("", stored.priority_class):
         return stored.workload.priority
     if named:
         if named not in reading.priorities:
-            stops.append(reading.lacking("WorkloadPriorityClass", named))
+            stops.append(reading.missing_object_stop("WorkloadPriorityClass", named))
         return reading.priorities.get(named, 0)
     specs = (Section(role.template or {}).at("spec") for role in (top.facts.roles if top.facts else ()))
     name = next(filter(None, (spec.text("priorityClassName") for spec in specs)), None)

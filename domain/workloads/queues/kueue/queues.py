@@ -17,7 +17,7 @@ from ganger.domain.quota.objects import (
     ResourceFlavor,
     ResourceGroup,
 )
-from ganger.domain.workloads.jobs.manifests import Section, dotted
+from ganger.domain.workloads.jobs.manifests import Section, format_path
 
 _OF_V1BETA1: Final = {"Borrow": "MayStopSearch", "Preempt": "MayStopSearch"}
 
@@ -27,18 +27,19 @@ def read_cluster_queue(whole: Section) -> ClusterQueue:
     fungibility, preemption = spec.at("flavorFungibility"), spec.at("preemption")
     borrowing = preemption.at("borrowWithinCohort")
     can_borrow, can_preempt = fungibility.text("whenCanBorrow"), fungibility.text("whenCanPreempt")
-    rules = spec.at("admissionChecksStrategy").each("admissionChecks")
+    rules = spec.at("admissionChecksStrategy").items_of("admissionChecks")
     return ClusterQueue(
         name=whole.at("metadata").text("name"),
         cohort=spec.text("cohortName") or spec.text("cohort") or None,
         groups=tuple(
             ResourceGroup(
-                _texts(group, "coveredResources"), tuple(each.text("name") for each in group.each("flavors"))
+                _read_string_list(group, "coveredResources"),
+                tuple(each.text("name") for each in group.items_of("flavors")),
             )
-            for group in spec.each("resourceGroups")
+            for group in spec.items_of("resourceGroups")
         ),
-        quotas=_quotas(spec),
-        namespace_selector=_selector(spec.at("namespaceSelector"))
+        quotas=_read_quotas(spec),
+        namespace_selector=_read_label_selector(spec.at("namespaceSelector"))
         if "namespaceSelector" in spec.fields
         else None,
         queueing_strategy=spec.text("queueingStrategy") or "BestEffortFIFO",
@@ -49,12 +50,12 @@ def read_cluster_queue(whole: Section) -> ClusterQueue:
         within_cluster_queue=preemption.text("withinClusterQueue") or "Never",
         reclaim_within_cohort=preemption.text("reclaimWithinCohort") or "Never",
         borrow_within_cohort=borrowing.text("policy") or "Never",
-        max_priority_threshold=signed(borrowing, "maxPriorityThreshold"),
+        max_priority_threshold=read_signed_int(borrowing, "maxPriorityThreshold"),
         admission_mode=spec.at("admissionScope").text("admissionMode") or "NoAdmissionFairSharing",
-        weight=_weight(spec),
+        weight=_read_fair_share_weight(spec),
         checks={
-            **dict.fromkeys(_texts(spec, "admissionChecks"), ()),
-            **{rule.text("name"): _texts(rule, "onFlavors") for rule in rules},
+            **dict.fromkeys(_read_string_list(spec, "admissionChecks"), ()),
+            **{rule.text("name"): _read_string_list(rule, "onFlavors") for rule in rules},
         },
     )
 
@@ -62,7 +63,7 @@ def read_cluster_queue(whole: Section) -> ClusterQueue:
 def read_cohort(whole: Section) -> Cohort:
     name, spec = whole.at("metadata").text("name"), whole.at("spec")
     parent = spec.text("parentName") or None
-    return Cohort(name=name, parent=parent, quotas=_quotas(spec), weight=_weight(spec))
+    return Cohort(name=name, parent=parent, quotas=_read_quotas(spec), weight=_read_fair_share_weight(spec))
 
 
 def read_local_queue(whole: Section) -> LocalQueue:
@@ -82,33 +83,31 @@ def read_flavor(whole: Section) -> ResourceFlavor:
         node_labels=labels_in(spec.at("nodeLabels")),
         node_taints=tuple(
             Taint(each.text("key"), each.text("value"), each.text("effect"))
-            for each in spec.each("nodeTaints")
+            for each in spec.items_of("nodeTaints")
         ),
         tolerations=tolerations_in(spec),
         topology=spec.text("topologyName") or None,
     )
 
 
-def read_check(whole: Section) -> bool:
-    """Whether an AdmissionCheck is active."""
-    return whole.at("status").condition("", "Active") is not None
+def is_admission_check_active(whole: Section) -> bool:
+    return whole.at("status").first_true_condition("", "Active") is not None
 
 
-def read_levels(whole: Section) -> tuple[str, ...]:
+def read_topology_levels(whole: Section) -> tuple[str, ...]:
     """The node labels of a Topology, from the widest to the narrowest."""
-    return tuple(each.text("nodeLabel") for each in whole.at("spec").required("levels"))
+    return tuple(each.text("nodeLabel") for each in whole.at("spec").required_items("levels"))
 
 
 def read_priority(whole: Section) -> int:
     """The value of a WorkloadPriorityClass."""
-    return signed(whole, "value") or 0
+    return read_signed_int(whole, "value") or 0
 
 
-def signed(section: Section, name: str) -> int | None:
-    """A whole number that may be negative."""
+def read_signed_int(section: Section, name: str) -> int | None:
     value = section.fields.get(name)
     if value is not None and type(value) is not int:
-        raise section.invalid(name, "must be a whole number")
+        raise section.invalid_value_error(name, "must be a whole number")
     return value
 
 
@@ -118,7 +117,7 @@ def labels_in(section: Section) -> dict[str, str]:
 
 def amounts_in(section: Section) -> dict[str, int]:
     """A resource list in base units."""
-    return {resource: _amount(section, resource, resource) or 0 for resource in section.fields}
+    return {resource: _read_amount(section, resource, resource) or 0 for resource in section.fields}
 
 
 def tolerations_in(spec: Section) -> tuple[Toleration, ...]:
@@ -129,59 +128,62 @@ def tolerations_in(spec: Section) -> tuple[Toleration, ...]:
             value=each.text("value"),
             effect=each.text("effect"),
         )
-        for each in spec.each("tolerations")
+        for each in spec.items_of("tolerations")
     )
 
 
 def requirements_in(section: Section, name: str) -> tuple[Requirement, ...]:
     return tuple(
-        Requirement(each.text("key"), each.text("operator"), _texts(each, "values"))
-        for each in section.each(name)
+        Requirement(each.text("key"), each.text("operator"), _read_string_list(each, "values"))
+        for each in section.items_of(name)
     )
 
 
-def _selector(section: Section) -> LabelSelector:
+def _read_label_selector(section: Section) -> LabelSelector:
     equal = (equality(key, value) for key, value in labels_in(section.at("matchLabels")).items())
     return conjunction((*equal, *requirements_in(section, "matchExpressions")))
 
 
-def _quotas(spec: Section) -> Mapping[Pair, PairQuota]:
+def _read_quotas(spec: Section) -> Mapping[Pair, PairQuota]:
     quotas = {}
-    for flavor in (each for group in spec.each("resourceGroups") for each in group.each("flavors")):
-        for each in flavor.each("resources"):
+    for flavor in (each for group in spec.items_of("resourceGroups") for each in group.items_of("flavors")):
+        for each in flavor.items_of("resources"):
             resource = each.text("name")
-            if (nominal := _amount(each, "nominalQuota", resource)) is None:
-                raise ValueError(f"{dotted((*each.path, 'nominalQuota'))}: Required value")
-            limits = _amount(each, "borrowingLimit", resource), _amount(each, "lendingLimit", resource)
+            if (nominal := _read_amount(each, "nominalQuota", resource)) is None:
+                raise ValueError(f"{format_path((*each.path, 'nominalQuota'))}: Required value")
+            limits = (
+                _read_amount(each, "borrowingLimit", resource),
+                _read_amount(each, "lendingLimit", resource),
+            )
             quotas[Pair(flavor.text("name"), resource)] = PairQuota(nominal, *limits)
     return quotas
 
 
-def _weight(spec: Section) -> Fraction:
-    weight = _quantity(spec.at("fairSharing"), "weight")
+def _read_fair_share_weight(spec: Section) -> Fraction:
+    weight = _read_quantity(spec.at("fairSharing"), "weight")
     return Fraction(1) if weight is None else weight
 
 
-def _amount(section: Section, name: str, resource: str) -> int | None:
-    if _quantity(section, name) is None:
+def _read_amount(section: Section, name: str, resource: str) -> int | None:
+    if _read_quantity(section, name) is None:
         return None
     return amounts_of({resource: section.fields[name]})[resource]
 
 
-def _quantity(section: Section, name: str) -> Fraction | None:
+def _read_quantity(section: Section, name: str) -> Fraction | None:
     if (value := section.fields.get(name)) is None:
         return None
     try:
         amount = parse_quantity(str(value))
     except ValueError:
-        raise section.invalid(name, "must be a quantity") from None
+        raise section.invalid_value_error(name, "must be a quantity") from None
     if amount < 0:
-        raise section.invalid(name, "must be at least 0")
+        raise section.invalid_value_error(name, "must be at least 0")
     return amount
 
 
-def _texts(section: Section, name: str) -> tuple[str, ...]:
+def _read_string_list(section: Section, name: str) -> tuple[str, ...]:
     values = section.fields.get(name) or []
     if not isinstance(values, list) or not all(isinstance(each, str) for each in values):
-        raise section.invalid(name, "must be a list of strings")
+        raise section.invalid_value_error(name, "must be a list of strings")
     return tuple(values)

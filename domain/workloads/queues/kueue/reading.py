@@ -16,25 +16,25 @@ from ganger.domain.quota.answers import QueueStop
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, QuotaObjects
 from ganger.domain.quota.order import Place, place_of
 from ganger.domain.state.state import State
-from ganger.domain.workloads.creation.wrong_amounts import wrong_amount
+from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity_message
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.per_state import once_per_state
-from ganger.domain.workloads.kept.declaration import REPLACED_SLICE, ReadKind
 from ganger.domain.workloads.queues.kueue import queues
 from ganger.domain.workloads.queues.kueue.workloads import (
     StoredWorkload,
-    claims_of,
+    format_claim_names,
     pod_requests,
     read_workload,
 )
 from ganger.domain.workloads.read_kinds import kueue as kinds
 from ganger.domain.workloads.read_kinds.objects import is_kind_read, object_of, objects_of_kind
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RUNTIME_CLASS
+from ganger.domain.workloads.trimming.declaration import REPLACED_SLICE, ReadKind
 
 QUEUE_LABEL: Final = "kueue.x-k8s.io/queue-name"
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _SHARED: Final = (kinds.CLUSTER_QUEUE.kind.name, kinds.COHORT.kind.name, kinds.KUEUE_WORKLOAD.kind.name)
-"""An object of these kinds can have or hold the quota of any queue."""
+"""An object of these kinds can have or use the quota of any queue."""
 
 _T = TypeVar("_T")
 
@@ -53,46 +53,54 @@ class KueueReading:
 
     def __init__(self, state: State) -> None:
         self.faults: list[QueueStop] = []
-        self.stored = self._all(state, kinds.KUEUE_WORKLOAD, read_workload)
-        self.levels = self._all(state, kinds.TOPOLOGY, queues.read_levels)
-        self.priorities = self._all(state, kinds.WORKLOAD_PRIORITY_CLASS, queues.read_priority)
-        self.owned = {uid: each for each in sorted(self.stored.values(), key=_recency) for uid in each.owners}
-        self.excluded, self.replaced = _uncounted(self.stored)
+        self.stored = self._read_all_of_kind(state, kinds.KUEUE_WORKLOAD, read_workload)
+        self.levels = self._read_all_of_kind(state, kinds.TOPOLOGY, queues.read_topology_levels)
+        self.priorities = self._read_all_of_kind(state, kinds.WORKLOAD_PRIORITY_CLASS, queues.read_priority)
+        self.owned = {
+            uid: each for each in sorted(self.stored.values(), key=_workload_sort_key) for uid in each.owners
+        }
+        self.excluded, self.replaced = _infer_uncounted_resources(self.stored)
         self._limit_ranges: dict[str, list[dict[str, Any]]] = {}
         labels = state.nodes.pods_on_nodes.namespaces
         objects = QuotaObjects(
-            flavors=self._all(state, kinds.RESOURCE_FLAVOR, queues.read_flavor),
-            cluster_queues=self._all(state, kinds.CLUSTER_QUEUE, queues.read_cluster_queue),
-            cohorts=self._all(state, kinds.COHORT, queues.read_cohort),
-            local_queues=self._all(state, kinds.LOCAL_QUEUE, queues.read_local_queue),
+            flavors=self._read_all_of_kind(state, kinds.RESOURCE_FLAVOR, queues.read_flavor),
+            cluster_queues=self._read_all_of_kind(state, kinds.CLUSTER_QUEUE, queues.read_cluster_queue),
+            cohorts=self._read_all_of_kind(state, kinds.COHORT, queues.read_cohort),
+            local_queues=self._read_all_of_kind(state, kinds.LOCAL_QUEUE, queues.read_local_queue),
             namespaces={
                 name: {**labels.get(name, {}), _NAME_LABEL: name}
                 for name in sorted(state.other_objects.get(NAMESPACE.name, ()))
             },
-            checks=self._all(state, kinds.ADMISSION_CHECK, queues.read_check),
-            workloads={key: self._as_counted(state, each) for key, each in self.stored.items()},
-            fair_sharing=any(self._all(state, kinds.CLUSTER_QUEUE, _shows_share).values()),
+            checks=self._read_all_of_kind(state, kinds.ADMISSION_CHECK, queues.is_admission_check_active),
+            workloads={key: self._workload_as_counted(state, each) for key, each in self.stored.items()},
+            fair_sharing=any(
+                self._read_all_of_kind(state, kinds.CLUSTER_QUEUE, _has_fair_sharing_status).values()
+            ),
             now_us=state.at,
         )
         self.faults = list(dict.fromkeys(self.faults))
         invalid = (each.kind for each in self.faults if each.cause == "notModelled")
-        self.objects = replace(objects, unread=frozenset((*_unread(state), *invalid)))
+        self.objects = replace(objects, unread=frozenset((*_unread_kinds(state), *invalid)))
 
-    def counted(
+    def with_counted_requests(
         self, state: State, namespace: str, pods: KueuePodSet, spec: Mapping[str, Any]
     ) -> KueuePodSet:
         """`pods`, whose template has `spec`, with the requests that Kueue would count."""
         if namespace not in self._limit_ranges:
             found = objects_of_kind(state, LIMIT_RANGE, namespace)
-            self._limit_ranges[namespace] = [each for each in found if self._is_valid(LIMIT_RANGE, each)]
+            self._limit_ranges[namespace] = [
+                each for each in found if self._validate_quantities(LIMIT_RANGE, each)
+            ]
         runtime = object_of(state, RUNTIME_CLASS, str(spec.get("runtimeClassName") or ""))
-        runtime = runtime if runtime is not None and self._is_valid(RUNTIME_CLASS, runtime) else None
+        runtime = (
+            runtime if runtime is not None and self._validate_quantities(RUNTIME_CLASS, runtime) else None
+        )
         ranges = self._limit_ranges[namespace]
         requests = pod_requests(spec, ranges, runtime) if ranges or runtime else pods.requests
         return replace(pods, requests={k: amount for k, amount in requests.items() if k not in self.excluded})
 
     def stops_for(self, workload: KueueWorkload) -> tuple[QueueStop, ...]:
-        """What the model cannot see in `objects`, and what stops `workload` or leaves its admission open."""
+        """Return the stops of `workload` that the model cannot see in `objects`, or cannot decide."""
         objects, stored = self.objects, self.stored.get(workload.key)
         local = objects.local_queues.get(way := f"{workload.namespace}/{workload.queue}")
         queue = None if local is None else objects.cluster_queues.get(local.cluster_queue)
@@ -111,57 +119,59 @@ class KueueReading:
             return tuple(stops)
         if queue is not None and not stops and "Workload" in objects.unread:
             stops.append(QueueStop("unread", "Workload", ""))
-        stops += (self.lacking("Topology", name) for name in topologies if name not in self.levels)
+        stops += (
+            self.missing_object_stop("Topology", name) for name in topologies if name not in self.levels
+        )
         unmodelled = list(stored.unmodelled if stored else ())
         for pods in workload.pod_sets:
             if stored is None or pods.name not in stored.counted:
                 replaced = sorted(self.replaced.intersection(pods.requests))
                 unmodelled += (("resources.transformations", each) for each in replaced)
-                if stored is not None and (claims := claims_of(stored.specs.get(pods.name, {}))):
+                if stored is not None and (claims := format_claim_names(stored.specs.get(pods.name, {}))):
                     unmodelled.append(("resourceClaims", claims))
         if workload.replaces and queue is not None and any(each.flavors[1:] for each in queue.groups):
-            unmodelled.append((REPLACED_SLICE, workload.replaces))  # it must keep its flavors
+            unmodelled.append((REPLACED_SLICE, workload.replaces))  # it must retain its flavors
         return (*stops, *(QueueStop("notModelled", "Workload", workload.key, *each) for each in unmodelled))
 
-    def lacking(self, kind: str, name: str) -> QueueStop:
-        """That an object does not exist, or else that it was not read."""
+    def missing_object_stop(self, kind: str, name: str) -> QueueStop:
+        """Return the stop for an object that does not exist, or else was not read."""
         return QueueStop("unread" if kind in self.objects.unread else "missing", kind, name)
 
-    def _all(self, state: State, kind: ReadKind, read: Callable[[Section], _T]) -> dict[str, _T]:
+    def _read_all_of_kind(self, state: State, kind: ReadKind, read: Callable[[Section], _T]) -> dict[str, _T]:
         found, objects = {}, state.read_objects.get(kind.name, {})
-        known = _TRANSLATED.setdefault((kind.name, read), {})
-        if len(known) > 2 * len(objects):
-            known = _TRANSLATED[kind.name, read] = {key: known[key] for key in objects if key in known}
+        cache = _TRANSLATED.setdefault((kind.name, read), {})
+        if len(cache) > 2 * len(objects):
+            cache = _TRANSLATED[kind.name, read] = {key: cache[key] for key in objects if key in cache}
         for key, each in sorted(objects.items()):
-            body, value, fault = known.get(key, (None, None, None))
+            body, value, fault = cache.get(key, (None, None, None))
             if body != each.body:
-                value, fault = _translated(read, kind.kind.name, key, each.body)
-                known[key] = each.body, value, fault
+                value, fault = _parse_object(read, kind.kind.name, key, each.body)
+                cache[key] = each.body, value, fault
             if fault is not None:
                 self.faults.append(fault)
             if value is not None:
                 found[key] = value
         return found
 
-    def _as_counted(self, state: State, stored: StoredWorkload) -> KueueWorkload:
+    def _workload_as_counted(self, state: State, stored: StoredWorkload) -> KueueWorkload:
         workload = stored.workload
         sets = (
             replace(pods, requests=stored.counted[pods.name])
             if pods.name in stored.counted
-            else self.counted(state, workload.namespace, pods, stored.specs[pods.name])
+            else self.with_counted_requests(state, workload.namespace, pods, stored.specs[pods.name])
             for pods in workload.pod_sets
         )
         before = self.stored[stored.replaces].workload if stored.replaces in self.stored else None
         if workload.reservation or before is None or before.reservation is None or before.finished:
             return replace(workload, pod_sets=tuple(sets))
-        held = before.reservation.counts
-        added = (replace(pods, count=max(pods.count - held.get(pods.name, 0), 0)) for pods in sets)
+        reserved = before.reservation.counts
+        added = (replace(pods, count=max(pods.count - reserved.get(pods.name, 0), 0)) for pods in sets)
         return replace(workload, pod_sets=tuple(added), replaces=before.key)
 
-    def _is_valid(self, kind: ReadKind, manifest: Mapping[str, Any]) -> bool:
-        if (wrong := wrong_amount(kind, manifest)) is not None:
+    def _validate_quantities(self, kind: ReadKind, manifest: Mapping[str, Any]) -> bool:
+        if (wrong := invalid_quantity_message(kind, manifest)) is not None:
             key = kind.kind.key_of(manifest["metadata"].get("namespace"), manifest["metadata"]["name"])
-            self.faults.append(invalid_object(kind.kind.name, key, wrong))
+            self.faults.append(invalid_object_stop(kind.kind.name, key, wrong))
         return wrong is None
 
 
@@ -179,38 +189,38 @@ def has_queues(state: State) -> bool:
     return bool(state.read_objects.get(kinds.CLUSTER_QUEUE.name))
 
 
-def invalid_object(kind: str, key: str, error: str) -> QueueStop:
-    """`error` begins with the field, as those of a Section do."""
+def invalid_object_stop(kind: str, key: str, error: str) -> QueueStop:
+    """Return the stop for an invalid object. `error` begins with the field, as those of a Section do."""
     field, _, rule = error.partition(": ")
     return QueueStop("notModelled", kind, key, field, rule)
 
 
-def _translated(
+def _parse_object(
     read: Callable[[Section], Any], kind: str, key: str, body: bytes
 ) -> tuple[Any, QueueStop | None]:
     whole = Section(msgspec.json.decode(body))
     try:
         value, version = read(whole), whole.text("apiVersion")
     except ValueError as error:
-        return None, invalid_object(kind, key, str(error))
+        return None, invalid_object_stop(kind, key, str(error))
     is_known = version.rpartition("/")[2] in kinds.KUEUE_VERSIONS
     return value, None if is_known else QueueStop("unknownPolicy", kind, key, "apiVersion", version)
 
 
-def _recency(stored: StoredWorkload) -> tuple[bool, bool, Place]:
-    """Of the Workloads of one job, such as slices or groups, the last one that waits speaks for it."""
+def _workload_sort_key(stored: StoredWorkload) -> tuple[bool, bool, Place]:
+    """Sort last the Workload that stands for a job with several, such as slices: the last that waits."""
     workload = stored.workload
     return not workload.finished, workload.reservation is None, place_of(workload)
 
 
-def _shows_share(whole: Section) -> bool:
+def _has_fair_sharing_status(whole: Section) -> bool:
     return "fairSharing" in whole.at("status").fields
 
 
-def _uncounted(stored: Mapping[str, StoredWorkload]) -> tuple[frozenset[str], frozenset[str]]:
+def _infer_uncounted_resources(stored: Mapping[str, StoredWorkload]) -> tuple[frozenset[str], frozenset[str]]:
     """The resources that a template states and Kueue did not count: without others in their place, and with.
 
-    What any Workload was seen to be counted for is neither.
+    A resource that Kueue counted for any Workload is in neither set.
     """
     excluded: set[str] = set()
     replaced: set[str] = set()
@@ -224,7 +234,7 @@ def _uncounted(stored: Mapping[str, StoredWorkload]) -> tuple[frozenset[str], fr
     return frozenset(excluded - replaced - seen), frozenset(replaced - seen)
 
 
-def _unread(state: State) -> Iterator[str]:
+def _unread_kinds(state: State) -> Iterator[str]:
     """The kinds of which objects may be lacking.
 
     A saved list shows no kind without objects, and many clusters have no Cohort or no Workload. So beside
@@ -236,11 +246,13 @@ def _unread(state: State) -> Iterator[str]:
         if kind.name in listed and (kind.name, "") not in state.listed:
             yield from [kind.kind.name] if kind is kinds.KUEUE_WORKLOAD else []
         elif not is_kind_read(state, kind):
-            can_be_empty = kind is kinds.COHORT or (kind is kinds.KUEUE_WORKLOAD and not _has_started(state))
+            can_be_empty = kind is kinds.COHORT or (
+                kind is kinds.KUEUE_WORKLOAD and not _has_started_queued_job(state)
+            )
             yield from [] if is_saved and can_be_empty else [kind.kind.name]
     yield NAMESPACE.name  # that of a Workload exists
 
 
-def _has_started(state: State) -> bool:
+def _has_started_queued_job(state: State) -> bool:
     jobs = state.read_objects.get("Job.batch", {}).values()
     return any(QUEUE_LABEL.encode() in each.body and b'"startTime"' in each.body for each in jobs)

@@ -33,51 +33,56 @@ class TopologyRoom:
         self._nodes: dict[str, list[NodeFacts]] = {}
 
     def fits(self, question: TopologyQuestion) -> bool:
-        freed, workload = self._freed(question), question.workload
+        freed, workload = self._capacity_adjustments(question), question.workload
         return all(
-            self._place(pods, question.flavors[pods.name], question.counts.get(pods.name, pods.count), freed)
+            self._place_pod_set(
+                pods, question.flavors[pods.name], question.counts.get(pods.name, pods.count), freed
+            )
             for pods in workload.pod_sets
             if pods.name in question.flavors
         )
 
-    def domains(self, workload: KueueWorkload, pods: KueuePodSet, flavor: str) -> dict[str, int]:
-        """How many of `pods` fit now into each domain of their required level, by the value of its label."""
-        freed = self._freed(TopologyQuestion(workload=workload, flavors={}, counts={}))
-        return {name: sum(nodes.values()) for name, nodes in self._room(pods, flavor, freed).items()}
+    def room_by_domain(self, workload: KueueWorkload, pods: KueuePodSet, flavor: str) -> dict[str, int]:
+        """Count how many of `pods` fit now into each domain of their required level, by its label value."""
+        freed = self._capacity_adjustments(TopologyQuestion(workload=workload, flavors={}, counts={}))
+        return {
+            name: sum(nodes.values())
+            for name, nodes in self._node_room_by_domain(pods, flavor, freed).items()
+        }
 
-    def domains_if_empty(self, pods: KueuePodSet, flavor: str) -> Counter[str]:
+    def room_by_domain_if_empty(self, pods: KueuePodSet, flavor: str) -> Counter[str]:
         """Count how many of `pods` fit into each domain if no other Pod runs there."""
         room: Counter[str] = Counter()
-        for node, domain, is_open in self._selected(pods, flavor):
+        for node, domain, is_open in self._selected_nodes(pods, flavor):
             room[domain] += _room_if_empty(node, pods) if is_open else 0
         return room
 
-    def nodes(self, workload: KueueWorkload, pods: KueuePodSet, flavor: str) -> Iterator[NodeRoom]:
+    def room_by_node(self, workload: KueueWorkload, pods: KueuePodSet, flavor: str) -> Iterator[NodeRoom]:
         """The room for `pods` on each node of `flavor` that they select, on closed nodes too."""
-        freed = self._freed(TopologyQuestion(workload=workload, flavors={}, counts={}))
-        for node, domain, is_open in self._selected(pods, flavor):
+        freed = self._capacity_adjustments(TopologyQuestion(workload=workload, flavors={}, counts={}))
+        for node, domain, is_open in self._selected_nodes(pods, flavor):
             yield NodeRoom(
-                node, domain, self._room_on(node, pods, freed), _room_if_empty(node, pods), not is_open
+                node, domain, self._room_on_node(node, pods, freed), _room_if_empty(node, pods), not is_open
             )
 
-    def _freed(self, question: TopologyQuestion) -> _Freed:
-        """Gives back what the Pods of absent Workloads use, and takes the room of those that lack Pods."""
+    def _capacity_adjustments(self, question: TopologyQuestion) -> _Freed:
+        """Give back what the Pods of absent Workloads use, and take the room of those that lack Pods."""
         members = self._state.members
         gone = {question.workload.key, *question.without, *(each.key for each in question.beside)}
         freed: _Freed = {}
-        for key in self._with_pods if question.emptied else gone:
+        for key in self._keys_with_bound_pods if question.emptied else gone:
             for pod in (self._state.pods[each] for each in (members[key].bound if key in members else ())):
                 amounts = {name: int(amount) for name, amount in pod.spec.shape.requests}
                 freed.setdefault(str(pod.node), Counter()).update({**amounts, PODS: 1})
-        holders = (each for each in self._holders if each.key not in gone)
-        for each in () if question.emptied else (*holders, *question.beside):
+        with_quota = (each for each in self._workloads_with_quota if each.key not in gone)
+        for each in () if question.emptied else (*with_quota, *question.beside):
             has_pods = each.key not in gone and each.key in members and members[each.key].bound
-            for pods, flavor, count in () if has_pods else self._reserved(each):
-                self._place(pods, flavor, count, freed)
+            for pods, flavor, count in () if has_pods else self._reserved_pod_sets(each):
+                self._place_pod_set(pods, flavor, count, freed)
         return freed
 
     @cached_property
-    def _holders(self) -> list[KueueWorkload]:
+    def _workloads_with_quota(self) -> list[KueueWorkload]:
         return [
             each
             for each in self._reading.objects.workloads.values()
@@ -85,23 +90,23 @@ class TopologyRoom:
         ]
 
     @cached_property
-    def _with_pods(self) -> list[str]:
+    def _keys_with_bound_pods(self) -> list[str]:
         """The keys of the Workloads that have Pods on nodes."""
         members = self._state.members
         return [key for key in self._reading.objects.workloads if key in members and members[key].bound]
 
-    def _reserved(self, workload: KueueWorkload) -> Iterator[tuple[KueuePodSet, str, int]]:
-        if (held := workload.reservation) is None:
+    def _reserved_pod_sets(self, workload: KueueWorkload) -> Iterator[tuple[KueuePodSet, str, int]]:
+        if (reservation := workload.reservation) is None:
             return
         flavors = self._reading.objects.flavors
         for pods in workload.pod_sets:
-            chosen = sorted(set(held.flavors.get(pods.name, {}).values()))
+            chosen = sorted(set(reservation.flavors.get(pods.name, {}).values()))
             if name := next((each for each in chosen if each in flavors and flavors[each].topology), None):
-                yield pods, name, min(pods.count, held.counts.get(pods.name, pods.count))
+                yield pods, name, min(pods.count, reservation.counts.get(pods.name, pods.count))
 
-    def _place(self, pods: KueuePodSet, flavor: str, count: int, freed: _Freed) -> bool:
+    def _place_pod_set(self, pods: KueuePodSet, flavor: str, count: int, freed: _Freed) -> bool:
         """Take room in the smallest domain that has enough, on as few nodes as possible."""
-        room = self._room(pods, flavor, freed)
+        room = self._node_room_by_domain(pods, flavor, freed)
         enough = [(total, name) for name, nodes in room.items() if (total := sum(nodes.values())) >= count]
         if not enough:
             return count == 0
@@ -112,36 +117,38 @@ class TopologyRoom:
             freed.setdefault(node, Counter()).subtract(amounts)
         return True
 
-    def _room(self, pods: KueuePodSet, name: str, freed: _Freed) -> Mapping[str, Mapping[str, int]]:
-        """How many of `pods` each node takes, by domain. Without a required level, all are one domain."""
+    def _node_room_by_domain(
+        self, pods: KueuePodSet, name: str, freed: _Freed
+    ) -> Mapping[str, Mapping[str, int]]:
+        """Count the `pods` that each node takes, by domain. Without a required level, all are one domain."""
         room: dict[str, dict[str, int]] = {}
-        for node, domain, is_open in self._selected(pods, name):
+        for node, domain, is_open in self._selected_nodes(pods, name):
             if is_open:
-                room.setdefault(domain, {})[node.name] = self._room_on(node, pods, freed)
+                room.setdefault(domain, {})[node.name] = self._room_on_node(node, pods, freed)
         return room
 
-    def _room_on(self, node: NodeFacts, pods: KueuePodSet, freed: _Freed) -> int:
+    def _room_on_node(self, node: NodeFacts, pods: KueuePodSet, freed: _Freed) -> int:
         used, more = self._state.nodes.used(node.name), freed.get(node.name, Counter())
         return pods_that_fit(
             (int(node.allocatable.get(each, 0)) - used.get(each, 0) + more[each], amount)
             for each, amount in {**pods.requests, PODS: 1}.items()
         )
 
-    def _selected(self, pods: KueuePodSet, name: str) -> Iterator[tuple[NodeFacts, str, bool]]:
+    def _selected_nodes(self, pods: KueuePodSet, name: str) -> Iterator[tuple[NodeFacts, str, bool]]:
         """Each node of a flavor that `pods` select, its domain, and whether it is open to them."""
         flavor, level = self._reading.objects.flavors[name], pods.required_topology
         levels = self._reading.levels.get(flavor.topology or "", ())
         if level is not None and level not in levels:
             return
         if name not in self._nodes:
-            self._nodes[name] = list(self._nodes_of(flavor, levels))
+            self._nodes[name] = list(self._nodes_of_flavor(flavor, levels))
         by_node = levels[-1:] == (_HOSTNAME,)
         for node in self._nodes[name]:
-            if not by_node or _selects(node, pods):
-                is_open = _is_ready(node) and (not by_node or _tolerates(node, pods, flavor))
+            if not by_node or _matches_node_selector(node, pods):
+                is_open = _is_node_ready(node) and (not by_node or _tolerates_node_taints(node, pods, flavor))
                 yield node, node.labels[level] if level else "", is_open
 
-    def _nodes_of(self, flavor: ResourceFlavor, levels: tuple[str, ...]) -> Iterator[NodeFacts]:
+    def _nodes_of_flavor(self, flavor: ResourceFlavor, levels: tuple[str, ...]) -> Iterator[NodeFacts]:
         for node in map(self._state.nodes.facts, self._state.nodes.names()):
             is_labelled = flavor.node_labels.items() <= node.labels.items()
             if is_labelled and all(each in node.labels for each in levels):
@@ -153,17 +160,17 @@ def _room_if_empty(node: NodeFacts, pods: KueuePodSet) -> int:
     return pods_that_fit((int(node.allocatable.get(each, 0)), amount) for each, amount in asked)
 
 
-def _is_ready(node: NodeFacts) -> bool:
+def _is_node_ready(node: NodeFacts) -> bool:
     return not node.unschedulable and not any(each.key in NOT_READY_TAINTS for each in node.taints)
 
 
-def _tolerates(node: NodeFacts, pods: KueuePodSet, flavor: ResourceFlavor) -> bool:
+def _tolerates_node_taints(node: NodeFacts, pods: KueuePodSet, flavor: ResourceFlavor) -> bool:
     tolerations = (*pods.tolerations, *flavor.tolerations)
     return all(
         tolerated(each, tolerations) for each in node.taints if each.effect in (NO_SCHEDULE, NO_EXECUTE)
     )
 
 
-def _selects(node: NodeFacts, pods: KueuePodSet) -> bool:
+def _matches_node_selector(node: NodeFacts, pods: KueuePodSet) -> bool:
     has_labels = pods.node_selector.items() <= node.labels.items()
     return has_labels and (not pods.affinity or selects_node(pods.affinity, node.name, node.labels))

@@ -16,17 +16,17 @@ from ganger.domain.kube.node_selectors import Term
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.kube.resources import PODS, effective_requests
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, Pair, QuotaReservation
-from ganger.domain.workloads.jobs.manifests import Section, dotted
-from ganger.domain.workloads.kept.declaration import ADMISSION_GATES, REPLACED_SLICE
+from ganger.domain.workloads.jobs.manifests import Section, format_path
 from ganger.domain.workloads.queues.kueue.queues import (
     amounts_in,
     labels_in,
+    read_signed_int,
     requirements_in,
-    signed,
     tolerations_in,
 )
+from ganger.domain.workloads.trimming.declaration import ADMISSION_GATES, REPLACED_SLICE
 
-_NEW_AGE: Final = ("PodsReadyTimeout", "AdmissionCheck")
+_REQUEUE_LAST_REASONS: Final = ("PodsReadyTimeout", "AdmissionCheck")
 """After an eviction for one of these reasons, a Workload goes to the end of its queue."""
 _LAYERS: Final = "podsetSliceRequiredTopologyConstraints"
 _TOPOLOGY_FIELDS: Final = ("required", "preferred", "unconstrained", "podSetSliceRequiredTopology", _LAYERS)
@@ -35,7 +35,7 @@ _TOPOLOGY_FIELDS: Final = ("required", "preferred", "unconstrained", "podSetSlic
 class StoredWorkload(NamedTuple):
     """A Workload, whose pod sets request only what their templates state.
 
-    `specs` are those templates' and `counted` is what Kueue said that one Pod requests, both by pod set.
+    `specs` are those templates' and `counted` is what Kueue reported that one Pod requests, both by pod set.
     `owners` are uids. `unmodelled` are fields of it on which Kueue's decision depends, with their values.
     `replaces` is the key of the slice before it, if its job is elastic and has grown.
     """
@@ -50,49 +50,55 @@ class StoredWorkload(NamedTuple):
 
 
 def read_workload(whole: Section) -> StoredWorkload:
-    """Raises ValueError as a Section does."""
+    """Parse a Workload. Raise ValueError as a Section does."""
     metadata, spec, status = whole.at("metadata"), whole.at("spec"), whole.at("status")
-    written = {each.text("name") or "main": each for each in spec.required("podSets")}
-    done = {each.text("name"): each.number("count", 0) for each in status.each("reclaimablePods")}
-    sets = {name: _pod_set(name, each, done.get(name, 0)) for name, each in written.items()}
-    evicted = status.condition("", "Evicted")
+    written = {each.text("name") or "main": each for each in spec.required_items("podSets")}
+    done = {each.text("name"): each.number("count", 0) for each in status.items_of("reclaimablePods")}
+    sets = {name: _read_pod_set(name, each, done.get(name, 0)) for name, each in written.items()}
+    evicted = status.first_true_condition("", "Evicted")
     workload = KueueWorkload(
         namespace=metadata.text("namespace"),
         name=metadata.text("name"),
         queue=spec.text("queueName"),
         pod_sets=tuple(sets.values()),
         uid=metadata.text("uid"),
-        priority=signed(spec, "priority") or 0,
+        priority=read_signed_int(spec, "priority") or 0,
         created_us=metadata.time("creationTimestamp") or 0,
-        requeued_us=evicted.since if evicted is not None and evicted.reason in _NEW_AGE else None,
+        requeued_us=evicted.since
+        if evicted is not None and evicted.reason in _REQUEUE_LAST_REASONS
+        else None,
         requeue_at_us=status.at("requeueState").time("requeueAt"),
-        active="active" not in spec.fields or bool(spec.if_true("active")),
-        finished=status.condition("", "Finished") is not None,
+        active="active" not in spec.fields or bool(spec.path_if_true("active")),
+        finished=status.first_true_condition("", "Finished") is not None,
         evicted=evicted is not None,
-        checks={each.text("name"): each.text("state") for each in status.each("admissionChecks")},
-        reservation=_reservation(status, sets),
-        kept_out=admission_gates(whole) or _kept_out(status),
+        checks={each.text("name"): each.text("state") for each in status.items_of("admissionChecks")},
+        reservation=_read_quota_reservation(status, sets),
+        kept_out=admission_gates(whole) or _gating_condition(status),
     )
     return StoredWorkload(
         workload,
         {name: each.at("template", "spec").fields for name, each in written.items()},
-        _counted(status, sets),
-        tuple(each.text("uid") for each in metadata.each("ownerReferences")),
+        _counted_requests_per_pod(status, sets),
+        tuple(each.text("uid") for each in metadata.items_of("ownerReferences")),
         spec.at("priorityClassRef").text("name") or spec.text("priorityClassName"),
-        tuple(field for each in written.values() for field in _unmodelled(each.at("topologyRequest"))),
+        tuple(
+            field
+            for each in written.values()
+            for field in _unmodelled_topology_fields(each.at("topologyRequest"))
+        ),
         metadata.at("annotations").text(REPLACED_SLICE),
     )
 
 
 def admission_gates(whole: Section) -> tuple[str, str] | None:
-    """The annotation of a job or a Workload that keeps it out of its queue, and its value."""
+    """Return the annotation that gates a job or a Workload before its queue, and its value."""
     gates = whole.at("metadata", "annotations").text(ADMISSION_GATES)
     return (ADMISSION_GATES, gates) if gates else None
 
 
-def _kept_out(status: Section) -> tuple[str, str] | None:
-    """Source: Kueue 0.19, IsAdmissible. An older record shows a gate only in the condition."""
-    for each in status.each("conditions"):
+def _gating_condition(status: Section) -> tuple[str, str] | None:
+    """Return the condition that gates it; older records have only that. Source: Kueue 0.19, IsAdmissible."""
+    for each in status.items_of("conditions"):
         name, value, reason = map(each.text, ("type", "status", "reason"))
         if (name, value) == ("QuotaReserved", "False") and reason in ("AdmissionGated", "OnHold"):
             return name, reason
@@ -101,25 +107,25 @@ def _kept_out(status: Section) -> tuple[str, str] | None:
     return None
 
 
-def _unmodelled(request: Section) -> Iterator[tuple[str, str]]:
+def _unmodelled_topology_fields(request: Section) -> Iterator[tuple[str, str]]:
     values = {name: request.text(name) for name in ("podSetSliceRequiredTopology", "podSetGroupName")}
-    values[_LAYERS] = ", ".join(each.text("topology") for each in request.each(_LAYERS))
-    return ((dotted((*request.path, name)), value) for name, value in values.items() if value)
+    values[_LAYERS] = ", ".join(each.text("topology") for each in request.items_of(_LAYERS))
+    return ((format_path((*request.path, name)), value) for name, value in values.items() if value)
 
 
-def claims_of(spec: Mapping[str, Any]) -> str:
-    """The names of the `resourceClaims` of a Pod. Kueue's Configuration says what quota they need."""
-    return ", ".join(each.text("name") for each in Section(spec).each("resourceClaims"))
+def format_claim_names(spec: Mapping[str, Any]) -> str:
+    """Join the names of a Pod's `resourceClaims`. Kueue's Configuration decides what quota they need."""
+    return ", ".join(each.text("name") for each in Section(spec).items_of("resourceClaims"))
 
 
 def pod_set_of(name: str, count: int, spec: Section) -> KueuePodSet:
     """`count` Pods with this `spec`, which request what it states. Raises ValueError."""
-    for container in (*spec.each("containers"), *spec.each("initContainers"), spec):
+    for container in (*spec.items_of("containers"), *spec.items_of("initContainers"), spec):
         for side in SIDES:
             amounts_in(container.at("resources", side))
     amounts_in(spec.at("overhead"))
-    claims_of(spec.fields)
-    terms = spec.at("affinity", "nodeAffinity", REQUIRED).each("nodeSelectorTerms")
+    format_claim_names(spec.fields)
+    terms = spec.at("affinity", "nodeAffinity", REQUIRED).items_of("nodeSelectorTerms")
     return KueuePodSet(
         name=name,
         count=count,
@@ -138,7 +144,7 @@ def pod_requests(
     limit_ranges: Sequence[Mapping[str, Any]],
     runtime_class: Mapping[str, Any] | None,
 ) -> dict[str, int]:
-    """What one Pod requests. Unlike the API server, Kueue takes a LimitRange's default before a limit."""
+    """Return what one Pod requests. Unlike the API server, Kueue puts a LimitRange default before a limit."""
     if limit_ranges:
         spec = deepcopy(spec)
     for limit_range in limit_ranges:
@@ -148,7 +154,7 @@ def pod_requests(
     return effective_requests(with_defaults(spec, (), runtime_class))
 
 
-def _pod_set(name: str, written: Section, reclaimable: int) -> KueuePodSet:
+def _read_pod_set(name: str, written: Section, reclaimable: int) -> KueuePodSet:
     count, topology = max(written.number("count", 1) - reclaimable, 0), written.at("topologyRequest")
     least = written.number("minCount", None)
     return replace(
@@ -159,41 +165,47 @@ def _pod_set(name: str, written: Section, reclaimable: int) -> KueuePodSet:
     )
 
 
-def _assignments(status: Section, sets: Mapping[str, KueuePodSet]) -> list[tuple[KueuePodSet, int, Section]]:
+def _pod_set_assignments(
+    status: Section, sets: Mapping[str, KueuePodSet]
+) -> list[tuple[KueuePodSet, int, Section]]:
     """Each admitted pod set, with the number of Pods for which its `resourceUsage` was written."""
     found = []
-    for each in status.at("admission").each("podSetAssignments"):
+    for each in status.at("admission").items_of("podSetAssignments"):
         if (pods := sets.get(each.text("name") or "main")) is None:
-            raise ValueError(f"{dotted((*each.path, 'name'))}: Invalid value: must name a pod set")
+            raise ValueError(f"{format_path((*each.path, 'name'))}: Invalid value: must name a pod set")
         found.append((pods, each.number("count", pods.count), each))
     return found
 
 
-def _reservation(status: Section, sets: Mapping[str, KueuePodSet]) -> QuotaReservation | None:
+def _read_quota_reservation(status: Section, sets: Mapping[str, KueuePodSet]) -> QuotaReservation | None:
     if not (queue := status.at("admission").text("clusterQueue")):
         return None
     usage: dict[Pair, int] = {}
     flavors, counts = {}, {}
-    for pods, count, assignment in _assignments(status, sets):
+    for pods, count, assignment in _pod_set_assignments(status, sets):
         chosen = flavors[pods.name] = labels_in(assignment.at("flavors"))
         counts[pods.name] = count
         for resource, amount in amounts_in(assignment.at("resourceUsage")).items():
             if resource in chosen:
                 pair = Pair(chosen[resource], resource)
-                held = amount // count * pods.count if pods.count < count else amount
-                usage[pair] = usage.get(pair, 0) + held
-    reserved = status.condition("", "QuotaReserved")
+                used = amount // count * pods.count if pods.count < count else amount
+                usage[pair] = usage.get(pair, 0) + used
+    reserved = status.first_true_condition("", "QuotaReserved")
     since = 0 if reserved is None else reserved.since
     return QuotaReservation(cluster_queue=queue, usage=usage, since_us=since, flavors=flavors, counts=counts)
 
 
-def _counted(status: Section, sets: Mapping[str, KueuePodSet]) -> dict[str, Mapping[str, int]]:
+def _counted_requests_per_pod(
+    status: Section, sets: Mapping[str, KueuePodSet]
+) -> dict[str, Mapping[str, int]]:
     totals = [
         (pods, pods.count, each.at("resources"))
-        for each in status.each("resourceRequests")
+        for each in status.items_of("resourceRequests")
         if (pods := sets.get(each.text("name"))) is not None
     ]
-    totals += [(pods, count, each.at("resourceUsage")) for pods, count, each in _assignments(status, sets)]
+    totals += [
+        (pods, count, each.at("resourceUsage")) for pods, count, each in _pod_set_assignments(status, sets)
+    ]
     return {
         pods.name: {name: amount // count for name, amount in amounts_in(total).items() if name != PODS}
         for pods, count, total in totals

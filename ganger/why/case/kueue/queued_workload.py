@@ -19,8 +19,8 @@ from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, Quota
 from ganger.domain.quota.stops import queue_of
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.objects import Group, Pod
+from ganger.domain.workloads.jobs.job_view import view_of
 from ganger.domain.workloads.jobs.reader import JobPart
-from ganger.domain.workloads.jobs.viewing import view_of
 from ganger.domain.workloads.queues.kueue.job_workloads import workload_of
 from ganger.domain.workloads.queues.kueue.reading import kueue_reading, quota_objects
 from ganger.domain.workloads.queues.kueue.topology import TopologyRoom

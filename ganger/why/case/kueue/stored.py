@@ -3,9 +3,9 @@
 from collections.abc import Mapping
 from typing import Any
 
-from ganger.domain.workloads.kept.declaration import REPLACED_SLICE
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.read_kinds.objects import object_of
+from ganger.domain.workloads.trimming.declaration import REPLACED_SLICE
 from ganger.why.case.case import Case
 
 

@@ -72,7 +72,7 @@ def _pod_ends_by_owner_kind(case: Case) -> dict[str, bool]:
         for key in state.read_objects.get(reader.declared.name, ()):
             ref = Ref.of(f"{reader.declared.kind.name}/{key}")
             job = ownership_in(state, case.makers, ref.namespace).jobs.get(ref)
-            records = (record for part in (job.below() if job else ()) for record in part.records)
+            records = (record for part in (job.subtree() if job else ()) for record in part.records)
             ends |= {each.key: bool(reader.ends) for each in records if isinstance(each, Pod)}
     return ends
 
@@ -91,7 +91,7 @@ def running_job_of(case: Case, pod: Pod) -> Ref:
         return Ref.of(pod.subject)
     if job.kind not in REPEATING_KINDS:
         return job
-    *_, run, _ = ownership_in(case.state, case.makers, pod.namespace).node_of[pod.subject].line
+    *_, run, _ = ownership_in(case.state, case.makers, pod.namespace).node_of[pod.subject].owner_chain
     return run.ref
 
 

@@ -19,8 +19,8 @@ from ganger.domain.kube.wording import number_of
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.reader import is_active
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP, KUEUE_WORKLOAD
-from ganger.domain.workloads.read_kinds.pod_status import trouble_of
-from ganger.domain.workloads.reporters.kubelet import containers_in
+from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
+from ganger.domain.workloads.reporters.kubelet import container_reports
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.case.kueue.stored import condition_of, has_finished, is_workload_admitted, stored_workload
 from ganger.why.checks.common.free_room import pods_end_one_by_one
@@ -224,9 +224,9 @@ def _persistent_main_cause(case: Case) -> Finding | None:
             is_proved = main.code == Code.SCHEDULING_DEADLOCK or any(each.never for each in findings)
             lasts = is_proved and not any(answer.coming for _, answer in scale_up_answers(case))
         case Stage.STARTUP if main.code in _CRASHES:
-            statuses = (trouble_of(case.state, pod) or {} for pod in case.job.bound)
+            statuses = (stored_trouble_status(case.state, pod) or {} for pod in case.job.bound)
             lasts = any(
-                each.restarts > _MANY_RESTARTS for status in statuses for each in containers_in(status)
+                each.restarts > _MANY_RESTARTS for status in statuses for each in container_reports(status)
             )
         case Stage.STARTUP:
             # A Pod that has failed is replaced.

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
 from ganger.domain.state.conditions import was_binding_refused
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.reporters.binder import bind_failure
+from ganger.domain.workloads.reporters.binder import parse_bind_failure
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import (
@@ -40,7 +40,10 @@ class FailedBinding(Check):
     def _binding_fault(self, case: Case, pod: Pod) -> PodFault | None:
         """Return the failure in the Pod's condition. That is of the last attempt, so a refusal ends it."""
         last = pod.condition
-        if last is None or (failure := bind_failure(last.message, is_known=was_binding_refused(pod))) is None:
+        if (
+            last is None
+            or (failure := parse_bind_failure(last.message, is_known=was_binding_refused(pod))) is None
+        ):
             return None
         why, remedy = _TEXTS_BY_PLUGIN.get(failure.plugin, ("the binding failed", ""))
         if failure.webhook:

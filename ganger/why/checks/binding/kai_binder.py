@@ -19,9 +19,9 @@ from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.operators import Operator
 from ganger.domain.workloads.read_kinds.gang_queues import BIND_REQUEST, KAI_LAST_START, KAI_POD_GROUP
-from ganger.domain.workloads.read_kinds.pod_status import trouble_of
-from ganger.domain.workloads.reporters.binder import bind_failure
-from ganger.domain.workloads.reporters.kubelet import containers_in
+from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
+from ganger.domain.workloads.reporters.binder import parse_bind_failure
+from ganger.domain.workloads.reporters.kubelet import container_reports
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import (
@@ -114,7 +114,7 @@ def _waiting_for_binder_fault(case: Case, since: int, evidence: str) -> PodFault
 
 
 def _binder_failed_fault(case: Case, error: Quoted) -> PodFault:
-    failure = bind_failure(error.message, is_known=True)
+    failure = parse_bind_failure(error.message, is_known=True)
     is_lasting = error.last - error.since > _BINDER_TIMEOUT_US or (failure is not None and failure.is_denied)
     why: Phrase = ("KAI chose a node, but its binder failed, and tries again",)
     remedies = untested_remedy(
@@ -132,8 +132,8 @@ def _binder_failed_fault(case: Case, error: Quoted) -> PodFault:
 
 def _container_waiting_suffix(case: Case, ref: Ref) -> str:
     pod = case.state.pods.get(ref.key)
-    status = trouble_of(case.state, pod) if pod else None
-    waiting = (each for each in containers_in(status or {}) if each.waits)
+    status = stored_trouble_status(case.state, pod) if pod else None
+    waiting = (each for each in container_reports(status or {}) if each.waits)
     return next((f" ({each.waits}, image {each.image})" for each in waiting), "")
 
 

@@ -6,7 +6,7 @@ from typing import Final
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import POD_GROUP
-from ganger.domain.workloads.jobs.owners import owner_of
+from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.why.case.absent_members import Shortfall, gang_shortfall
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
@@ -55,7 +55,7 @@ def _missing_members_finding(case: Case, short: Shortfall) -> Finding:
     if short.group.kind != POD_GROUP:
         missing = "the missing Pods"
     manifests = case.manifests_at([pod.manifest for pod in case.job.pods]).values()
-    if any(owner_of(each["metadata"]) for each in manifests):
+    if any(owning_job_of(each["metadata"]) for each in manifests):
         status, why = Effect.WAITS, "no Pod of the gang is pending"
         step = f"{if_it_lasts_prefix(case)}find out why its controllers do not create {missing}"
     else:

@@ -9,9 +9,9 @@ from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
 from ganger.domain.kube.wording import number_of
-from ganger.domain.workloads.jobs.reader import Progress
+from ganger.domain.workloads.jobs.job_view import JobView
+from ganger.domain.workloads.jobs.reader import OperatorProgress
 from ganger.domain.workloads.jobs.registry import READERS, kind_names
-from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.why.case.job_edits import delete_jobs_remedy
 from ganger.why.checks.common.pod_faults import untested_remedy
 
@@ -54,7 +54,7 @@ def _may_work_with_partial_pods(job: JobView) -> bool:
     if (facts := job.parts[0].facts if job.parts else None) is None:
         return job.ref.kind == "StatefulSet"
     running = sum(pod.phase == "Running" for pod in job.bound)
-    return facts.says(Progress.RUNS) or 0 < (facts.enough_to_work or 0) <= running
+    return facts.reports_progress(OperatorProgress.RUNS) or 0 < (facts.enough_to_work or 0) <= running
 
 
 def waits_for_remaining_pods(job: JobView) -> bool:

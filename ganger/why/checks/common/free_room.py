@@ -22,8 +22,8 @@ from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.refused import Demand
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import JobPart
-from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import needed_pod_count
 from ganger.why.explaining.topology_domains import kind_of_domain

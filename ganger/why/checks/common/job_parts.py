@@ -10,7 +10,7 @@ from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
-from ganger.domain.workloads.creation.refusals import creation_refusal
+from ganger.domain.workloads.creation.refusals import parse_creation_refusal
 from ganger.domain.workloads.jobs.reader import FieldPath, JobFacts, JobPart
 from ganger.why.case.case import Case
 
@@ -47,7 +47,7 @@ def current_warning(case: Case, parts: Iterable[JobPart]) -> tuple[Quoted, JobPa
         (said, part)
         for part in parts
         for said in non_routine_events(case, part)
-        if said.last >= last_created and creation_refusal(said) is None
+        if said.last >= last_created and parse_creation_refusal(said) is None
     )
     return max(warnings, key=lambda each: each[0].last, default=None)
 

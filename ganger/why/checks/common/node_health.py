@@ -14,7 +14,7 @@ from ganger.domain.state.gpu.stuck_pods import is_node_unreachable
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
-from ganger.domain.workloads.read_kinds.pod_status import trouble_of
+from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import untested_remedy
@@ -45,7 +45,7 @@ def _gone_nodes(state: State, cluster: Cluster) -> set[str]:
 
 
 def kubelet_reported_fault(case: Case, node: str) -> tuple[str, Quoted] | None:
-    return kubelet.node_fault(_node_conditions(case, node))
+    return kubelet.describe_node_fault(_node_conditions(case, node))
 
 
 def failing_driver_pod(case: Case, resource: str, nodes: Collection[str]) -> Pod | None:
@@ -86,7 +86,8 @@ def read_pod_log_remedy(pod: Pod) -> Remedy:
 
 def _has_failing_container(case: Case, pod: Pod) -> bool:
     return any(
-        each.waits or each.failure for each in kubelet.containers_in(trouble_of(case.state, pod) or {})
+        each.waits or each.failure
+        for each in kubelet.container_reports(stored_trouble_status(case.state, pod) or {})
     )
 
 

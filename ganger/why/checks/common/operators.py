@@ -14,7 +14,7 @@ from ganger.domain.kube.wording import named, number_of
 from ganger.domain.redaction.pseudonyms import is_like_pseudonym
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.operators import WATCHED, Operator, is_like_operator
+from ganger.domain.workloads.jobs.operators import WATCHED, Operator, looks_like_operator
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.jobs.reader import JobPart
 from ganger.domain.workloads.jobs.readers.apps import DeploymentReader
@@ -117,7 +117,7 @@ def _best_installation(case: Case, operator: Operator) -> _Installation | None:
     """Return the installation of `operator`, preferring one for the job's namespace, then a running one."""
     place = case.ref.namespace
     return min(
-        (each for each in _operator_installations(case.state) if operator.has_name(each.ref.name)),
+        (each for each in _operator_installations(case.state) if operator.matches_name(each.ref.name)),
         key=lambda each: (
             each.ignores_namespace(place),
             not any(is_pod_running(case, pod) for pod in each.pods),
@@ -227,11 +227,11 @@ def _has_all_namespaces(state: State) -> bool:
 
 @once_per_state
 def _operator_installations(state: State) -> list[_Installation]:
-    pods = {key: pod for key, pod in state.pods.items() if is_like_operator(pod.name) and not pod.terminal}
+    pods = {key: pod for key, pod in state.pods.items() if looks_like_operator(pod.name) and not pod.terminal}
     deployments = state.read_objects.get(DeploymentReader.declared.name, {})
     found = []
     for key in sorted(deployments, reverse=True):  # `a-b` takes its Pods before `a` can
-        if is_like_operator((ref := Ref.of(f"Deployment/{key}")).name):
+        if looks_like_operator((ref := Ref.of(f"Deployment/{key}")).name):
             start = f"{ref.namespace}/{f'{ref.name}-'[:58]}"  # a generated name retains 58 characters
             own = (pods.pop(each) for each in sorted(pods) if each.startswith(start))
             found.append(_deployment_installation(ref, deployments[key].manifest, own))

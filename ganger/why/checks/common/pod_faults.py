@@ -9,7 +9,7 @@ from ganger.domain.kube.ages import duration
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import named, number_of, of_its
 from ganger.domain.state.objects import POD_GROUP, Pod
-from ganger.domain.workloads.jobs.viewing import JobView
+from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.why.case.case import Case
 
 LONGEST_REPLACEMENT_US: Final = 600 * SECOND

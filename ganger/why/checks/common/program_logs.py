@@ -113,7 +113,7 @@ def _program_log_remedy(case: Case, program: Program, with_log: str, without_log
 def _find_program_pod(case: Case, program: Program) -> Ref | None:
     if operator := operator_pod(case, program.pods):
         return operator
-    pods = (pod for pod in _pods_of_other_programs(case.state) if program.pods.has_name(pod.name))
+    pods = (pod for pod in _pods_of_other_programs(case.state) if program.pods.matches_name(pod.name))
     found = min(pods, key=lambda pod: (pod.phase != "Running", pod.key), default=None)
     return None if found is None else Ref.of(found.subject)
 

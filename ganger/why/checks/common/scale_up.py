@@ -24,13 +24,17 @@ def scale_up_answers(case: Case) -> list[tuple[Pod, ScaleUpAnswer]]:
     found = []
     for pod in unbound_pods(case):
         answers = (
-            cluster_autoscaler.answer_in(said) or karpenter.answer_in(said)
+            cluster_autoscaler.parse_scale_up_event(said) or karpenter.parse_scale_up_event(said)
             for said in case.kube_events_about(pod.uid)
         )
         if (answer := next(filter(None, answers), None)) and not _is_node_initialized(case, answer.node):
-            failures = events_about(case.state, karpenter.CLAIM_EVENTS, answer.claim) if answer.claim else []
+            failures = (
+                events_about(case.state, karpenter.NODE_CLAIM_EVENT_NAMESPACE, answer.claim)
+                if answer.claim
+                else []
+            )
             answer = _with_stalled_node_obstacle(case, pod, answer)
-            found.append((pod, karpenter.after_failed_launch(answer, failures[0]) if failures else answer))
+            found.append((pod, karpenter.failed_launch_answer(answer, failures[0]) if failures else answer))
     return found
 
 
@@ -58,4 +62,6 @@ def _is_node_initialized(case: Case, node: str) -> bool:
     """Return True if `node` is ready and initialized. Karpenter, judging Pods alone, also names old nodes."""
     if node not in case.state.node_records:
         return False
-    return is_node_ready(case, node) and not karpenter.is_initializing(case.state.nodes.facts(node).labels)
+    return is_node_ready(case, node) and not karpenter.is_node_initializing(
+        case.state.nodes.facts(node).labels
+    )

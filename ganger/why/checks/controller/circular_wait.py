@@ -14,7 +14,7 @@ from ganger.domain.findings.harm import USE_POLICY
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.state.objects import Group
-from ganger.domain.workloads.jobs.reader import Order, is_active
+from ganger.domain.workloads.jobs.reader import CreationOrder, is_active
 from ganger.domain.workloads.read_kinds.published_policy import published_policy
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingState
@@ -42,7 +42,7 @@ class CircularWaitCheck(Check):
                 return
 
 
-def _gang_needing_later_pods(case: Case, order: Order) -> tuple[Group, int] | None:
+def _gang_needing_later_pods(case: Case, order: CreationOrder) -> tuple[Group, int] | None:
     """A gang that reaches its minimum only with Pods which are made later, and the members before those."""
     job = case.job
     later = sum(role.number for role in job.missing if role.name in order.later)
@@ -65,7 +65,9 @@ def _scheduler_awaits_members(case: Case) -> bool:
     return is_said or unit.standing is SchedulingState.GATED
 
 
-def _circular_wait_finding(case: Case, ordered: Ref, order: Order, gang: Group, first: int) -> Finding:
+def _circular_wait_finding(
+    case: Case, ordered: Ref, order: CreationOrder, gang: Group, first: int
+) -> Finding:
     remedies = []
     published = (published_policy(case.state, pod.spec.scheduler) for pod in case.job.pending[:1])
     is_gpu = case.state.policy is not None or any(each and each.is_gpu for each in published)

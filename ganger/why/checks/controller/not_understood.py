@@ -7,7 +7,7 @@ from ganger.advising.unread_kinds import how_to_get, refused_kind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Topic
 from ganger.domain.findings.phrase import Phrase
-from ganger.domain.workloads.jobs.owners import kind_word
+from ganger.domain.workloads.jobs.owners import normalize_kind
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import is_finished_or_remote
 from ganger.why.checks.check import Check
@@ -37,7 +37,7 @@ class NotUnderstoodCheck(Check):
                 summary=("ganger cannot fully evaluate ", doubted.ref),
                 clauses=((doubted.problem,),),
                 not_judged=(doubted.ref.kind,),
-                remedies=(_CORRECT_KIND,) * doubted.misses_declaration,
+                remedies=(_CORRECT_KIND,) * doubted.violates_job_kind,
             )
         is_asked = top.ref == case.ref and case.state.observed is not None
         if (
@@ -49,7 +49,7 @@ class NotUnderstoodCheck(Check):
             clauses: list[Phrase] = [(top.ref, f": {top.problem}")]
             if top.declared is not None and not case.has_read_kind(top.declared):
                 clauses.append((how_to_get(case.state, [top.declared.kind]),))
-            elif (refused := refused_kind(case.state, kind_word(top.ref.kind))) is not None:
+            elif (refused := refused_kind(case.state, normalize_kind(top.ref.kind))) is not None:
                 clauses.append((how_to_get(case.state, [refused]),))
             yield Finding(
                 code="controller.ownerUnknown",

@@ -8,9 +8,15 @@ from ganger.domain.findings.commands import kubectl_on
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Phrase, Ref, few_of
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.workloads.creation.refusals import creation_refusal
-from ganger.domain.workloads.jobs.reader import JobPart, OperatorStatus, Order, Progress, is_active
-from ganger.domain.workloads.jobs.viewing import view_of
+from ganger.domain.workloads.creation.refusals import parse_creation_refusal
+from ganger.domain.workloads.jobs.job_view import view_of
+from ganger.domain.workloads.jobs.reader import (
+    CreationOrder,
+    JobPart,
+    OperatorProgress,
+    OperatorStatus,
+    is_active,
+)
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.job_parts import (
@@ -41,14 +47,14 @@ class OperatorStatusCheck(Check):
         if facts is None or facts.operator_status is None or facts.has_ended or facts.suspended:
             return
         status = facts.operator_status
-        if status.progress is Progress.WAITS:
+        if status.progress is OperatorProgress.WAITS:
             yield _controller_waits_finding(case, status)
-        elif status.progress is Progress.WAITS_FOR_READY:
+        elif status.progress is OperatorProgress.WAITS_FOR_READY:
             if case.cached(enough_pods_run) or _are_first_pods_running(case, facts.order):
                 yield _not_ready_finding(case, status)
         elif not case.cached(enough_pods_run):
             return
-        elif status.progress is Progress.UNREADY:
+        elif status.progress is OperatorProgress.UNREADY:
             probe = last_readiness_failure(case)
             yield _note_finding((status.meaning,), *(probe[:1] if probe else ()))
         elif waiting := [(Ref.of(pod.subject),) for pod in case.job.pending]:
@@ -57,7 +63,7 @@ class OperatorStatusCheck(Check):
             )
 
 
-def _are_first_pods_running(case: Case, order: Order | None) -> bool:
+def _are_first_pods_running(case: Case, order: CreationOrder | None) -> bool:
     """Whether all Pods run, but for those that are made when these are ready."""
     pods = list(filter(is_active, case.job.pods))
     if order is None or not pods or any(role.name not in order.later for role in case.job.missing):
@@ -74,7 +80,7 @@ def _controller_waits_finding(case: Case, status: OperatorStatus) -> Finding:
             clauses.append((other, " lacks a node for ", *few_of((Ref.of(pod.subject),) for pod in pending)))
         remedies = (Remedy(kind="askAbout", phrase=("ask why ", other, " has not started")),)
     summary: Phrase = ("its controller waits",) if other is None else ("it waits for ", other)
-    refusal = status.said and creation_refusal(status.said)
+    refusal = status.said and parse_creation_refusal(status.said)
     if status.is_fault:
         summary = ("its controller reports a fault",)
         remedies = (kubectl_describe_remedy(case.job.parts[0], "remove the cause that the message names"),)
@@ -162,7 +168,11 @@ class ReportsFaultCheck(Check):
         parts = [part for part in case.job.parts if has_generic_status(part)]
         for part in parts:
             facts = None if part is case.job.parts[0] else part.facts
-            if facts is not None and facts.operator_status is not None and facts.says(Progress.WAITS):
+            if (
+                facts is not None
+                and facts.operator_status is not None
+                and facts.reports_progress(OperatorProgress.WAITS)
+            ):
                 yield _reported_fault_finding(
                     part, (part.ref, f": {facts.operator_status.meaning}"), facts.operator_status.said
                 )
@@ -228,7 +238,7 @@ def _refusal_after_last_pod(case: Case, parts: list[JobPart]) -> tuple[Quoted, J
     warnings = (
         (said, part) for part in parts for said in case.kube_events_about(part.uid) if said.last > made
     )
-    return next((each for each in warnings if creation_refusal(each[0])), None)
+    return next((each for each in warnings if parse_creation_refusal(each[0])), None)
 
 
 def _controller_warning_finding(said: Quoted, part: JobPart) -> Finding:

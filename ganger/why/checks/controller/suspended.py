@@ -8,7 +8,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Topic
 from ganger.domain.findings.phrase import Phrase, few_of
 from ganger.domain.kube.wording import number_of
-from ganger.domain.workloads.jobs.manifests import dotted
+from ganger.domain.workloads.jobs.manifests import format_path
 from ganger.domain.workloads.jobs.reader import FieldPath, JobPart
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.stored import is_workload_admitted
@@ -61,7 +61,7 @@ class SuspendedCheck(Check):
             summary=("it is suspended",)
             if is_top
             else (*names, number_of(len(suspended), " is", " are"), " suspended"),
-            clauses=((f"{dotted(path)} is true in ", *names), *no_queue),
+            clauses=((f"{format_path(path)} is true in ", *names), *no_queue),
             remedies=(
                 replace(
                     remedy,
@@ -91,7 +91,7 @@ class ScaledToZeroCheck(Check):
         facts = top_level_facts(case)
         if facts is None or not facts.zero or facts.has_ended or case.job.wanted:
             return
-        top, field = case.job.parts[0], dotted(facts.zero)
+        top, field = case.job.parts[0], format_path(facts.zero)
         yield Finding(
             code=Code.CONTROLLER_SCALED_TO_ZERO,
             status=Effect.BLOCKS if facts.zero[-1] == "parallelism" else Effect.CLEARED,

@@ -14,7 +14,7 @@ from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import PRIORITY_CLASS
 from ganger.domain.kube.quantities import milli
 from ganger.domain.state.unread_claims import never_read_kinds
-from ganger.domain.workloads.creation.missing_pods import MissingPods, as_pod
+from ganger.domain.workloads.creation.missing_pods import MissingPods, decode_pod_spec
 from ganger.domain.workloads.creation.refusals import CreationRefusal
 from ganger.domain.workloads.read_kinds.policies import (
     LIMIT_RANGE,
@@ -65,7 +65,7 @@ class InvalidTemplate(TemplateCheck):
 
 
 def _pod_spec_errors(spec: Json) -> list[str]:
-    pod = as_pod(spec)
+    pod = decode_pod_spec(spec)
     set_defaults(pod)
     return [str(fault) for fault in pod_faults(pod) if _VALIDATED_FIELDS.match(fault.field)]
 

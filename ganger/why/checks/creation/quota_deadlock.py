@@ -15,9 +15,9 @@ from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.readable_amounts import scarce_first
 from ganger.domain.kube.resources import quantity_of
-from ganger.domain.workloads.creation.missing_pods import spare_of
-from ganger.domain.workloads.creation.wrong_amounts import wrong_amount
-from ganger.domain.workloads.jobs.viewing import JobView
+from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity_message
+from ganger.domain.workloads.creation.missing_pods import spare_pod_count
+from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.read_kinds.policies import RESOURCE_QUOTA
 from ganger.history.lookup.jobs import all_jobs
 from ganger.why.case.case import Case
@@ -42,7 +42,11 @@ class QuotaDeadlock(CreationCheck):
     def run(self, case: Case) -> Iterator[Finding]:
         if not _is_half_created(case.job):
             return
-        quotas = [each for each in case.objects(RESOURCE_QUOTA) if not wrong_amount(RESOURCE_QUOTA, each)]
+        quotas = [
+            each
+            for each in case.objects(RESOURCE_QUOTA)
+            if not invalid_quantity_message(RESOURCE_QUOTA, each)
+        ]
         begun = (
             case.cached_for_all_jobs(_half_created_cases, (_half_created_cases, case.ref.namespace))
             if quotas
@@ -56,7 +60,7 @@ class QuotaDeadlock(CreationCheck):
 
 def _is_half_created(job: JobView) -> bool:
     top = job.parts[0] if job.parts else None
-    if top is None or top.manifest is None or not job.missing or job.pending or spare_of(job):
+    if top is None or top.manifest is None or not job.missing or job.pending or spare_pod_count(job):
         return False
     return not is_non_indexed_batch_job(top) and waits_for_remaining_pods(job)
 

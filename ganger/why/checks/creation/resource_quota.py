@@ -25,10 +25,10 @@ from ganger.domain.findings.phrase import Phrase, Ref, few_of, joined
 from ganger.domain.kube.readable_amounts import round_quota, scarce_first
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.kube.wording import named
-from ganger.domain.workloads.creation.missing_pods import MissingPods, spare_of
-from ganger.domain.workloads.creation.object_counts import count_excesses
+from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity_message
+from ganger.domain.workloads.creation.missing_pods import MissingPods, spare_pod_count
+from ganger.domain.workloads.creation.object_counts import exceeded_object_quotas
 from ganger.domain.workloads.creation.refusals import CreationRefusal
-from ganger.domain.workloads.creation.wrong_amounts import wrong_amount
 from ganger.domain.workloads.jobs.ownership import ownership_in
 from ganger.domain.workloads.read_kinds.policies import (
     LIMIT_RANGE,
@@ -102,11 +102,15 @@ class QuotaExceeded(CreationCheck):
     reads = (RESOURCE_QUOTA,)
 
     def run(self, case: Case) -> Iterator[Finding]:
-        readable = (each for each in case.objects(RESOURCE_QUOTA) if not wrong_amount(RESOURCE_QUOTA, each))
+        readable = (
+            each
+            for each in case.objects(RESOURCE_QUOTA)
+            if not invalid_quantity_message(RESOURCE_QUOTA, each)
+        )
         quotas = {each["metadata"]["name"]: each for each in readable}
         refusal = self.reported_refusal(case)
         demands = missing_pod_quota_demands(case, quotas)
-        excesses = count_excesses((case.original or case).state, case.state, case.job, quotas)
+        excesses = exceeded_object_quotas((case.original or case).state, case.state, case.job, quotas)
         if of_parts := [QuotaGap(_quota_ref(case, each.quota), *each[1:]) for each in excesses]:
             yield _quota_exceeded_finding(
                 case, None, demands, quotas, usage_by_quota(case, list(quotas.values())), refusal, of_parts
@@ -120,7 +124,7 @@ class QuotaExceeded(CreationCheck):
         if refusal is None and has_room and not is_fork:
             return  # without a look at the Pods of the namespace
         uses = usage_by_quota(case, list(quotas.values())) if quotas else {}
-        if (count := _refused_pod_count(demands, quotas, uses)) > spare_of(case.job):
+        if (count := _refused_pod_count(demands, quotas, uses)) > spare_pod_count(case.job):
             yield _quota_exceeded_finding(case, count, demands, quotas, uses, refusal)
         elif refusal is not None and refusal.name in quotas:
             # The template is not known, or a webhook adds to it. The Event reports what one Pod takes.
@@ -228,7 +232,7 @@ def _quota_exceeded_finding(
         finding = replace(
             finding, remedies=(*finding.remedies, *filter(None, [fewer_pods_remedy(case, by=too_many)]))
         )
-    if of_parts or _refused_pod_count(demands, quotas, uses, staying=True) > spare_of(case.job):
+    if of_parts or _refused_pod_count(demands, quotas, uses, staying=True) > spare_pod_count(case.job):
         finding = (
             with_quota_user_analysis(case, finding, jobs, frees_enough_quota)
             if finding.is_used_by_others
@@ -288,7 +292,7 @@ def _job_by_pod_key(case: Case, uses: Mapping[str, QuotaUse]) -> dict[str, Ref]:
     makers = case.makers
     node_of = ownership_in(case.state, makers, case.ref.namespace).node_of
     users = {
-        pod.key: node.line[-1].ref if (node := node_of.get(pod.subject)) else Ref.of(pod.subject)
+        pod.key: node.owner_chain[-1].ref if (node := node_of.get(pod.subject)) else Ref.of(pod.subject)
         for use in uses.values()
         for pod, _ in use.pods
     }

@@ -12,7 +12,12 @@ from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import of_its
-from ganger.domain.workloads.creation.missing_pods import Creation, MissingPods, creation_of, spare_of
+from ganger.domain.workloads.creation.missing_pods import (
+    Creation,
+    MissingPods,
+    pending_creation_of,
+    spare_pod_count,
+)
 from ganger.domain.workloads.creation.refusals import CreationRefusal
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import template_edits
@@ -55,7 +60,7 @@ class TemplateCheck(CreationCheck):
         refusal, code = self.reported_refusal(case), self.codes[0]
         found = [(pods, list(self.objections(case, pods))) for pods in pods_to_create(case).pods]
         count = sum(pods.role.number for pods, objections in found if objections)
-        if count > spare_of(case.job):
+        if count > spare_pod_count(case.job):
             every = [each for _, objections in found for each in objections]
             agrees = refusal and refusal.name in ("", *(each.name for each in every))
             yield creation_refused_finding(case, code, count, every, refusal, agrees=agrees)
@@ -71,7 +76,7 @@ def pods_to_create(case: Case) -> Creation:
 
 
 def _compute_pods_to_create(case: Case) -> Creation:
-    return creation_of(case.state, case.job)
+    return pending_creation_of(case.state, case.job)
 
 
 def creation_refused_finding(

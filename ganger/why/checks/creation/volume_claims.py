@@ -13,12 +13,12 @@ from ganger.domain.kube.resources import quantity_of
 from ganger.domain.workloads.creation.claim_limits import (
     NewClaims,
     broken_claim_bounds,
-    claims_for,
-    counts_claims,
-    needed_by,
-    used_by_claims,
+    claims_for_missing_pods,
+    quota_limits_claims,
+    quota_needed_by_claims,
+    quota_used_by_claims,
 )
-from ganger.domain.workloads.creation.missing_pods import spare_of
+from ganger.domain.workloads.creation.missing_pods import spare_pod_count
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 from ganger.why.case.case import Case
 from ganger.why.checks.creation.limit_range import relax_bound_remedy
@@ -41,7 +41,9 @@ class VolumeClaimsRefused(CreationCheck):
             if any("ephemeral" in one for one in pods.spec.get("volumes") or ())
         ]
         default = (default_class(case.trial().new_batch()) or "") if roles else ""
-        claims = [each for pods in roles for each in claims_for(case.state, case.job, pods, default)]
+        claims = [
+            each for pods in roles for each in claims_for_missing_pods(case.state, case.job, pods, default)
+        ]
         for code, objections in zip(self.codes, (_quota_objections, _limit_range_objections), strict=True):
             if claims and (found := list(objections(case, claims))):
                 summary = ("the PersistentVolumeClaims of its Pods cannot be created",)
@@ -49,9 +51,9 @@ class VolumeClaimsRefused(CreationCheck):
 
 
 def _quota_objections(case: Case, claims: Sequence[NewClaims]) -> Iterator[Objection]:
-    needed, gaps = needed_by(claims, spare_of(case.job)), list[QuotaGap]()
-    for quota in filter(counts_claims, case.objects(RESOURCE_QUOTA)):
-        used = used_by_claims((case.original or case).state, case.state, quota)
+    needed, gaps = quota_needed_by_claims(claims, spare_pod_count(case.job)), list[QuotaGap]()
+    for quota in filter(quota_limits_claims, case.objects(RESOURCE_QUOTA)):
+        used = quota_used_by_claims((case.original or case).state, case.state, quota)
         ref = Ref(RESOURCE_QUOTA.name, case.ref.namespace, quota["metadata"]["name"])
         every = (QuotaGap(ref, name, hard, used[name], needed[name]) for name, hard in hard_of(quota).items())
         gaps += (gap for gap in every if gap.needed and gap.used + gap.needed > gap.hard)
@@ -62,7 +64,7 @@ def _quota_objections(case: Case, claims: Sequence[NewClaims]) -> Iterator[Objec
 def _limit_range_objections(case: Case, claims: Sequence[NewClaims]) -> Iterator[Objection]:
     for limit_range in case.objects(LIMIT_RANGE):
         ref = Ref(LIMIT_RANGE.name, case.ref.namespace, limit_range["metadata"]["name"])
-        for volume, _, request in (each for each in claims if each.number > spare_of(case.job)):
+        for volume, _, request in (each for each in claims if each.number > spare_pod_count(case.job)):
             for broken in broken_claim_bounds(request.size, limit_range):
                 allows = f" allows each claim at {'least' if broken.rule == 'min' else 'most'} {broken.bound}"
                 asks = f"volume {volume} requests {quantity_of(broken.resource, request.size)}"

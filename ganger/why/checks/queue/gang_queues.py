@@ -22,8 +22,8 @@ from ganger.domain.kube.resources import CPU
 from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang
 from ganger.domain.quota.kai import GPU
 from ganger.domain.quota.volcano import OVERCOMMIT, SHARE
-from ganger.domain.workloads.kept.declaration import ReadKind
 from ganger.domain.workloads.queues.gang_queues import GangQueueReader
+from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.why.case.case import Case
 from ganger.why.case.same_cause import causes_in_messages
 from ganger.why.checks.awaited.blocking_jobs import MAX_EXAMINED_JOBS, with_quota_user_analysis
@@ -157,7 +157,7 @@ class GangQueueCheck(Check):
                 code=Code.QUEUE_OVER_LIMIT,
                 status=Effect.BLOCKS,
                 summary=(f"{self.reader.system} keeps it waiting",),
-                clauses=(*clauses, (f"assumed: {self.reader.assumed(tree)}",)),
+                clauses=(*clauses, (f"assumed: {self.reader.describe_assumed_config(tree)}",)),
                 remedies=tuple(remedies),
                 is_used_by_others=lacking <= sum(amount for each, amount in others if not each.is_abandoned),
                 never=over.asked > over.limit and over.rule not in (SHARE, OVERCOMMIT),

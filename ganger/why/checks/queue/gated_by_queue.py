@@ -8,8 +8,12 @@ from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.kube.wording import so_many
-from ganger.domain.workloads.foreign.adapter import Adapter
-from ganger.domain.workloads.foreign.missing_quota import missing_quota, quota_clauses, quota_remedies
+from ganger.domain.workloads.gang_systems.adapter import Adapter
+from ganger.domain.workloads.gang_systems.missing_quota import (
+    parse_missing_quota,
+    quota_clauses,
+    quota_remedies,
+)
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.stored import stored_workload
@@ -65,7 +69,7 @@ def _gated_finding(case: Case, unit: SchedulingUnit, system: Adapter) -> Finding
     if (
         group is not None
         and refusal is not None
-        and (to_do := system.given_up(group.name, refusal.words.reason))
+        and (to_do := system.reactivation_advice(group.name, refusal.words.reason))
     ):
         return _queue_finding(unit, system, Code.QUEUE_DEACTIVATED, to_do)
     if _message_blames_quota(unit):
@@ -141,7 +145,7 @@ def _over_quota_finding(unit: SchedulingUnit, system: Adapter) -> Finding:
     found = _queue_finding(
         unit, system, Code.QUEUE_QUOTA_EXCEEDED, f"{system.system} says that its queue lacks quota"
     )
-    if not (lacking := missing_quota(_last_refusal_message(unit))):
+    if not (lacking := parse_missing_quota(_last_refusal_message(unit))):
         return replace(found, is_used_by_others=True)
     return replace(
         found,

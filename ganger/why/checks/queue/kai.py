@@ -28,10 +28,10 @@ from ganger.domain.quota.kai import (
     use_of,
 )
 from ganger.domain.state.objects import POD_GROUP
-from ganger.domain.workloads.kept.kept_objects import KAI_MINIMUM
-from ganger.domain.workloads.queues.kai import KAI_QUEUES, NO_PAST_USE, NO_QUEUE, NODE_POOL, in_spec
-from ganger.domain.workloads.queues.kai_shares import shares_in
+from ganger.domain.workloads.queues.kai import KAI_QUEUES, NO_PAST_USE, NO_QUEUE, NODE_POOL, to_spec_units
+from ganger.domain.workloads.queues.kai_shares import fair_shares_in
 from ganger.domain.workloads.read_kinds.gang_queues import KAI_QUEUE
+from ganger.domain.workloads.trimming.trimmed_objects import KAI_MINIMUM
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import fewer_pods_remedy
 from ganger.why.case.scheduling_unit import SchedulingState
@@ -112,7 +112,7 @@ class ReclaimAnalysis:
 
     @cached_property
     def shares(self) -> Shares:
-        read = shares_in(self.case.state, self.case.manifests_at)
+        read = fair_shares_in(self.case.state, self.case.manifests_at)
         return fair_shares(self.tree, read.total) if self.is_changed and read.of else read
 
     @cached_property
@@ -258,7 +258,7 @@ class ReclaimAnalysis:
         for name, resource, amount in amounts:
             queue = queues[name]
             bounds = queue.quota if field == QUOTA else queue.limit
-            before, after = in_spec(resource, bounds[resource]), in_spec(resource, amount)
+            before, after = to_spec_units(resource, bounds[resource]), to_spec_units(resource, amount)
             bounds = {**bounds, resource: amount}
             queues[name] = queue._replace(quota=bounds) if field == QUOTA else queue._replace(limit=bounds)
             parts.append(

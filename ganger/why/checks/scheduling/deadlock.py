@@ -17,9 +17,9 @@ from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.wording import so_many
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
+from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.per_state import once_per_state
 from ganger.domain.workloads.jobs.reader import is_active
-from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.history.lookup.jobs import job_of
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check

@@ -8,7 +8,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.workloads.read_kinds.events import kept_events
+from ganger.domain.workloads.read_kinds.events import stored_events
 from ganger.domain.workloads.reporters.kai import EVICT
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
@@ -106,7 +106,7 @@ class KaiEviction(Check):
             event = next((each for each in case.kube_events_about(uid) if each.reason == EVICT), None)
             if event is None or event.last < kai_last_start_time(gang) or not _needs_more_bound_pods(case):
                 continue
-            events = kept_events(case.state, case.ref.namespace, uid)
+            events = stored_events(case.state, case.ref.namespace, uid)
             eviction = next(each for each in events if each["message"] == event.message).get("eviction", {})
             why = _ACTIONS.get(eviction.get("action"))
             yield Finding(

@@ -12,7 +12,7 @@ from ganger.domain.findings.finding import Effect, Finding, Quoted, Stage
 from ganger.domain.kube.wording import named
 from ganger.domain.state.conditions import SCHEDULER_ERROR, was_binding_refused
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.reporters.binder import bind_failure
+from ganger.domain.workloads.reporters.binder import parse_bind_failure
 from ganger.why.case.case import Case
 from ganger.why.case.dry_run import UnknownReason
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
@@ -108,7 +108,9 @@ def _fits_but_unbound_finding(case: Case, unit: SchedulingUnit) -> Finding:
 
 
 def _failed_to_bind(pod: Pod) -> bool:
-    return bool(pod.condition and bind_failure(pod.condition.message, is_known=was_binding_refused(pod)))
+    return bool(
+        pod.condition and parse_bind_failure(pod.condition.message, is_known=was_binding_refused(pod))
+    )
 
 
 def _scheduler_error_finding(case: Case, said: Quoted, room: str) -> Finding:

@@ -353,7 +353,7 @@ class GpuMemory(Check):
     def applies(self, case: Case) -> bool:
         if case.state.observed is None:
             return False
-        from ganger.domain.workloads.foreign.kai import Kai  # a simulated cluster does without
+        from ganger.domain.workloads.gang_systems.kai import Kai  # a simulated cluster does without
 
         return any(pod.spec.scheduler in Kai.schedulers for pod in case.job.pending)
 

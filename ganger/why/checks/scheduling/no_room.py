@@ -18,7 +18,7 @@ from ganger.domain.scheduling.gpu.holds import fits_when_others_end
 from ganger.domain.state.conditions import was_binding_refused
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import LastOutcome
-from ganger.domain.workloads.jobs.reader import OwnDomains
+from ganger.domain.workloads.jobs.reader import ExclusiveDomains
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.scheduling_unit import SchedulingState, SchedulingUnit
@@ -229,7 +229,7 @@ def _with_exclusive_topology(case: Case, pod: Pod, finding: Finding) -> Finding:
     )
 
 
-def _exclusive_topology_rule(case: Case, pod: Pod) -> tuple[OwnDomains, dict[str, str]] | None:
+def _exclusive_topology_rule(case: Case, pod: Pod) -> tuple[ExclusiveDomains, dict[str, str]] | None:
     """Return the operator's rule for exclusive topology that applies to `pod`, and the Pod's labels."""
     labels = dict(pod.labels)
     for role in (role for part in case.job.parts if part.facts for role in part.facts.roles):

@@ -25,7 +25,7 @@ from ganger.domain.state.gpu.part import DeviceErrors, NodeRefusal
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
-from ganger.domain.workloads.jobs.owners import owner_of
+from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.why.case.case import Case
 from ganger.why.case.scheduling_unit import SchedulingState
 from ganger.why.checks.check import Check
@@ -234,5 +234,5 @@ def jobs_owning_pods(case: Case, pods: Iterable[Pod]) -> list[Ref]:
     """Return the owner of each of `pods`; else its gang, or the Pod itself. Each comes once."""
     by_entity = {case.state.entity_name(pod): pod.manifest for pod in pods}
     manifests = case.manifests_at(list(by_entity.values()))
-    subjects = (owner_of(manifests[at]["metadata"]) or name for name, at in by_entity.items())
+    subjects = (owning_job_of(manifests[at]["metadata"]) or name for name, at in by_entity.items())
     return list(map(Ref.of, dict.fromkeys(subjects)))

@@ -19,8 +19,8 @@ from ganger.domain.findings.phrase import Phrase, Ref, few_of
 from ganger.domain.kube.wording import number_of, so_many
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.owners import TEMPLATE_HASH
-from ganger.domain.workloads.jobs.reader import JobPart, RollingUpdate
-from ganger.domain.workloads.jobs.readers.apps import revision_of
+from ganger.domain.workloads.jobs.reader import JobPart, RollingUpdateLimits
+from ganger.domain.workloads.jobs.readers.apps import replica_set_sort_key
 from ganger.why.case.case import Case
 from ganger.why.case.job_gpus import loss_if_stopped
 from ganger.why.case.scheduling_unit import SchedulingState
@@ -33,7 +33,7 @@ class _StalledRollout(NamedTuple):
     """`old` Pods run, and `new` ones wait. `sets` are the ReplicaSets that were read, the newest last."""
 
     case: Case
-    limits: RollingUpdate
+    limits: RollingUpdateLimits
     old: Sequence[Pod]
     new: Sequence[Pod]
     sets: Sequence[JobPart]
@@ -105,7 +105,8 @@ def _find_stalled_rollout(case: Case) -> _StalledRollout | None:
     if any(pod.deletion for pod in job.bound) or len(job.bound) > limits.replicas - limits.unavailable:
         return None
     sets = sorted(
-        (part for part in job.parts[1:] if part.manifest), key=lambda part: revision_of(metadata_of(part))
+        (part for part in job.parts[1:] if part.manifest),
+        key=lambda part: replica_set_sort_key(metadata_of(part)),
     )
     labels = [dict(pod.labels) for pod in sorted(job.pods, key=lambda pod: pod.created_us)]
     labels += (metadata_of(part).get("labels") or {} for part in sets)

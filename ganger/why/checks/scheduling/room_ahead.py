@@ -29,7 +29,7 @@ from ganger.why.trial.dry_run_scheduler import Opinion
 from ganger.why.trial.unknown_room import describe_total_shortage, unknown_room_reason
 
 if TYPE_CHECKING:
-    from ganger.domain.workloads.foreign.adapter import Adapter
+    from ganger.domain.workloads.gang_systems.adapter import Adapter
 
 _WHY_NO_PODS: Final = (Code.CREATION_INVALID_TEMPLATE, Code.CREATION_LIMIT_RANGE)
 _LEADER_AND_FOLLOWERS: Final = "its leader and the Pods that follow it"

@@ -17,8 +17,8 @@ from ganger.domain.kube.wording import named
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
-from ganger.domain.workloads.kept.verdicts import GATED
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
+from ganger.domain.workloads.trimming.verdicts import GATED
 from ganger.why.case.case import Case
 from ganger.why.checks.binding.kai_binder import waits_for_kai_binder
 from ganger.why.checks.check import Check

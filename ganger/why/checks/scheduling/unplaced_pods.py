@@ -13,8 +13,8 @@ from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.wording import named, number_of, of_its
 from ganger.domain.state.objects import Pod
+from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import role_index
-from ganger.domain.workloads.jobs.viewing import JobView
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import template_edits
 from ganger.why.explaining.analysis import Analysis, RootCause

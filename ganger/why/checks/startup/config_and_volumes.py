@@ -21,7 +21,7 @@ class MissingConfiguration(StartupCheck):
             if container
             else stuck.setup_failure(case)
         )
-        missing = kubelet.missing_config(said.message) if said else None
+        missing = kubelet.parse_missing_config(said.message) if said else None
         if missing is None:
             if container is None:
                 return None
@@ -52,9 +52,13 @@ class VolumeNotMounted(StartupCheck):
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
         said = stuck.setup_failure(case)
-        if said is None or said.reason not in kubelet.MOUNT_FAILURES or kubelet.missing_config(said.message):
+        if (
+            said is None
+            or said.reason not in kubelet.MOUNT_FAILURES
+            or kubelet.parse_missing_config(said.message)
+        ):
             return None
-        name = kubelet.volume_in(said.message)
+        name = kubelet.parse_volume_name(said.message)
         volume = f"volume {name}" if name else "a volume"
         remedy = "check the volume, its server, and its driver on the node"
         if kubelet.is_wrong_host_path(said.message):

@@ -36,7 +36,7 @@ class CrashAtStart(StartupCheck):
                 "ran out of memory (OOMKilled)",
                 untested_remedy("fixTemplate", f"raise the memory limit of {name}"),
             )
-        elif hook := kubelet.failed_hook(case.kube_events_about(stuck.pod.uid)):
+        elif hook := kubelet.failed_post_start_event(case.kube_events_about(stuck.pod.uid)):
             why, said = "was ended, since a postStart hook failed", hook
             remedy = untested_remedy("fixTemplate", "correct the postStart hook")
         elif probe := kubelet.killing_probe(case.kube_events_about(stuck.pod.uid), ended):
@@ -63,4 +63,4 @@ def _is_crashing(case: Case, stuck: StuckPod, container: kubelet.ContainerReport
     is_suspect = container.has_crashed or (
         container.before is not None and not container.waits and not container.failure
     )
-    return is_suspect and not container.works(case.now)
+    return is_suspect and not container.is_healthy(case.now)

@@ -48,7 +48,7 @@ class RuntimeFails(StartupCheck):
             ended = container.failure
             reason = ended.reason if ended else container.waits
             message = (ended.message if ended else "") or container.message
-            cause = kubelet.start_cause(message)
+            cause = kubelet.classify_start_error(message)
             detail, remedies = _START_ERRORS[cause] if cause else _OTHER_START_ERROR
             why = f"the runtime cannot start {describe_container(container)} ({reason})"
             return PodFault(
@@ -62,7 +62,7 @@ class RuntimeFails(StartupCheck):
         event = stuck.setup_failure(case)
         if event is None or event.reason not in kubelet.SANDBOX_FAILURES:
             return None
-        if handler := kubelet.missing_handler(event.message):
+        if handler := kubelet.parse_missing_runtime_handler(event.message):
             why = f"the container runtime has no handler {handler}"
             remedy = "install the handler on the node, or change runtimeClassName"
         elif event.reason == kubelet.DEVICES_FAILED:
@@ -104,8 +104,8 @@ class ImageNotPulled(StartupCheck):
             )
         else:
             code, why = self.codes[0], "cannot be pulled"
-            quote = kubelet.failed_pull(case.kube_events_about(stuck.pod.uid), container.image) or quote
-            cause = kubelet.pull_cause(quote.message.replace(container.image, "")) if quote else None
+            quote = kubelet.failed_pull_event(case.kube_events_about(stuck.pod.uid), container.image) or quote
+            cause = kubelet.classify_pull_error(quote.message.replace(container.image, "")) if quote else None
             detail, remedy = _PULL_ERRORS[cause] if cause else _OTHER_PULL_ERROR
         clauses = (f"image {container.image} of {describe_container(container)} {why}", detail)
         fault = PodFault(

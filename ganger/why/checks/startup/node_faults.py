@@ -34,7 +34,7 @@ class RejectedByKubelet(StartupCheck):
     codes = ("startup.rejected", "startup.evicted")
 
     def find_fault(self, case: Case, stuck: StuckPod) -> PodFault | None:
-        if not kubelet.is_rejection(stuck.status):
+        if not kubelet.is_pod_rejected(stuck.status):
             return self._eviction_fault(stuck) if stuck.status.get("reason") == "Evicted" else None
         reason = stuck.status.get("reason") or "no reason"
         meaning, remedy = _REJECTIONS.get(reason, ("", "check the kubelet of the node"))
@@ -44,7 +44,7 @@ class RejectedByKubelet(StartupCheck):
         message, node = stuck.status.get("message") or "", str(stuck.pod.node)
         then = "" if stuck.is_replaced else ", then run the Pods again"
         remedies = untested_remedy("repairNode", remedy + then, kubectl("describe", "node", node))
-        if sysctl := kubelet.forbidden_sysctl(message):
+        if sysctl := kubelet.parse_forbidden_sysctl(message):
             meaning = f"it does not allow the sysctl {sysctl}"
             remedies = (
                 *untested_remedy(

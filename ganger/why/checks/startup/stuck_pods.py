@@ -7,8 +7,13 @@ from typing import Any, NamedTuple
 from ganger.domain.findings.finding import Effect, Finding, Quoted
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.state.objects import Pod
-from ganger.domain.workloads.read_kinds.pod_status import trouble_of
-from ganger.domain.workloads.reporters.kubelet import KUBELET, ContainerReport, containers_in, setup_failure
+from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
+from ganger.domain.workloads.reporters.kubelet import (
+    KUBELET,
+    ContainerReport,
+    container_reports,
+    mount_or_sandbox_failure,
+)
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.pod_faults import PodFault, findings_from_pod_faults, needed_pod_count
@@ -32,7 +37,7 @@ class StuckPod(NamedTuple):
 
     @property
     def containers(self) -> Iterable[ContainerReport]:
-        return containers_in(self.status)
+        return container_reports(self.status)
 
     def quote_kubelet(self, reason: str, message: str) -> Quoted | None:
         """Quote a message from the Pod's status, dated at the Pod's start; None if it is empty."""
@@ -47,7 +52,7 @@ class StuckPod(NamedTuple):
         return (
             None
             if is_further or self.pod.phase != "Pending"
-            else setup_failure(case.kube_events_about(self.pod.uid))
+            else mount_or_sandbox_failure(case.kube_events_about(self.pod.uid))
         )
 
 
@@ -84,7 +89,7 @@ def _stuck_pods(case: Case) -> list[StuckPod]:
     left = (pod for pod in job.pods if pod.deletion is None or (has_failed and pod.phase == "Pending"))
     present = [pod for pod in left if pod.phase != "Succeeded"]
     bound = (pod for pod in present if pod.bound_to is not None and not is_pod_running(case, pod))
-    every = [StuckPod(pod, trouble_of(case.state, pod) or {}) for pod in bound]
+    every = [StuckPod(pod, stored_trouble_status(case.state, pod) or {}) for pod in bound]
     if has_failed:
         return sorted(every, key=lambda each: each.pod.terminal)
     if case.cached(enough_pods_run):

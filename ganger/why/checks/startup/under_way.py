@@ -4,7 +4,7 @@ from typing import Final
 
 from ganger.domain.findings.commands import kubectl, kubectl_on
 from ganger.domain.findings.finding import Effect, Quoted
-from ganger.domain.workloads.read_scope import is_list
+from ganger.domain.workloads.read_scope import is_single_moment
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
@@ -78,12 +78,12 @@ class StartupInProgress(StartupCheck):
             why = f"sidecar {sidecar.name} has not passed its startup probe"
             said = kubelet.failed_startup_probe(events)
             return _waiting_fault("startup.sidecarNotStarted", stuck, why, sidecar.began, said)
-        if pull := kubelet.pull_under_way(events):
+        if pull := kubelet.ongoing_pull_event(events):
             return _waiting_fault(
                 "startup.pulling", stuck, "the kubelet is pulling an image", pull.since, pull
             )
         hooked = next((each for each in stuck.containers if each.has_hook), None)
-        if hooked and (start := kubelet.last_start(events)):
+        if hooked and (start := kubelet.last_start_event(events)):
             why = f"the postStart hook of {describe_container(hooked)} has not ended"
             return _waiting_fault("startup.inHook", stuck, why, start.last, None)
         if pod.started_us is not None or stuck.status:
@@ -97,7 +97,9 @@ class StartupInProgress(StartupCheck):
             return PodFault(
                 "startup.noStatus", "may not run", ((why,),), status=Effect.UNKNOWN, names_nodes=True
             )
-        bound = pod.created_us if pod.condition is None or is_list(case.state) else pod.condition.since
+        bound = (
+            pod.created_us if pod.condition is None or is_single_moment(case.state) else pod.condition.since
+        )
         return _waiting_fault("startup.noWord", stuck, "the kubelet has reported nothing yet", bound, None)
 
 

@@ -14,8 +14,8 @@ from ganger.domain.log.events import ClusterObserved, Event, NotUnderstood, Payl
 from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.domain.workloads.kept.kept_objects import COUNTED_ANNOTATIONS
-from ganger.domain.workloads.needed_kinds import is_read
+from ganger.domain.workloads.needed_kinds import is_needed_kind
+from ganger.domain.workloads.trimming.trimmed_objects import RETAINED_ANNOTATIONS
 from ganger.why.question import why
 from support.objects.build import VIRTUAL_START_US
 from support.running.observed import FOREIGN, Change, added, as_listed, observed, read_changes
@@ -324,7 +324,7 @@ def _folded(changes: Sequence[Change]) -> State:
     for change in changes:
         body = change["object"]
         api_group = body["apiVersion"].rpartition("/")[0]
-        if is_read(api_group, body["kind"]):
+        if is_needed_kind(api_group, body["kind"]):
             payloads += observer.observe(
                 Observation(change["type"], api_group, body["kind"], body), VIRTUAL_START_US
             )
@@ -342,7 +342,7 @@ GANG_LABELS = [
 ]
 
 
-@pytest.mark.parametrize("annotation", sorted(COUNTED_ANNOTATIONS))
+@pytest.mark.parametrize("annotation", sorted(RETAINED_ANNOTATIONS))
 def test_no_annotation_keeps_a_pod_out_of_the_log(annotation: str) -> None:
     for text, labels in product(ODD_TEXTS, GANG_LABELS):
         state = _folded(added(pod("p", labels=labels, annotations={annotation: text})))

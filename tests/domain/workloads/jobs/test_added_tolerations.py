@@ -2,8 +2,8 @@
 
 import pytest
 
-from ganger.domain.workloads.creation.added_tolerations import assumptions
-from ganger.domain.workloads.creation.as_created import as_created
+from ganger.domain.workloads.creation.added_tolerations import describe_added_tolerations
+from ganger.domain.workloads.creation.template_defaults import template_as_created
 from support.objects.job_objects import batch_job, made, pod, subject
 from support.questions.asking import answer, case_of
 from support.questions.creating import spec_of, thing
@@ -34,8 +34,8 @@ EDITED = with_metadata(made("StatefulSet", "older", template={"spec": ASKS}), ge
 
 def assumed(objects, spec=ASKS):
     with case_of(objects, "Job/team/train") as case:
-        created = as_created(case.state, "team", {"spec": spec})["spec"]
-        return created.get("tolerations", []), assumptions(case.state, spec)
+        created = template_as_created(case.state, "team", {"spec": spec})["spec"]
+        return created.get("tolerations", []), describe_added_tolerations(case.state, spec)
 
 
 def test_a_pod_with_a_toleration_that_its_template_lacks_shows_the_plugin():

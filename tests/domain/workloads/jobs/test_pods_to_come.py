@@ -6,7 +6,7 @@ from io import BytesIO
 import pytest
 
 from ganger.domain.workloads.jobs.registry import READER_OF
-from ganger.domain.workloads.read_kinds.keeping import picked
+from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fields
 from ganger.replay.exporting.redact import redact_log
 from support.objects.job_objects import NODE, TEMPLATE, batch_job, condition, made, pod, replicated, subject
 from support.questions.asking import answer, case_of, codes
@@ -149,7 +149,7 @@ def test_why_finds_that_a_wrapped_job_would_not_fit():
 
 def test_kueue_reserves_quota_for_the_later_stages_of_a_wrapped_job():
     part = view(wrapper(stages("Complete"))).parts[0]
-    reserved = READER_OF[part.declared.name].reserved(part.manifest, part.facts)
+    reserved = READER_OF[part.declared.name].roles_for_quota(part.manifest, part.facts)
     assert [(role.name, role.number) for role in reserved] == [("fetch", 2), ("pretrain", 2)]
 
 
@@ -159,9 +159,9 @@ def test_secrets_of_components_and_of_spark_conf_are_not_kept():
     parts = thing("Secret", "s", stringData={"a": "hunter2"}), thing("Pod", "p", spec=secret), application
     for top in (application, wrapper(batch_job(template={"spec": secret}), *parts)):
         declared = view(top).parts[0].declared
-        kept = picked(declared, top).body
+        kept = pick_declared_fields(declared, top).body
         assert b"hunter2" not in kept
-        assert picked(declared, json.loads(kept)).body == kept
+        assert pick_declared_fields(declared, json.loads(kept)).body == kept
 
 
 def test_redaction_hides_the_names_in_a_wrapper_and_keeps_its_pods():

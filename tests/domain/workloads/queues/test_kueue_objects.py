@@ -6,7 +6,7 @@ import json
 import pytest
 
 from ganger.domain.workloads.queues.kueue.reading import kueue_reading
-from ganger.domain.workloads.read_kinds.keeping import picked
+from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fields
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from support.paths import TESTS
 from support.questions.asking import case_of
@@ -37,7 +37,7 @@ def test_the_figures_of_a_queue_change_nothing_in_the_log():
             "flavorsUsage": [number],
             "fairSharing": {"weightedShare": number},
         }
-        return picked(CLUSTER_QUEUE, {**queue, "status": queue["status"] | figures})
+        return pick_declared_fields(CLUSTER_QUEUE, {**queue, "status": queue["status"] | figures})
 
     assert with_figures(1) == with_figures(2)
 

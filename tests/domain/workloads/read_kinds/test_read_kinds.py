@@ -15,7 +15,7 @@ from ganger.domain.observing.journal import Journal
 from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.workloads.read_kinds.events import SLOTS, events_about
-from ganger.domain.workloads.read_kinds.pod_status import trouble_of
+from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.history.lookup.jobs import all_jobs
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.exporting.retention import prune
@@ -133,7 +133,9 @@ def test_a_huge_object_is_not_understood():
 )
 def test_a_status_is_kept_while_there_is_trouble(tmp_path, manifest, is_trouble):
     with observed(tmp_path, added(pod(waiting={"reason": "ErrImagePull"}), manifest)) as cluster:
-        assert (trouble_of(cluster.state, cluster.state.pods["zzteam/zzpod"]) is not None) == is_trouble
+        assert (
+            stored_trouble_status(cluster.state, cluster.state.pods["zzteam/zzpod"]) is not None
+        ) == is_trouble
 
 
 @pytest.mark.parametrize(
@@ -182,7 +184,7 @@ def test_pruning_keeps_what_exists_and_redaction_leaves_no_name(tmp_path):
         lines = [each.line for each in (*redacted.log.carried_events(), *redacted.log.read())]
         assert not re.findall(rb"(?i)zz\w*|10\.9\.8\.7", b"".join([*bodies, *lines]))
         (hidden,) = redacted.state.pods.values()
-        assert trouble_of(redacted.state, hidden)
+        assert stored_trouble_status(redacted.state, hidden)
         assert len(events_about(redacted.state, hidden.namespace, hidden.uid)) == 2
 
 

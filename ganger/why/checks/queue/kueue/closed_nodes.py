@@ -16,7 +16,7 @@ def explain_closed_nodes(
 ) -> tuple[list[Phrase], list[Remedy]]:
     """The clauses and the remedy for one domain. A domain with a remedy is preferred."""
     tolerations = (*pods.tolerations, *queued.objects.flavors[flavor].tolerations)
-    domains = closed_domains(queued.room.nodes(queued.workload, pods, flavor), pods.count)
+    domains = closed_domains(queued.room.room_by_node(queued.workload, pods, flavor), pods.count)
     for domain in domains:
         if nodes := domain.fewest_nodes_to_open(lambda node: can_reopen(node, tolerations)):
             remedy = reopen_nodes_remedy(nodes)

@@ -13,13 +13,13 @@ from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.readable_amounts import readable, round_quota
 from ganger.domain.kube.resources import quantity_of
 from ganger.domain.quota.objects import Pair, QuotaNode
-from ganger.domain.workloads.controllers.kueue import labels_patch
+from ganger.domain.workloads.controllers.kueue import queue_labels_patch
 from ganger.domain.workloads.jobs.reader import FieldPath
-from ganger.domain.workloads.kept.declaration import ReadKind
 from ganger.domain.workloads.queues.kueue.job_workloads import PRIORITY_LABEL
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, COHORT, KUEUE_GROUP, KUEUE_WORKLOAD
 from ganger.domain.workloads.read_kinds.objects import object_of
+from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
 
 _MOST_ALTERNATIVES: Final = 2
@@ -154,7 +154,7 @@ def _relabel_job_remedy(
                 partial(_set_nested_field, ("metadata", "labels", label), value),
             )
         )
-    patch = labels_patch(top.manifest or {}, labels)
+    patch = queue_labels_patch(top.manifest or {}, labels)
     return Remedy(
         kind=kind,
         phrase=phrase if patch else (*phrase, f", by the label {min(labels)} in its Pod templates"),

@@ -15,8 +15,7 @@ from ganger.domain.kube.pod_affinity import NAME_LABEL
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.kube.wording import named, plural, so_many
 from ganger.domain.quota.answers import QueueStop
-from ganger.domain.workloads.foreign.kueue import Kueue
-from ganger.domain.workloads.kept.declaration import ADMISSION_GATES
+from ganger.domain.workloads.gang_systems.kueue import Kueue
 from ganger.domain.workloads.read_kinds.kueue import (
     CLUSTER_QUEUE,
     KUEUE_GROUP,
@@ -25,6 +24,7 @@ from ganger.domain.workloads.read_kinds.kueue import (
     RESOURCE_FLAVOR,
     WORKLOAD_PRIORITY_CLASS,
 )
+from ganger.domain.workloads.trimming.declaration import ADMISSION_GATES
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
@@ -81,7 +81,7 @@ def _finding_for_stop(queued: QueuedWorkload, stop: QueueStop) -> Finding:
             remedy = set_fields_remedy(
                 "activate", phrase, KUEUE_WORKLOAD, own.key, (("spec", "active"), True)
             )
-            clause: Phrase = (Kueue().given_up(own.name, "Deactivated"),)
+            clause: Phrase = (Kueue().reactivation_advice(own.name, "Deactivated"),)
             return kueue_finding(queued, Code.QUEUE_DEACTIVATED, [clause], [remedy])
         case "keptOut":
             return _not_enqueued_finding(queued, stop)

@@ -74,7 +74,7 @@ def _never_fits_finding(queued: QueuedWorkload, pods: KueuePodSet) -> Finding | 
 
 def _empty_domain_capacities(queued: QueuedWorkload, pods: KueuePodSet, flavor: str) -> Counter[str]:
     alike = _empty_domain_capacities, repr(pods), flavor
-    return queued.case.cached_for_all_jobs(lambda _: queued.room.domains_if_empty(pods, flavor), alike)
+    return queued.case.cached_for_all_jobs(lambda _: queued.room.room_by_domain_if_empty(pods, flavor), alike)
 
 
 def _no_domain_room_finding(queued: QueuedWorkload) -> Finding:
@@ -87,7 +87,7 @@ def _no_domain_room_finding(queued: QueuedWorkload) -> Finding:
         if not chosen.chosen or queued.objects.flavors[chosen.flavor].topology is None:
             continue
         pods, flavor = sets[chosen.pod_set], chosen.flavor
-        domains = queued.room.domains(queued.workload, pods, flavor)
+        domains = queued.room.room_by_domain(queued.workload, pods, flavor)
         best = max(sorted(domains), key=domains.__getitem__, default="")
         if (room := domains.get(best, 0)) >= pods.count:
             continue

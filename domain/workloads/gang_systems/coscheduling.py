@@ -5,15 +5,15 @@ from typing import Any
 
 import msgspec
 
-from ganger.domain.workloads.foreign.adapter import Adapter, ForeignGang
-from ganger.domain.workloads.kept.kept_objects import Kept, KeptMetadata, KeptPod
+from ganger.domain.workloads.gang_systems.adapter import Adapter, ForeignGang
+from ganger.domain.workloads.trimming.trimmed_objects import Trimmed, TrimmedMetadata, TrimmedPod
 
 
-class _CoschedulingSpec(Kept):
+class _CoschedulingSpec(Trimmed):
     min_member: int = 1
 
 
-class _CoschedulingPodGroup(Kept):
+class _CoschedulingPodGroup(Trimmed):
     spec: _CoschedulingSpec = msgspec.field(default_factory=_CoschedulingSpec)
 
 
@@ -29,10 +29,8 @@ class Coscheduling(Adapter):
     schedulers = frozenset({"scheduler-plugins-scheduler"})
     vague = re.compile(r"\d (optimistic rejection in PostFilter|rejection in Unreserve)\b")
 
-    def gang(self, metadata: KeptMetadata, body: dict[str, Any]) -> ForeignGang:
-        """Its PodGroup."""
+    def parse_gang(self, metadata: TrimmedMetadata, body: dict[str, Any]) -> ForeignGang:
         return ForeignGang(msgspec.convert(body, _CoschedulingPodGroup).spec.min_member)
 
-    def gang_of(self, pod: KeptPod) -> str | None:
-        """What the label says."""
+    def gang_name_of(self, pod: TrimmedPod) -> str | None:
         return (pod.metadata.labels or {}).get("scheduling.x-k8s.io/pod-group")

@@ -9,8 +9,8 @@ from copy import deepcopy
 from typing import Any, Final, NamedTuple
 
 from ganger.domain.kube.kinds import POD_GROUP, WORKLOAD, Kind
-from ganger.domain.workloads.jobs.manifests import Section, sections_of
-from ganger.domain.workloads.kept.declaration import fields
+from ganger.domain.workloads.jobs.manifests import Section, name_spec_and_status
+from ganger.domain.workloads.trimming.declaration import fields
 
 GROUP_TEMPLATE: Final = "scheduling.k8s.io/group-template-name"
 """The annotation of a Job whose PodGroup is made from another's Workload, and not from `spec.scheduling`."""
@@ -35,15 +35,15 @@ class OwnGang(NamedTuple):
     pod_spec: dict[str, Any]
 
 
-def own_gang(job: Mapping[str, Any]) -> OwnGang | None:
-    """What the controller has made for a Job by the time it makes Pods; None if not from `spec.scheduling`.
+def build_job_gang(job: Mapping[str, Any]) -> OwnGang | None:
+    """Return the Workload and PodGroup that the controller makes of a Job's `spec.scheduling`, or None.
 
     The hashes in the names are not the controller's. The PodGroup names the PriorityClass of the Pods, and
     lacks the `priority` that admission finds for it. Raises ValueError, with field and rule.
     """
-    name, spec, _ = sections_of(job)
+    name, spec, _ = name_spec_and_status(job)
     metadata = Section(job).at("metadata")
-    if not decides_own_group(job):
+    if not uses_spec_scheduling(job):
         return None
     scheduling, minimum = spec.at("scheduling"), gang_minimum(spec)
     terms = {each: deepcopy(scheduling.fields[each]) for each in SCHEDULING if scheduling.fields.get(each)}
@@ -55,7 +55,7 @@ def own_gang(job: Mapping[str, Any]) -> OwnGang | None:
     template = name.replace(".", "-")[: _LONGEST_LABEL - len(_TEMPLATE_SUFFIX)] + _TEMPLATE_SUFFIX
     workload, group = f"{name}-{digest}", f"{name}-{digest}-{template}-{digest}"
     by_job = {"apiVersion": "batch/v1", "kind": "Job", "name": name, "uid": uid, "controller": True}
-    first = _made(WORKLOAD, workload, metadata, [by_job])
+    first = _manifest_without_spec(WORKLOAD, workload, metadata, [by_job])
     first["spec"] = {
         "controllerRef": {"apiGroup": "batch", "kind": "Job", "name": name},
         "podGroupTemplates": [{"name": template, **deepcopy(terms)}],
@@ -66,12 +66,12 @@ def own_gang(job: Mapping[str, Any]) -> OwnGang | None:
         "name": workload,
         "uid": first["metadata"]["uid"],
     }
-    second = _made(POD_GROUP, group, metadata, [dict(by_job), by_workload])
+    second = _manifest_without_spec(POD_GROUP, group, metadata, [dict(by_job), by_workload])
     second["spec"] = {"workloadRef": {"workloadName": workload, "templateName": template}, **terms}
     return OwnGang((first, second), {"schedulingGroup": {"podGroupName": group}})
 
 
-def decides_own_group(job: Mapping[str, Any]) -> bool:
+def uses_spec_scheduling(job: Mapping[str, Any]) -> bool:
     """Whether the PodGroup of a Job follows its `spec.scheduling`."""
     whole = Section(job)
     return (
@@ -87,13 +87,15 @@ def gang_minimum(spec: Section) -> int | None:
     if policy.fields.get("gang") is None:
         return None
     gang = policy.at("gang")
-    if gang.if_zero("minCount"):
-        raise gang.invalid("minCount", "must be at least 1")
+    if gang.path_if_zero("minCount"):
+        raise gang.invalid_value_error("minCount", "must be at least 1")
     return gang.number("minCount", max(1, spec.number("parallelism", 1)))
 
 
-def _made(kind: Kind, name: str, job: Section, owners: list[dict[str, Any]]) -> dict[str, Any]:
-    """An object without its spec. `job` is the metadata of the Job."""
+def _manifest_without_spec(
+    kind: Kind, name: str, job: Section, owners: list[dict[str, Any]]
+) -> dict[str, Any]:
+    """Build an object with `owners`. `job` is the metadata of the Job."""
     metadata = {
         "name": name,
         "namespace": job.text("namespace"),

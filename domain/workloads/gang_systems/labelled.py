@@ -1,8 +1,8 @@
 """Gangs that two labels of their Pods declare, for which a cluster needs no CRD."""
 
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME, parse_gang_minimum
-from ganger.domain.workloads.foreign.adapter import Adapter, ForeignGang
-from ganger.domain.workloads.kept.kept_objects import KeptPod
+from ganger.domain.workloads.gang_systems.adapter import Adapter, ForeignGang
+from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPod
 
 
 class Labelled(Adapter):
@@ -11,11 +11,10 @@ class Labelled(Adapter):
     system = "labels"
     schedules = False
 
-    def gang_of(self, pod: KeptPod) -> str | None:
-        """What the label says."""
+    def gang_name_of(self, pod: TrimmedPod) -> str | None:
         return (pod.metadata.labels or {}).get(GANG_NAME)
 
-    def implied_by(self, pod: KeptPod) -> ForeignGang | None:
+    def gang_implied_by(self, pod: TrimmedPod) -> ForeignGang | None:
         """The gang with the minimum in the other label; None if that is no number."""
         minimum = parse_gang_minimum((pod.metadata.labels or {}).get(GANG_MINIMUM, ""))
         return None if minimum is None else ForeignGang(minimum)

@@ -1,4 +1,4 @@
-"""Quota that a gang lacks, read in what Kueue says of a Workload that it does not admit.
+"""The quota that a gang lacks, parsed from Kueue's message about a Workload that it does not admit.
 
 Where the ClusterQueues were not read, the message is all that is known of them.
 """
@@ -47,15 +47,15 @@ class MissingQuota(NamedTuple):
         return f"its queue can get at most {most} {self.resource}, it requests {requested}"
 
     @property
-    def remedy(self) -> str:
+    def remedy_text(self) -> str:
         """`raise the quota for nvidia.com/gpu in flavor h100 by 2`."""
         quota = f"raise the quota for {self.resource} in flavor {self.flavor}"
         return f"{quota} by {readable(self.resource, self.missing)}"
 
 
-def missing_quota(message: str) -> list[MissingQuota]:
-    """The quota that a gang lacks, as `message` says; nothing if that is about something else."""
-    return list(dict.fromkeys((*_too_small(message), *_in_use(message))))
+def parse_missing_quota(message: str) -> list[MissingQuota]:
+    """Return the quota that a gang lacks by `message`; empty if that is about something else."""
+    return list(dict.fromkeys((*_parse_quota_too_small(message), *_parse_quota_in_use(message))))
 
 
 def quota_clauses(lacking: Sequence[MissingQuota]) -> list[str]:
@@ -67,27 +67,27 @@ def quota_clauses(lacking: Sequence[MissingQuota]) -> list[str]:
 def quota_remedies(lacking: Sequence[MissingQuota]) -> list[str]:
     """One remedy for each flavor, since either flavor is enough."""
     flavors = dict.fromkeys(each.flavor for each in lacking)
-    return [" and ".join(each.remedy for each in lacking if each.flavor == flavor) for flavor in flavors]
+    return [" and ".join(each.remedy_text for each in lacking if each.flavor == flavor) for flavor in flavors]
 
 
-def _too_small(message: str) -> Iterator[MissingQuota]:
+def _parse_quota_too_small(message: str) -> Iterator[MissingQuota]:
     for found in (*_TOO_SMALL.finditer(message), *_TOO_SMALL_UNTIL_0_14.finditer(message)):
         resource = found["resource"]
         figures = {"before": "0", **found.groupdict()}
-        before, more, quota = (_amount(resource, figures[part]) for part in ("before", "more", "quota"))
+        before, more, quota = (_parse_amount(resource, figures[part]) for part in ("before", "more", "quota"))
         if before is not None and more is not None and quota is not None:
             yield MissingQuota(resource, found["flavor"], before + more - quota, quota)
 
 
-def _in_use(message: str) -> Iterator[MissingQuota]:
+def _parse_quota_in_use(message: str) -> Iterator[MissingQuota]:
     for found in _IN_USE.finditer(message):
-        missing = _amount(found["resource"], found["missing"])
+        missing = _parse_amount(found["resource"], found["missing"])
         if missing is not None:
             yield MissingQuota(found["resource"], found["flavor"], missing, None)
 
 
-def _amount(resource: str, quantity: str) -> int | None:
-    """`quantity` in base units; None if it is none."""
+def _parse_amount(resource: str, quantity: str) -> int | None:
+    """Return `quantity` in base units; None if it is invalid."""
     try:
         return amounts_of({resource: quantity})[resource]
     except ValueError:

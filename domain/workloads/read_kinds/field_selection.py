@@ -1,7 +1,7 @@
 """Picks the declared fields of an object.
 
 Nothing is checked but the metadata and the size: a field that another version lacks is left out, and whoever
-reads a value says what is wrong with it. Most changes are of the status alone, so each field at the top is
+reads a value reports what is wrong with it. Most changes are of the status alone, so each field at the top is
 picked once for its text.
 """
 
@@ -17,19 +17,19 @@ from ganger.domain.kube.wording import LONGEST_TEXT, cut_message
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.read_objects import MAX_OBJECT_BYTES
 from ganger.domain.state.stored_manifests import INFER_GANG
-from ganger.domain.workloads.kept.declaration import ADMISSION_GATES, Fields, ReadKind, Value
-from ganger.domain.workloads.kept.kept_objects import Kept, KeptOwner, Source, plain
-from ganger.domain.workloads.kept.observed_manifests import check_name
 from ganger.domain.workloads.read_kinds.pod_templates import template_fields
+from ganger.domain.workloads.trimming.declaration import ADMISSION_GATES, Fields, ReadKind, Value
+from ganger.domain.workloads.trimming.observed_manifests import validate_name
+from ganger.domain.workloads.trimming.trimmed_objects import Source, Trimmed, TrimmedOwner, to_plain_json
 
-_DEEPEST: Final = 32
-_MOST_DIGITS: Final = 30
-_MOST_CACHED_BYTES: Final = 16 << 10
+_MAX_DEPTH: Final = 32
+_MAX_DIGITS: Final = 30
+_MAX_CACHED_BYTES: Final = 16 << 10
 _COMMAND: Final = re.compile(r'(?<=exec: )\\*"[^"]*"')
 """A container runtime quotes the command that it cannot start."""
 
 
-class _ReadMetadata(Kept, kw_only=True):
+class _ReadMetadata(Trimmed, kw_only=True):
     annotations: dict[str, str] | None = None
     creation_timestamp: str | None = None
     deletion_timestamp: str | None = None
@@ -37,17 +37,17 @@ class _ReadMetadata(Kept, kw_only=True):
     labels: dict[str, str] | None = None
     name: str
     namespace: str | None = None
-    owner_references: list[KeptOwner] | None = None
+    owner_references: list[TrimmedOwner] | None = None
     uid: str = ""
 
 
-class _WithMetadata(Kept, kw_only=True):
+class _WithMetadata(Trimmed, kw_only=True):
     api_version: str = ""
     metadata: _ReadMetadata
 
 
-class Picked(NamedTuple):
-    """An object for the log. `owner` is as `owner_among` gives it."""
+class PickedObject(NamedTuple):
+    """An object for the log. `owner` is as `controlling_owner` gives it."""
 
     key: str
     uid: str
@@ -60,8 +60,8 @@ _decode_top: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 _decode_heading: Final = msgspec.json.Decoder(_WithMetadata).decode
 
 
-def picked(declared: ReadKind, source: Source, version: str = "") -> Picked:
-    """What the log keeps of `source`, which was listed in `version` if it names none.
+def pick_declared_fields(declared: ReadKind, source: Source, version: str = "") -> PickedObject:
+    """Return what the log stores of `source`, which was listed in `version` if it names none.
 
     Raises ValueError if its metadata is wrong, or if it is too large.
     """
@@ -72,8 +72,8 @@ def picked(declared: ReadKind, source: Source, version: str = "") -> Picked:
         metadata.namespace = None
     elif not metadata.namespace:
         raise ValueError("metadata.namespace: Required value")
-    key = check_name(kind.key_of(metadata.namespace, metadata.name))
-    metadata.uid = check_name(metadata.uid or key)
+    key = validate_name(kind.key_of(metadata.namespace, metadata.name))
+    metadata.uid = validate_name(metadata.uid or key)
     written = metadata.annotations or {}
     named = (*declared.annotations, ADMISSION_GATES, INFER_GANG)
     metadata.annotations = {name: written[name] for name in named if name in written} or None
@@ -83,20 +83,24 @@ def picked(declared: ReadKind, source: Source, version: str = "") -> Picked:
     is_managed = declared.if_managed and b'"managedBy"' in bytes(parts.get("spec", b""))
     for name, part in parts.items():
         if name not in manifest and (name in declared.kept or "*" in declared.kept):
-            pick = _picked_field if len(part) <= _MOST_CACHED_BYTES else _picked_field.__wrapped__
+            pick = (
+                _pick_top_level_field if len(part) <= _MAX_CACHED_BYTES else _pick_top_level_field.__wrapped__
+            )
             left_out = declared.if_managed if name == "status" and not is_managed else ""
             if (kept := pick(declared, name, bytes(part), left_out)) is not None:
                 manifest[name] = kept
     if declared.derive is not None:
         manifest = declared.derive(metadata.name, text) | manifest  # a dump has derived them already
-    return Picked(key, metadata.uid, owner_among(metadata.owner_references), bounded(manifest))
+    return PickedObject(
+        key, metadata.uid, controlling_owner(metadata.owner_references), encode_within_limit(manifest)
+    )
 
 
 def as_json(source: Source) -> bytes | msgspec.Raw:
-    return msgspec.json.encode(plain(source)) if isinstance(source, dict) else source
+    return msgspec.json.encode(to_plain_json(source)) if isinstance(source, dict) else source
 
 
-def bounded(manifest: object) -> bytes:
+def encode_within_limit(manifest: object) -> bytes:
     """`manifest` as the log has it. Raises ValueError if it is too large."""
     body = canonical_json(manifest)
     if len(body) > MAX_OBJECT_BYTES:
@@ -106,7 +110,7 @@ def bounded(manifest: object) -> bytes:
     return body
 
 
-def owner_among(owners: list[KeptOwner] | None) -> str | None:
+def controlling_owner(owners: list[TrimmedOwner] | None) -> str | None:
     """`Job/train`: the controller, else the first owner. None if there is none."""
     if not owners:
         return None
@@ -114,44 +118,48 @@ def owner_among(owners: list[KeptOwner] | None) -> str | None:
     return intern(f"{owner.kind}/{owner.name}")
 
 
-def kept_text(message: str) -> str:
-    """A message, as far as it is kept."""
+def trim_message(message: str) -> str:
+    """Return `message` without a quoted command, cut to the length that the log stores."""
     return cut_message(_COMMAND.sub('"..."', message), LONGEST_TEXT)
 
 
-def only(value: Any, kept: Fields | Value, annotations: tuple[str, ...] = (), depth: int = 0) -> Any:
-    """The part of `value` that is `kept`, without null fields. Text in the place of fields is emptied."""
-    if depth > _DEEPEST:
-        raise ValueError(f"Invalid value: must be nested at most {_DEEPEST} deep")
+def select_fields(value: Any, kept: Fields | Value, annotations: tuple[str, ...] = (), depth: int = 0) -> Any:
+    """Return only these fields of `value`, without nulls. Text in the place of fields is emptied."""
+    if depth > _MAX_DEPTH:
+        raise ValueError(f"Invalid value: must be nested at most {_MAX_DEPTH} deep")
     if kept is Value.POD_TEMPLATE or kept is Value.POD_PATCH:
         kept = template_fields(annotations)
     if isinstance(value, list):
-        return [only(each, kept, annotations, depth + 1) for each in value]
+        return [select_fields(each, kept, annotations, depth + 1) for each in value]
     if isinstance(value, dict):
         found = {}
         for name, each in value.items():
             inner = kept if isinstance(kept, Value) else kept.get(name, kept.get("*"))
             if each is not None and inner is not None:
-                found[name] = only(each, inner, annotations, depth + 1)
+                found[name] = select_fields(each, inner, annotations, depth + 1)
         return found
     if isinstance(value, str):
-        return kept_text(value) if kept is Value.TEXT else value if isinstance(kept, Value) else ""
+        return trim_message(value) if kept is Value.TEXT else value if isinstance(kept, Value) else ""
     if isinstance(value, Decimal):
-        return plain(value) if abs(value.adjusted()) < _MOST_DIGITS else str(value)
+        return to_plain_json(value) if abs(value.adjusted()) < _MAX_DIGITS else str(value)
     return value
 
 
 @lru_cache(maxsize=512)
-def _picked_field(declared: ReadKind, name: str, text: bytes, left_out: str) -> msgspec.Raw | None:
+def _pick_top_level_field(declared: ReadKind, name: str, text: bytes, left_out: str) -> msgspec.Raw | None:
     value = decode_exactly(text)
     if name == "status" and declared.narrow_status is not None and isinstance(value, dict):
         value = declared.narrow_status(value)
     kept = declared.kept[name if name in declared.kept else "*"]
-    kept = _without(kept, left_out) if left_out else kept
-    return None if value is None else msgspec.Raw(canonical_json(only(value, kept, declared.annotations)))
+    kept = _without_field(kept, left_out) if left_out else kept
+    return (
+        None
+        if value is None
+        else msgspec.Raw(canonical_json(select_fields(value, kept, declared.annotations)))
+    )
 
 
-def _without(kept: Fields | Value, field: str) -> Fields | Value:
+def _without_field(kept: Fields | Value, field: str) -> Fields | Value:
     if isinstance(kept, Value):
         return kept
-    return {name: _without(inner, field) for name, inner in kept.items() if name != field}
+    return {name: _without_field(inner, field) for name, inner in kept.items() if name != field}

@@ -1,4 +1,4 @@
-"""The declaration of a kind that is only read: its names, and the fields that a log keeps."""
+"""The declaration of a kind that is only read: its names, and the fields that a log stores."""
 
 import enum
 from collections.abc import Callable, Mapping
@@ -11,7 +11,7 @@ from ganger.domain.state.stored_manifests import PREFERRED_TOPOLOGY, REQUIRED_TO
 
 
 class Value(enum.Enum):
-    """What a kept field holds, which says what redaction does with it."""
+    """The type of content of a retained field, which decides what redaction does with it."""
 
     PLAIN = enum.auto()
     """Numbers, times, and words that an API defines. They stay."""
@@ -28,25 +28,25 @@ class Value(enum.Enum):
     NUMBERS_BY_NAME = enum.auto()
     """Numbers by names that somebody chose."""
     POD_TEMPLATE = enum.auto()
-    """A PodTemplateSpec, of which only what decides its creation and scheduling is kept."""
+    """A PodTemplateSpec, of which only what decides its creation and scheduling is retained."""
     POD_PATCH = enum.auto()
-    """A part of a PodTemplateSpec. It is kept like a whole one."""
+    """A part of a PodTemplateSpec. It is trimmed like a whole one."""
 
 
 Fields: TypeAlias = Mapping[str, "Fields | Value"]
-"""The kept fields of an object, or of each item of a list. The key `*` stands for any other key."""
+"""The retained fields of an object, or of each item of a list. The key `*` stands for any other key."""
 
 CONDITIONS: Final[Fields] = {
     **dict.fromkeys(("type", "status", "reason", "lastTransitionTime"), Value.PLAIN),
     "message": Value.TEXT,
 }
 
-MOST_POD_SETS: Final = 18
-"""Of a Workload of Kueue 0.19. Earlier versions allow 10 or 8."""
+MAX_POD_SETS: Final = 18
+"""The limit for a Workload of Kueue 0.19. Earlier versions allow 10 or 8."""
 MIN_PARALLELISM: Final = "kueue.x-k8s.io/job-min-parallelism"
 """The annotation of a Job that Kueue may admit with fewer Pods."""
 ADMISSION_GATES: Final = "kueue.x-k8s.io/admission-gated-by"
-"""The annotation that keeps a job of any kind, and its Workload, out of the queue."""
+"""The annotation that gates a job of any kind, and its Workload, before the queue."""
 REPLACED_SLICE: Final = "kueue.x-k8s.io/workload-slice-replacement-for"
 """The annotation of the Workload of an elastic job that grows. Its value is the key of the one before."""
 SLICE_TOPOLOGY: Final = "kueue.x-k8s.io/podset-slice-required-topology"
@@ -57,12 +57,12 @@ SLICE_LAYERS: Final = "kueue.x-k8s.io/podset-slice-required-topology-constraints
 
 
 def fields(plain: str = "", names: str = "", **others: "Fields | Value") -> Fields:
-    """`fields("suspend parallelism", "queue", template=Value.POD_TEMPLATE)`."""
+    """Declare fields to retain: `fields("suspend parallelism", "queue", template=Value.POD_TEMPLATE)`."""
     return {**dict.fromkeys(plain.split(), Value.PLAIN), **dict.fromkeys(names.split(), Value.NAME), **others}
 
 
 def merged_fields(first: Fields | Value, second: Fields | Value) -> Any:
-    """Return the fields that either keeps. Where they disagree, `second` decides."""
+    """Return the fields that either retains. Where they disagree, `second` decides."""
     if isinstance(first, Value) or isinstance(second, Value):
         return second
     return {**first, **{name: merged_fields(first.get(name, {}), each) for name, each in second.items()}}
@@ -70,13 +70,16 @@ def merged_fields(first: Fields | Value, second: Fields | Value) -> Any:
 
 def fields_of(struct: type[msgspec.Struct]) -> Fields:
     """Return the fields that are read when an object is decoded as `struct`."""
-    return {field.encode_name: _inner(field.type) or Value.PLAIN for field in msgspec.structs.fields(struct)}
+    return {
+        field.encode_name: _nested_fields(field.type) or Value.PLAIN
+        for field in msgspec.structs.fields(struct)
+    }
 
 
-def _inner(annotation: Any) -> Fields | None:
+def _nested_fields(annotation: Any) -> Fields | None:
     if isinstance(annotation, type) and issubclass(annotation, msgspec.Struct):
         return fields_of(annotation)
-    return next(filter(None, map(_inner, get_args(annotation))), None)
+    return next(filter(None, map(_nested_fields, get_args(annotation))), None)
 
 
 class ReadKind(NamedTuple):
@@ -84,10 +87,10 @@ class ReadKind(NamedTuple):
     `ADMISSION_GATES` and `INFER_GANG`.
 
     `kind.versions` are those that were checked against the types of its project. Others are read, too.
-    `narrow_status` leaves out of a status what `kept` cannot tell from the rest. `if_managed` names a
-    counter in the status that changes with every Pod. It is kept only if the spec has `managedBy`, since
+    `narrow_status` leaves out of a status what `kept` cannot distinguish from the rest. `if_managed` names a
+    counter in the status that changes with every Pod. It is retained only if the spec has `managedBy`, since
     the Pods may then be in another cluster. `derive` gets the name and the JSON of an object. It returns
-    kept fields that it computes from fields which must not be kept.
+    fields that it computes from fields which must not be stored.
     """
 
     kind: Kind
@@ -99,7 +102,7 @@ class ReadKind(NamedTuple):
 
     @property
     def name(self) -> str:
-        """What the log and the State call it: `Job.batch`, `ResourceQuota`."""
+        """The kind's name in the log and the State: `Job.batch`, `ResourceQuota`."""
         return self.kind.qualified
 
     def __hash__(self) -> int:

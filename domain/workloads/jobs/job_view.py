@@ -14,7 +14,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.makers import Makers, ManifestsAt
 from ganger.domain.workloads.jobs.ownership import JobNode, Ownership, ownership_in
-from ganger.domain.workloads.jobs.pods_of_jobs import left_beside, made_by_ganger
+from ganger.domain.workloads.jobs.pods_of_jobs import pods_made_by_ganger, roles_still_missing
 from ganger.domain.workloads.jobs.reader import JobChild, JobPart, JobReader, PodRole, is_active
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.jobs.unchecked_fields import unchecked_clauses
@@ -24,7 +24,7 @@ __all__ = ["JobPart", "JobView"]
 
 
 class JobView(NamedTuple):
-    """What was asked about, which is `ref`: a job, or else a group or a Pod.
+    """The subject of a question, which is `ref`: a job, or else a group or a Pod.
 
     `parts` begin with the object that its user edits; a single Pod has none. `pods` are all that exist, also
     those that have ended. `groups` are the roots of their trees. `wanted` is how many Pods it wants now, and
@@ -43,7 +43,7 @@ class JobView(NamedTuple):
 
     @property
     def replicas(self) -> int | None:
-        """`wanted` without the surge of a rolling update."""
+        """The number of wanted Pods, without the surge of a rolling update."""
         facts = self.parts[0].facts if self.parts else None
         if facts is None or facts.rolling is None or self.wanted is None:
             return self.wanted
@@ -73,7 +73,7 @@ def view_of(state: State, manifests_at: ManifestsAt, ref: Ref, makers: Makers | 
     return _view_of_job(state, node)
 
 
-def root_of(state: State, record: Pod | Group) -> Group | None:
+def root_group_of(state: State, record: Pod | Group) -> Group | None:
     """The highest group that `record` is in, or is. None for a Pod whose group does not exist."""
     group = record if isinstance(record, Group) else state.groups.get(record.group or "")
     return None if group is None else state.forest.ancestor_chain(group.kind, group.key).root or group
@@ -81,13 +81,13 @@ def root_of(state: State, record: Pod | Group) -> Group | None:
 
 def _view_of_job(state: State, node: JobNode) -> JobView:
     parts: dict[JobNode, JobPart] = {}
-    top, pods, lacking = _walk(state, node, parts)
+    top, pods, lacking = _collect_parts(state, node, parts)
     owned = (record for each in parts for record in each.records if isinstance(record, Group))
     members = {pod.group: pod for pod in pods}.values()
     if pods:  # the basic group of a Job is left empty if its Pods declare a gang
         owned = (each for each in owned if each.foreign or each.policy == "gang")
     records: list[Pod | Group] = [*members, *owned]
-    groups = {root.subject: root for each in records if (root := root_of(state, each)) is not None}
+    groups = {root.subject: root for each in records if (root := root_group_of(state, each)) is not None}
     view = JobView(node.ref, tuple(parts.values()), tuple(pods), tuple(groups.values()))
     if top.facts is None or lacking is None:
         return view
@@ -99,35 +99,39 @@ def _view_of_job(state: State, node: JobNode) -> JobView:
     elif top.facts.succeeded is not None:
         wanted = 0
     view = view._replace(wanted=wanted, missing=tuple(lacking))
-    needed = top.facts.minimum or wanted - _spare(state, view)
+    needed = top.facts.minimum or wanted - _spare_pod_count(state, view)
     return view._replace(needed=min(wanted, needed))
 
 
-def _walk(state: State, node: JobNode, parts: dict[JobNode, JobPart]) -> JobChild:
-    """`node` with the Pods that it has and lacks. It and the parts below that count are added to `parts`."""
-    part = parts[node] = _part(state, node)
+def _collect_parts(state: State, node: JobNode, parts: dict[JobNode, JobPart]) -> JobChild:
+    """Return `node` with the Pods that it has and lacks. Add it, and its current children, to `parts`."""
+    part = parts[node] = _read_part(state, node)
     reader = part.reader
-    children = every = [_walk(state, child, parts) for child in node.children]
+    children = every = [_collect_parts(state, child, parts) for child in node.children]
     if reader is not None:
-        children = list(reader.current(every))
+        children = list(reader.current_children(every))
         current = {child.part.ref for child in children}
         for child_node, child in zip(node.children, every, strict=True):
-            for past in () if child.part.ref in current else child_node.below():
+            for past in () if child.part.ref in current else child_node.subtree():
                 parts.pop(past, None)
     pods = [each for each in node.records if isinstance(each, Pod)]
     pods += (pod for child in children for pod in child.pods)
     if reader is None or part.manifest is None or part.facts is None:
         return JobChild(part, pods, None)
-    made = made_by_ganger(each for each in node.records if isinstance(each, Pod))
+    made = pods_made_by_ganger(each for each in node.records if isinstance(each, Pod))
     keys = {pod.key for pod in made}
     real = [pod for pod in pods if pod.key not in keys]
     try:
-        missing = () if part.facts.has_ended else reader.missing(part.manifest, part.facts, real, children)
+        missing = (
+            () if part.facts.has_ended else reader.missing_pods(part.manifest, part.facts, real, children)
+        )
     except ValueError as error:
         parts[node] = part._replace(facts=None, problem=str(error))
         return JobChild(parts[node], pods, None)
     if missing and made:
-        missing = left_beside(missing, [pod for pod in made if is_active(pod) or pod.phase == "Succeeded"])
+        missing = roles_still_missing(
+            missing, [pod for pod in made if is_active(pod) or pod.phase == "Succeeded"]
+        )
     return JobChild(part, pods, None if missing is None else [role for role in missing if role.number > 0])
 
 
@@ -136,7 +140,7 @@ def _reader_of(state: State, node: JobNode) -> JobReader | None:
     return readers[kind] if kind in readers or node.read is not None else None
 
 
-def _part(state: State, node: JobNode) -> JobPart:
+def _read_part(state: State, node: JobNode) -> JobPart:
     reader = _reader_of(state, node)
     if reader is None:
         return JobPart(node.ref, node.owner.uid, problem="it was not read")
@@ -151,7 +155,7 @@ def _part(state: State, node: JobNode) -> JobPart:
     if version and any(known) and version not in known:
         doubt = f"its version {version} is unknown, and was read as {known[0]}"
     try:
-        whole = manifest if node.children else reader.completed(manifest, state)
+        whole = manifest if node.children else reader.with_named_objects(manifest, state)
         facts = reader.facts(whole)
         facts = facts._replace(unchecked=(*unchecked_clauses(whole), *facts.unchecked))
         return part._replace(manifest=whole, facts=facts, problem=doubt)
@@ -159,8 +163,8 @@ def _part(state: State, node: JobNode) -> JobPart:
         return part._replace(manifest=manifest, problem="; ".join(filter(None, (str(error), doubt))))
 
 
-def _spare(state: State, view: JobView) -> int:
-    """How many of the wanted Pods its gangs can do without.
+def _spare_pod_count(state: State, view: JobView) -> int:
+    """Return the number of wanted Pods that the job's gangs can do without.
 
     A minimum of 1 makes no gang: Volcano gives such a group to every Deployment and Job.
     """
@@ -173,7 +177,7 @@ def _spare(state: State, view: JobView) -> int:
 
 
 def _view_of_group(state: State, ownership: Ownership, ref: Ref) -> JobView:
-    """With the parts of the job whose only gang it is."""
+    """Build the view of a group, with the parts of the job whose only gang it is."""
     group = state.groups_of(ref.kind)[ref.key]
     pods = tuple(
         pod for leaf in state.leaves_of(ref.kind, ref.key) for pod in ownership.members.get(leaf, ())
@@ -189,5 +193,5 @@ def _view_of_group(state: State, ownership: Ownership, ref: Ref) -> JobView:
 def _common_owners(ownership: Ownership, records: Iterable[Pod | Group]) -> list[JobNode]:
     """The jobs that own all of `records`, the highest first."""
     nodes = {ownership.node_of.get(record.subject) for record in records}
-    first, *others = ([] if node is None else node.line for node in nodes)
+    first, *others = ([] if node is None else node.owner_chain for node in nodes)
     return [node for node in reversed(first) if all(node in line for line in others)]

@@ -13,14 +13,14 @@ from ganger.domain.state.stored_manifests import (
     TASK_MINIMUMS,
     encode_preferred_topology,
 )
-from ganger.domain.workloads.foreign.adapter import ForeignGang, SubGroup
-from ganger.domain.workloads.kept.kept_objects import KeptMetadata
+from ganger.domain.workloads.gang_systems.adapter import ForeignGang, SubGroup
+from ganger.domain.workloads.trimming.trimmed_objects import TrimmedMetadata
 
 OBJECT_NAME: Final = "ganger.dev/object-name"
 """Annotation: the name that a gang of another system has there, if the log had to call it otherwise."""
 
 ORIGINAL: Final = "ganger.dev/original"
-"""Annotation: the object that a gang of another system is there, as JSON, if the log keeps all."""
+"""Annotation: the object that a gang of another system is there, as JSON, if the log stores all."""
 
 
 class MadeGroup(NamedTuple):
@@ -34,22 +34,22 @@ class MadeGroup(NamedTuple):
         return POD_GROUP if self.manifest["kind"] == POD_GROUP.name else COMPOSITE_POD_GROUP
 
 
-def groups_of(
+def to_native_groups(
     system: str,
-    metadata: KeptMetadata,
+    metadata: TrimmedMetadata,
     gang: ForeignGang,
     key_for: Callable[[str], str],
     original: str | None,
 ) -> list[MadeGroup]:
-    """The groups that `gang` is, those above first. `key_for` gives the key in the log for a name."""
+    """Translate `gang` into groups, parents first. `key_for` gives the key in the log for a name."""
     root = SubGroup(metadata.name, None, gang.minimum, gang.topology_key, gang.preference)
     parts = [SubGroup(each.name, each.parent or root.name, *each[2:]) for each in gang.subgroups]
-    made = []
+    groups = []
     for part in (root, *parts):
         below = sum(each.parent == part.name for each in parts)
         kind = COMPOSITE_POD_GROUP if below else POD_GROUP
         key = key_for(part.name)
-        spec = _spec(part, below)
+        spec = _group_spec(part, below)
         if part.parent is not None:
             spec["parentCompositePodGroupName"] = key_for(part.parent).rpartition("/")[2]
         if gang.pod_sets and part is root:
@@ -63,21 +63,26 @@ def groups_of(
             spec[TASK_MINIMUMS] = [{"task": task, "count": count} for task, count in tasks]
         if gang.priority_class:
             spec["priorityClassName"] = gang.priority_class
-        own = msgspec.to_builtins(metadata)
-        own.pop("finalizers", None)
-        own["name"] = key.rpartition("/")[2]
-        own["annotations"] = {**(metadata.annotations or {}), SYSTEM_ANNOTATION: system}
-        if own["name"] != part.name:
-            own["annotations"][OBJECT_NAME] = part.name
+        group_metadata = msgspec.to_builtins(metadata)
+        group_metadata.pop("finalizers", None)
+        group_metadata["name"] = key.rpartition("/")[2]
+        group_metadata["annotations"] = {**(metadata.annotations or {}), SYSTEM_ANNOTATION: system}
+        if group_metadata["name"] != part.name:
+            group_metadata["annotations"][OBJECT_NAME] = part.name
         if original is not None and part is root:
-            own["annotations"][ORIGINAL] = original
-        manifest = {"apiVersion": kind.api_version, "kind": kind.name, "metadata": own, "spec": spec}
-        made.append(MadeGroup(key, manifest))
-    return made
+            group_metadata["annotations"][ORIGINAL] = original
+        manifest = {
+            "apiVersion": kind.api_version,
+            "kind": kind.name,
+            "metadata": group_metadata,
+            "spec": spec,
+        }
+        groups.append(MadeGroup(key, manifest))
+    return groups
 
 
-def _spec(part: SubGroup, below: int) -> dict[str, Any]:
-    """What `part` needs to start; `below` is how many parts are right below it."""
+def _group_spec(part: SubGroup, below: int) -> dict[str, Any]:
+    """Build the spec of the group for `part`; `below` is the number of parts right below it."""
     minimum = {"minGroupCount": part.minimum or below} if below else {"minCount": max(part.minimum or 1, 1)}
     spec: dict[str, Any] = {"schedulingPolicy": {"gang": minimum}}
     if part.parent and part.minimum == 0 and not below:

@@ -8,49 +8,51 @@ import msgspec
 
 from ganger.domain.kube.quantities import canonical_quantity, milli
 from ganger.domain.kube.resources import amounts_of
-from ganger.domain.workloads.foreign.adapter import Adapter, ForeignGang, PodSet
-from ganger.domain.workloads.kept.kept_objects import (
-    Kept,
-    KeptCondition,
-    KeptContainer,
-    KeptEvent,
-    KeptMetadata,
-    KeptPod,
-    KeptPodSpec,
-    KeptResources,
+from ganger.domain.workloads.gang_systems.adapter import Adapter, ForeignGang, PodSet
+from ganger.domain.workloads.trimming.trimmed_objects import (
     Quantity,
+    Trimmed,
+    TrimmedCondition,
+    TrimmedContainer,
+    TrimmedEvent,
+    TrimmedMetadata,
+    TrimmedPod,
+    TrimmedPodSpec,
+    TrimmedResources,
 )
-from ganger.domain.workloads.kept.verdicts import (
+from ganger.domain.workloads.trimming.verdicts import (
     ADMITTED,
     SCHEDULED,
-    Verdict,
-    how_often,
-    verdict_in,
-    verdict_of,
+    ReportedVerdict,
+    refusal_from_event,
+    repeat_count_verdict,
+    verdict_from_condition,
 )
 
 VOLCANO_GROUP = "scheduling.k8s.io/group-name"
 """The annotation in which a Pod names its PodGroup."""
 
 MINIMUM_OF_TASKS = "spec.minTaskMember"
-"""It decides only if some Pods of the gang get no node."""
+"""A field that matters only if some Pods of the gang get no node."""
 
 NETWORK_TOPOLOGY = "spec.networkTopology"
 
 _SCHEDULER = "volcano"
-_OF_GANG = " tasks in gang unschedulable: "
-"""Stands in what the plugin `gang` says: in a condition, and in an Event even when the gang starts."""
+_GANG_MESSAGE_PART = " tasks in gang unschedulable: "
+"""A part of the message of the plugin `parse_gang`: in a condition, and in an Event even when the gang
+starts.
+"""
 
 
-class _VolcanoTopology(Kept):
+class _VolcanoTopology(Trimmed):
     mode: str = "hard"
 
 
-class _VolcanoSubGroup(Kept):
+class _VolcanoSubGroup(Trimmed):
     network_topology: _VolcanoTopology | None = None
 
 
-class _VolcanoSpec(Kept):
+class _VolcanoSpec(Trimmed):
     min_member: int = 1
     min_resources: dict[str, Quantity] = msgspec.field(default_factory=dict)
     min_task_member: dict[str, int] = msgspec.field(default_factory=dict)
@@ -59,12 +61,12 @@ class _VolcanoSpec(Kept):
     sub_group_policy: tuple[_VolcanoSubGroup, ...] = ()
 
 
-class _VolcanoStatus(Kept):
-    conditions: tuple[KeptCondition, ...] = ()
+class _VolcanoStatus(Trimmed):
+    conditions: tuple[TrimmedCondition, ...] = ()
     phase: str = ""
 
 
-class _VolcanoPodGroup(Kept):
+class _VolcanoPodGroup(Trimmed):
     spec: _VolcanoSpec = msgspec.field(default_factory=_VolcanoSpec)
     status: _VolcanoStatus = msgspec.field(default_factory=_VolcanoStatus)
 
@@ -85,73 +87,71 @@ class Volcano(Adapter):
     lets_go = "Volcano lets it into its queue"
     vague = re.compile(r"^(?!.*Origin reason).*(pod group is (not )?ready|can possibly be assigned to)", re.S)
 
-    def gang(self, metadata: KeptMetadata, body: dict[str, Any]) -> ForeignGang:
-        """Its PodGroup."""
+    def parse_gang(self, metadata: TrimmedMetadata, body: dict[str, Any]) -> ForeignGang:
         group = msgspec.convert(body, _VolcanoPodGroup)
-        requests = requests_among(group.spec.min_resources)
-        pod_sets = _pod_sets(group.spec, requests)
+        requests = pod_requests_among(group.spec.min_resources)
+        pod_sets = _infer_pod_sets(group.spec, requests)
         return ForeignGang(
             group.spec.min_member,
-            verdicts=list(_verdicts(group.status)),
+            verdicts=list(_verdicts_from_status(group.status)),
             priority_class=group.spec.priority_class_name,
             pod_sets=pod_sets,
             requests={} if pod_sets else requests,
-            not_judged=list(_not_judged(group.spec)),
-            unplaceable=_hard_topology(group.spec),
+            not_judged=list(_unmodelled_fields(group.spec)),
+            unplaceable=_hard_topology_field(group.spec),
             task_minimums=_task_minimums(group.spec),
         )
 
-    def gang_of(self, pod: KeptPod) -> str | None:
-        """What the annotation says."""
+    def gang_name_of(self, pod: TrimmedPod) -> str | None:
         return (pod.metadata.annotations or {}).get(VOLCANO_GROUP)
 
-    def said(self, event: KeptEvent) -> Verdict | None:
-        """Why a PodGroup does not get into its queue, and how often the scheduler tried one that did."""
+    def verdict_from_event(self, event: TrimmedEvent) -> ReportedVerdict | None:
+        """Return why a PodGroup does not get into its queue, or how often one that did was tried."""
         if event.about.kind != "PodGroup" or event.reason != "Unschedulable":
             return None
-        if _OF_GANG in event.text:
-            return how_often(event, SCHEDULED, _SCHEDULER)
-        return verdict_of(event, ADMITTED, _SCHEDULER)
+        if _GANG_MESSAGE_PART in event.text:
+            return repeat_count_verdict(event, SCHEDULED, _SCHEDULER)
+        return refusal_from_event(event, ADMITTED, _SCHEDULER)
 
 
-def _verdicts(status: _VolcanoStatus) -> Iterator[Verdict]:
+def _verdicts_from_status(status: _VolcanoStatus) -> Iterator[ReportedVerdict]:
     """The phase, and the newest condition alone: `Unschedulable` stays on a group that runs."""
     if status.phase:
         admitted = "False" if status.phase == "Pending" else "True"
-        yield Verdict(ADMITTED, admitted, status.phase, "", _SCHEDULER)
+        yield ReportedVerdict(ADMITTED, admitted, status.phase, "", _SCHEDULER)
     newest = max(status.conditions, key=lambda each: each.last_transition_time or "", default=None)
     if newest is not None and newest.type in ("Unschedulable", "Scheduled"):
         scheduled = "False" if newest.type == "Unschedulable" else "True"
-        yield verdict_in(newest, _SCHEDULER)._replace(condition=SCHEDULED, status=scheduled)
+        yield verdict_from_condition(newest, _SCHEDULER)._replace(condition=SCHEDULED, status=scheduled)
 
 
 def _task_minimums(spec: _VolcanoSpec) -> dict[str, int]:
-    """The minimum of a task counts only if those of all tasks do not exceed `minMember`."""
+    """Return the minimums of the tasks. They count only if their sum does not exceed `minMember`."""
     return spec.min_task_member if 0 < sum(spec.min_task_member.values()) <= spec.min_member else {}
 
 
-def _not_judged(spec: _VolcanoSpec) -> Iterator[str]:
+def _unmodelled_fields(spec: _VolcanoSpec) -> Iterator[str]:
     if _task_minimums(spec):
         yield MINIMUM_OF_TASKS
-    if _is_hard(spec.network_topology):
+    if _is_hard_topology(spec.network_topology):
         yield NETWORK_TOPOLOGY
     if spec.sub_group_policy:
         yield "spec.subGroupPolicy"
 
 
-def _hard_topology(spec: _VolcanoSpec) -> str:
-    if _is_hard(spec.network_topology):
+def _hard_topology_field(spec: _VolcanoSpec) -> str:
+    if _is_hard_topology(spec.network_topology):
         return NETWORK_TOPOLOGY
-    is_in_parts = any(_is_hard(each.network_topology) for each in spec.sub_group_policy)
+    is_in_parts = any(_is_hard_topology(each.network_topology) for each in spec.sub_group_policy)
     return "spec.subGroupPolicy.networkTopology" if is_in_parts else ""
 
 
-def _is_hard(topology: _VolcanoTopology | None) -> bool:
+def _is_hard_topology(topology: _VolcanoTopology | None) -> bool:
     return topology is not None and topology.mode == "hard"
 
 
-def requests_among(resources: Mapping[str, Quantity]) -> dict[str, str]:
-    """What Pods request, of a list of resources of Volcano.
+def pod_requests_among(resources: Mapping[str, Quantity]) -> dict[str, str]:
+    """Return the entries of a resource list of Volcano that are requests of Pods.
 
     `minResources` names most resources twice, as `cpu` and `requests.cpu`, and counts Pods like a resource.
     """
@@ -162,13 +162,13 @@ def requests_among(resources: Mapping[str, Quantity]) -> dict[str, str]:
     }
 
 
-def _pod_sets(spec: _VolcanoSpec, requests: dict[str, str]) -> list[PodSet]:
-    """Its Pods, if all are of one task. Only then do they request equal parts."""
+def _infer_pod_sets(spec: _VolcanoSpec, requests: dict[str, str]) -> list[PodSet]:
+    """Return the gang's Pods, if all are of one task. Only then do they request equal parts."""
     count, tasks = max(spec.min_member, 1), list(spec.min_task_member.values())
     if len(tasks) != 1 or tasks[0] < count or not requests:
         return []
     if any(amount < 0 or amount % count for amount in amounts_of(requests).values()):
         return []
     each: dict[str, Quantity] = {name: f"{milli(amount) // count}m" for name, amount in requests.items()}
-    container = KeptContainer(resources=KeptResources(requests=each))
-    return [PodSet(count, KeptPodSpec(containers=[container]))]
+    container = TrimmedContainer(resources=TrimmedResources(requests=each))
+    return [PodSet(count, TrimmedPodSpec(containers=[container]))]

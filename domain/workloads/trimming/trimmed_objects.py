@@ -1,4 +1,4 @@
-"""What is kept of an object that an API server has: the fields that scheduling reads, and no others.
+"""The objects of an API server, trimmed to the fields that scheduling reads.
 
 So no secret gets into a log that cannot forget: environment, arguments, commands, most annotations and the
 contents of volumes stay out. The fields are typed. Reading an object checks them, and names the one that is
@@ -22,8 +22,8 @@ from ganger.domain.state.stored_manifests import (
     PREFERRED_TOPOLOGY,
 )
 from ganger.domain.volumes.facts import BIND_COMPLETED, BOUND_BY_CONTROLLER, SELECTED_NODE
-from ganger.domain.workloads.kept.required_topologies import REQUIRING
 from ganger.domain.workloads.reporters.kai import EVICTION_ANNOTATIONS
+from ganger.domain.workloads.trimming.required_topologies import REQUIRED_TOPOLOGY_ANNOTATIONS
 
 Quantity: TypeAlias = str | int | float
 Source: TypeAlias = msgspec.Raw | bytes | dict[str, Any]
@@ -32,7 +32,7 @@ Source: TypeAlias = msgspec.Raw | bytes | dict[str, Any]
 KAI_MINIMUM: Final = "kai.scheduler/batch-min-member"
 """Annotation of a Job, which KAI copies to its PodGroup: the minimum of its gang."""
 
-COUNTED_ANNOTATIONS: Final = frozenset(
+RETAINED_ANNOTATIONS: Final = frozenset(
     {
         "ganger.dev/run-seconds",
         "kueue.x-k8s.io/pod-group-name",
@@ -55,7 +55,7 @@ COUNTED_ANNOTATIONS: Final = frozenset(
         KAI_TOPOLOGY_NAME,
         MIRROR,
         PREFERRED_TOPOLOGY,
-        *REQUIRING,
+        *REQUIRED_TOPOLOGY_ANNOTATIONS,
         SELECTED_NODE,
     }
 )
@@ -67,16 +67,16 @@ _LONGEST_EVENT_TEXT: Final = 4096
 _LONGEST_REPORTER: Final = 253
 
 
-class Kept(msgspec.Struct, rename="camel", omit_defaults=True, kw_only=True, gc=False):
-    """Base of all parts."""
+class Trimmed(msgspec.Struct, rename="camel", omit_defaults=True, kw_only=True, gc=False):
+    """The base class of all trimmed objects and their parts."""
 
 
-def _always(value: str) -> Any:
+def _serialized_default(value: str) -> Any:
     """A default that is written, too: API servers leave out what all items of a list have in common."""
     return msgspec.field(default_factory=lambda: value)
 
 
-class KeptOwner(Kept, kw_only=True):
+class TrimmedOwner(Trimmed, kw_only=True):
     """An owner reference."""
 
     api_version: str = ""
@@ -86,8 +86,8 @@ class KeptOwner(Kept, kw_only=True):
     uid: str = ""
 
 
-class KeptMetadata(Kept, kw_only=True):
-    """What every object has. In files that were tidied up, the name stands for a missing uid."""
+class TrimmedMetadata(Trimmed, kw_only=True):
+    """The metadata of any object. In files that were tidied up, the name stands for a missing uid."""
 
     annotations: dict[str, str] | None = None
     creation_timestamp: str | None = None
@@ -98,12 +98,12 @@ class KeptMetadata(Kept, kw_only=True):
     labels: dict[str, str] | None = None
     name: str
     namespace: str | None = None
-    owner_references: list[KeptOwner] | None = None
+    owner_references: list[TrimmedOwner] | None = None
     uid: str = ""
 
     def __post_init__(self) -> None:
         if (annotations := self.annotations) is not None:
-            counted = COUNTED_ANNOTATIONS.intersection(annotations)
+            counted = RETAINED_ANNOTATIONS.intersection(annotations)
             self.annotations = {key: annotations[key] for key in counted} if counted else None
         if not self.uid:
             self.uid = self.key
@@ -119,7 +119,7 @@ class KeptMetadata(Kept, kw_only=True):
         return (self.annotations or {}).get(INFER_GANG) == "false"
 
 
-class KeptCondition(Kept):
+class TrimmedCondition(Trimmed):
     """A condition, without its heartbeat. Some controllers write one without a type."""
 
     last_transition_time: str | None = None
@@ -129,15 +129,15 @@ class KeptCondition(Kept):
     type: str = ""
 
 
-class KeptResources(Kept):
-    """What a container or a Pod requests."""
+class TrimmedResources(Trimmed):
+    """The requests, limits and claims of a container or a Pod."""
 
     claims: list[dict[str, Any]] | None = None
     limits: dict[str, Quantity] | None = None
     requests: dict[str, Quantity] | None = None
 
 
-class KeptPort(Kept):
+class TrimmedPort(Trimmed):
     """A port of a container."""
 
     container_port: int | None = None
@@ -146,47 +146,47 @@ class KeptPort(Kept):
     protocol: str | None = None
 
 
-class KeptContainer(Kept):
+class TrimmedContainer(Trimmed):
     """A container, without what it runs."""
 
     image: str | None = None
     name: str | None = None
-    ports: list[KeptPort] | None = None
-    resources: KeptResources | None = None
+    ports: list[TrimmedPort] | None = None
+    resources: TrimmedResources | None = None
     restart_policy: str | None = None
 
 
-class KeptClaimSource(Kept):
+class TrimmedClaimSource(Trimmed):
     """The PersistentVolumeClaim of a volume."""
 
     claim_name: str
 
 
-class KeptVolumeRequest(Kept):
-    """What a claim asks of a volume."""
+class TrimmedVolumeRequest(Trimmed):
+    """The requirements of a claim for its volume."""
 
     access_modes: list[str] | None = None
-    resources: KeptResources | None = None
+    resources: TrimmedResources | None = None
     selector: dict[str, Any] | None = None
     storage_class_name: str | None = None
     volume_attributes_class_name: str | None = None
     volume_mode: str | None = None
 
 
-class KeptClaimTemplate(Kept):
+class TrimmedClaimTemplate(Trimmed):
     """The template of a claim, without its metadata."""
 
-    spec: KeptVolumeRequest | None = None
+    spec: TrimmedVolumeRequest | None = None
 
 
-class KeptEphemeral(Kept):
+class TrimmedEphemeral(Trimmed):
     """A volume for which a claim is made. In a fork, ganger makes that claim."""
 
-    volume_claim_template: KeptClaimTemplate | None = None
+    volume_claim_template: TrimmedClaimTemplate | None = None
 
 
-class KeptDisk(Kept):
-    """The fields that tell a disk from others, for all kinds of disk that a Pod can name without a claim."""
+class TrimmedDisk(Trimmed):
+    """The fields that identify a disk, for all kinds of disk that a Pod can name without a claim."""
 
     image: str | None = None
     iqn: str | None = None
@@ -198,39 +198,39 @@ class KeptDisk(Kept):
     volume_id: str | None = msgspec.field(default=None, name="volumeID")
 
 
-class KeptVolume(Kept):
-    """A volume, if a claim or a disk is behind it; of others only the name is kept."""
+class TrimmedVolume(Trimmed):
+    """A volume, if a claim or a disk is behind it; of others only the name is read."""
 
-    aws_elastic_block_store: KeptDisk | None = None
-    ephemeral: KeptEphemeral | None = None
-    gce_persistent_disk: KeptDisk | None = None
-    iscsi: KeptDisk | None = None
+    aws_elastic_block_store: TrimmedDisk | None = None
+    ephemeral: TrimmedEphemeral | None = None
+    gce_persistent_disk: TrimmedDisk | None = None
+    iscsi: TrimmedDisk | None = None
     name: str | None = None
-    persistent_volume_claim: KeptClaimSource | None = None
-    rbd: KeptDisk | None = None
+    persistent_volume_claim: TrimmedClaimSource | None = None
+    rbd: TrimmedDisk | None = None
 
 
-class KeptClaimStatus(Kept):
+class TrimmedClaimStatus(Trimmed):
     """A ResourceClaim that was made for a Pod."""
 
     name: str | None = None
     resource_claim_name: str | None = None
 
 
-class KeptSchedulingGroup(Kept):
+class TrimmedSchedulingGroup(Trimmed):
     """The PodGroup that a Pod names."""
 
     pod_group_name: str | None = None
 
 
-class KeptPodSpec(Kept):
+class TrimmedPodSpec(Trimmed):
     """A Pod's spec."""
 
     active_deadline_seconds: int | None = None
     affinity: dict[str, Any] | None = None
-    containers: list[KeptContainer] | None = None
+    containers: list[TrimmedContainer] | None = None
     host_network: bool | None = None
-    init_containers: list[KeptContainer] | None = None
+    init_containers: list[TrimmedContainer] | None = None
     node_name: str | None = None
     node_selector: dict[str, str] | None = None
     overhead: dict[str, Quantity] | None = None
@@ -238,95 +238,95 @@ class KeptPodSpec(Kept):
     priority: int | None = None
     priority_class_name: str | None = None
     resource_claims: list[dict[str, Any]] | None = None
-    resources: KeptResources | None = None
+    resources: TrimmedResources | None = None
     restart_policy: str | None = None
     runtime_class_name: str | None = None
     scheduler_name: str | None = None
     scheduling_gates: list[dict[str, Any]] | None = None
-    scheduling_group: KeptSchedulingGroup | None = None
+    scheduling_group: TrimmedSchedulingGroup | None = None
     termination_grace_period_seconds: int | None = None
     tolerations: list[dict[str, Any]] | None = None
     topology_spread_constraints: list[dict[str, Any]] | None = None
-    volumes: list[KeptVolume] | None = None
+    volumes: list[TrimmedVolume] | None = None
     workload_ref: WorkloadRef | None = None
 
     def __post_init__(self) -> None:
         if self.workload_ref is not None and self.scheduling_group is None:
-            self.scheduling_group = KeptSchedulingGroup(pod_group_name=self.workload_ref.group_name)
+            self.scheduling_group = TrimmedSchedulingGroup(pod_group_name=self.workload_ref.group_name)
         if self.volumes is not None:
-            self.volumes = [each for each in self.volumes if each != KeptVolume(name=each.name)] or None
+            self.volumes = [each for each in self.volumes if each != TrimmedVolume(name=each.name)] or None
 
 
-class KeptExtraResources(Kept):
-    """What devices take of the node for a container or, without its name, for the whole Pod."""
+class TrimmedExtraResources(Trimmed):
+    """The node resources that devices use for a container or, without its name, for the whole Pod."""
 
     container_name: str = ""
     requests: dict[str, Quantity] | None = None
 
 
-class KeptPodStatus(Kept):
-    """A Pod's status, as far as it says where the Pod stands."""
+class TrimmedPodStatus(Trimmed):
+    """The fields of a Pod's status that show its progress."""
 
-    conditions: list[KeptCondition] | None = None
-    extended_resource_claim_status: KeptClaimStatus | None = None
-    extra_node_allocatable_resources: list[KeptExtraResources] | None = None
+    conditions: list[TrimmedCondition] | None = None
+    extended_resource_claim_status: TrimmedClaimStatus | None = None
+    extra_node_allocatable_resources: list[TrimmedExtraResources] | None = None
     nominated_node_name: str | None = None
     phase: str | None = None
     reason: str | None = None
-    resource_claim_statuses: list[KeptClaimStatus] | None = None
+    resource_claim_statuses: list[TrimmedClaimStatus] | None = None
     start_time: str | None = None
 
 
-class KeptPod(Kept, kw_only=True):
+class TrimmedPod(Trimmed, kw_only=True):
     """A Pod."""
 
-    api_version: str = _always("v1")
-    kind: str = _always("Pod")
-    metadata: KeptMetadata
-    spec: KeptPodSpec = msgspec.field(default_factory=KeptPodSpec)
-    status: KeptPodStatus = msgspec.field(default_factory=KeptPodStatus)
+    api_version: str = _serialized_default("v1")
+    kind: str = _serialized_default("Pod")
+    metadata: TrimmedMetadata
+    spec: TrimmedPodSpec = msgspec.field(default_factory=TrimmedPodSpec)
+    status: TrimmedPodStatus = msgspec.field(default_factory=TrimmedPodStatus)
 
     def __post_init__(self) -> None:
-        """A limit without a request is also the request. A Pod in a file may not have met an API server."""
+        """Default each missing request to its limit: a Pod in a file may not have met an API server."""
         for container in (*(self.spec.containers or ()), *(self.spec.init_containers or ())):
             if (stated := container.resources) is not None and stated.limits:
                 stated.requests = stated.limits | (stated.requests or {})
 
 
-class KeptImage(Kept):
+class TrimmedImage(Trimmed):
     """An image that a node has."""
 
     names: list[str] | None = None
     size_bytes: int | None = None
 
 
-class KeptNodeSpec(Kept):
+class TrimmedNodeSpec(Trimmed):
     """A Node's spec."""
 
     taints: list[dict[str, Any]] | None = None
     unschedulable: bool | None = None
 
 
-class KeptNodeStatus(Kept):
+class TrimmedNodeStatus(Trimmed):
     """A Node's status."""
 
     allocatable: dict[str, Quantity] | None = None
     capacity: dict[str, Quantity] | None = None
-    conditions: list[KeptCondition] | None = None
-    images: list[KeptImage] | None = None
+    conditions: list[TrimmedCondition] | None = None
+    images: list[TrimmedImage] | None = None
 
 
-class KeptNode(Kept, kw_only=True):
+class TrimmedNode(Trimmed, kw_only=True):
     """A Node."""
 
-    api_version: str = _always("v1")
-    kind: str = _always("Node")
-    metadata: KeptMetadata
-    spec: KeptNodeSpec = msgspec.field(default_factory=KeptNodeSpec)
-    status: KeptNodeStatus = msgspec.field(default_factory=KeptNodeStatus)
+    api_version: str = _serialized_default("v1")
+    kind: str = _serialized_default("Node")
+    metadata: TrimmedMetadata
+    spec: TrimmedNodeSpec = msgspec.field(default_factory=TrimmedNodeSpec)
+    status: TrimmedNodeStatus = msgspec.field(default_factory=TrimmedNodeStatus)
 
 
-class Reference(Kept, kw_only=True):
+class Reference(Trimmed, kw_only=True):
     """The object that a Kubernetes Event is about."""
 
     api_version: str = ""
@@ -341,20 +341,20 @@ class Reference(Kept, kw_only=True):
         return f"{self.namespace}/{self.name}" if self.namespace else self.name
 
 
-class EventSource(Kept):
-    """What wrote a Kubernetes Event."""
+class EventSource(Trimmed):
+    """The component that wrote a Kubernetes Event."""
 
     component: str = ""
 
 
-class EventSeries(Kept):
-    """How often an Event was repeated, and when it was last."""
+class EventSeries(Trimmed):
+    """The number of repetitions of an Event, and the time of the last one."""
 
     count: int = 0
     last_observed_time: str | None = None
 
 
-class KeptEvent(Kept, kw_only=True):
+class TrimmedEvent(Trimmed, kw_only=True):
     """A Kubernetes Event, in the form of `v1` or of `events.k8s.io/v1`."""
 
     count: int | None = None
@@ -367,7 +367,7 @@ class KeptEvent(Kept, kw_only=True):
     involved_object: Reference | None = None
     last_timestamp: str | None = None
     message: str = ""
-    metadata: KeptMetadata
+    metadata: TrimmedMetadata
     note: str = ""
     reason: str = ""
     regarding: Reference | None = None
@@ -379,12 +379,12 @@ class KeptEvent(Kept, kw_only=True):
 
     @property
     def about(self) -> Reference:
-        """The object that it is about."""
+        """The object that the Event is about."""
         return self.involved_object or self.regarding or Reference()
 
     @property
     def text(self) -> str:
-        """What it says."""
+        """The message of the Event, cut to a maximum length."""
         return (self.message or self.note)[:_LONGEST_EVENT_TEXT]
 
     @property
@@ -395,35 +395,33 @@ class KeptEvent(Kept, kw_only=True):
 
     @property
     def times(self) -> int:
-        """How often it happened."""
+        """The number of times that the Event has occurred."""
         return max(
             self.count or 1, self.deprecated_count or 1, 1 if self.series is None else self.series.count
         )
 
     @property
     def first_time(self) -> str | None:
-        """When it happened first."""
         return self.first_timestamp or self.deprecated_first_timestamp or self.event_time
 
     @property
     def last_time(self) -> str | None:
-        """When it happened last."""
         last = None if self.series is None else self.series.last_observed_time
         return last or self.last_timestamp or self.deprecated_last_timestamp or self.event_time
 
 
-class KeptObject(Kept):
-    """An object of another kind: all that it says, but for most of its metadata."""
+class TrimmedObject(Trimmed):
+    """An object of another kind, of which only the metadata is trimmed."""
 
-    metadata: KeptMetadata
+    metadata: TrimmedMetadata
 
 
-def plain(value: Any) -> Any:
+def to_plain_json(value: Any) -> Any:
     """`value` without null fields, and with numbers that JSON has: as an API server would send it."""
     if isinstance(value, dict):
-        return {key: plain(each) for key, each in value.items() if each is not None}
+        return {key: to_plain_json(each) for key, each in value.items() if each is not None}
     if isinstance(value, list):
-        return [plain(each) for each in value]
+        return [to_plain_json(each) for each in value]
     if isinstance(value, Decimal):
         return int(value) if value == value.to_integral_value() else str(value)
     return value
@@ -432,6 +430,6 @@ def plain(value: Any) -> Any:
 _decode: Final = msgspec.json.Decoder(float_hook=Decimal).decode
 
 
-def whole(source: Source) -> dict[str, Any]:
-    """All that `source` says, as plain data without null fields."""
-    return dict(plain(source if isinstance(source, dict) else _decode(source)))
+def decode_whole(source: Source) -> dict[str, Any]:
+    """Return all of `source` as plain data, without null fields."""
+    return dict(to_plain_json(source if isinstance(source, dict) else _decode(source)))

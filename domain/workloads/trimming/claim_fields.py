@@ -1,4 +1,4 @@
-"""The fields of volumes and devices that a log keeps: those that scheduling reads or `get` shows.
+"""The fields of volumes and devices that a log stores: those that scheduling reads or `get` shows.
 
 What is for a driver stays out, since it can have secrets: parameters, volume attributes, mount options and
 opaque configuration.
@@ -10,7 +10,7 @@ from typing import Any, Final
 from ganger.domain.admission.api_types.structs import decode
 from ganger.domain.admission.rules_by_kind import RULES
 from ganger.domain.kube import kinds
-from ganger.domain.workloads.kept.declaration import Fields, Value, fields
+from ganger.domain.workloads.trimming.declaration import Fields, Value, fields
 
 _OF_VOLUME: Final = "accessModes storageClassName volumeAttributesClassName volumeMode"
 _CLAIM_SPEC: Final = fields(devices=fields("constraints requests"))
@@ -57,20 +57,22 @@ CLAIM_FIELDS: Final[Mapping[kinds.Kind, Fields]] = {
 }
 
 
-def kept_fields(kind: kinds.Kind, manifest: Mapping[str, Any]) -> dict[str, Any]:
-    """What is kept of an object of one of CLAIM_KINDS, besides its type and metadata.
+def trim_claim_object(kind: kinds.Kind, manifest: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the retained fields of an object of one of CLAIM_KINDS, without its type and metadata.
 
     Its quantities are canonical, as after admission. Raises BadRequest for a value of the wrong type.
     """
     return dict(
-        decode(RULES[kind.name].model, kind, kind.version, _only(manifest, CLAIM_FIELDS[kind])).dump()
+        decode(
+            RULES[kind.name].model, kind, kind.version, _select_fields(manifest, CLAIM_FIELDS[kind])
+        ).dump()
     )
 
 
 def upgrade_to_v1(kind: kinds.Kind, manifest: dict[str, Any]) -> None:
     """Move the fields that resource.k8s.io/v1beta1 (Kubernetes 1.32) has in other places than v1.
 
-    The fields tell the version, since the items of a list do not name it.
+    The fields show the version, since the items of a list do not name it.
     """
     spec = manifest.get("spec", {})
     if kind is kinds.RESOURCE_SLICE:
@@ -82,10 +84,10 @@ def upgrade_to_v1(kind: kinds.Kind, manifest: dict[str, Any]) -> None:
                 request["exactly"] = {field: request.pop(field) for field in list(request) if field != "name"}
 
 
-def _only(value: Any, kept: Fields | Value) -> Any:
-    """A value of the wrong type stays, so that the check of types names it."""
+def _select_fields(value: Any, kept: Fields | Value) -> Any:
+    """Return only these fields of `value`. A value of the wrong type stays, for the type check to name."""
     if isinstance(kept, Value) or not isinstance(value, dict | list):
         return value
     if isinstance(value, list):
-        return [_only(item, kept) for item in value]
-    return {name: _only(item, kept[name]) for name, item in value.items() if name in kept}
+        return [_select_fields(item, kept) for item in value]
+    return {name: _select_fields(item, kept[name]) for name, item in value.items() if name in kept}

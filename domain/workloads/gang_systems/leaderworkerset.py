@@ -1,7 +1,7 @@
 """LeaderWorkerSet without another scheduler."""
 
-from ganger.domain.workloads.foreign.adapter import Adapter, ForeignGang, size_in
-from ganger.domain.workloads.kept.kept_objects import KeptPod
+from ganger.domain.workloads.gang_systems.adapter import Adapter, ForeignGang, gang_size_annotation
+from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPod
 
 
 class LeaderWorkerSet(Adapter):
@@ -15,14 +15,14 @@ class LeaderWorkerSet(Adapter):
     schedules = False
     minimum_is_size = True
 
-    def gang_of(self, pod: KeptPod) -> str | None:
-        """What the labels say, which also have a key of the group, a hash."""
+    def gang_name_of(self, pod: TrimmedPod) -> str | None:
+        """Return `name-index` from the labels, and not the hash that they also have as the group's key."""
         labels = pod.metadata.labels or {}
         name = labels.get("leaderworkerset.sigs.k8s.io/name")
         index = labels.get("leaderworkerset.sigs.k8s.io/group-index")
         return f"{name}-{index}" if name and index else None
 
-    def implied_by(self, pod: KeptPod) -> ForeignGang | None:
-        """The group of the Pod, with as many as the annotation says; None if that is no number."""
-        size = size_in(pod, "leaderworkerset.sigs.k8s.io/size")
+    def gang_implied_by(self, pod: TrimmedPod) -> ForeignGang | None:
+        """Return a gang with the size in the Pod's annotation; None if that is no number."""
+        size = gang_size_annotation(pod, "leaderworkerset.sigs.k8s.io/size")
         return ForeignGang(size) if size else None

@@ -1,4 +1,4 @@
-"""Reads objects as an API server has them, and makes the manifests that the log keeps of them."""
+"""Reads objects as an API server has them, and makes the manifests that the log stores of them."""
 
 import hashlib
 from collections.abc import Callable, Mapping
@@ -27,13 +27,19 @@ from ganger.domain.state.stored_manifests import (
     read_priority_class,
 )
 from ganger.domain.volumes.objects import VolumeObjects
-from ganger.domain.workloads.kept.kept_fields import kept_fields, upgrade_to_v1
-from ganger.domain.workloads.kept.kept_objects import KeptCondition, KeptMetadata, KeptObject, Source, whole
+from ganger.domain.workloads.trimming.claim_fields import trim_claim_object, upgrade_to_v1
+from ganger.domain.workloads.trimming.trimmed_objects import (
+    Source,
+    TrimmedCondition,
+    TrimmedMetadata,
+    TrimmedObject,
+    decode_whole,
+)
 
 GROUP_KINDS: Final = (POD_GROUP, COMPOSITE_POD_GROUP)
 
 WHOLE_FIELDS: Final = ("globalDefault", "preemptionPolicy", "spec", "status", "value")
-"""Kept of the kinds that have no list of their own."""
+"""The retained fields of the kinds that have no list of their own."""
 _LONGEST_NAME: Final = 600
 """An entry of an index of PostgreSQL has at most 2,704 bytes, and a character up to four."""
 
@@ -48,7 +54,7 @@ class _Named(msgspec.Struct, gc=False):
 
 
 def _no_check(key: str, body: msgspec.Raw) -> None:
-    """What scheduling does not read cannot be wrong."""
+    """Accept any object: scheduling reads none of its fields."""
 
 
 _CHECKS: Final[Mapping[str, Callable[[str, msgspec.Raw], object]]] = {
@@ -60,7 +66,7 @@ _CHECKS: Final[Mapping[str, Callable[[str, msgspec.Raw], object]]] = {
     "PodDisruptionBudget": read_budget,
     "Namespace": lambda _, body: read_namespace_labels(body),
 }
-"""How the fold reads an object of each other kind than CLAIM_KINDS."""
+"""The fold's parser for each kind that is not among CLAIM_KINDS."""
 
 
 def check_readable(kind: Kind, key: str, body: msgspec.Raw) -> None:
@@ -72,47 +78,47 @@ def check_readable(kind: Kind, key: str, body: msgspec.Raw) -> None:
         _CHECKS[kind.name](key, body)
 
 
-def read_as(source: Source, form: type[Any]) -> Any:
+def decode_as(source: Source, form: type[Any]) -> Any:
     """`source` as `form`. Raises msgspec.ValidationError, which names the field that is wrong."""
     if isinstance(source, dict):
-        return msgspec.convert(whole(source), form)
+        return msgspec.convert(decode_whole(source), form)
     return msgspec.json.decode(source, type=form)
 
 
-def manifest_of(kind: Kind, metadata: KeptMetadata, body: dict[str, Any]) -> msgspec.Raw:
-    """An object of a kind without fields of its own here: none of these kinds has a Pod template."""
+def trimmed_manifest(kind: Kind, metadata: TrimmedMetadata, body: dict[str, Any]) -> msgspec.Raw:
+    """Trim an object of a kind that has no class of its own here. No such kind has a Pod template."""
     own = {"apiVersion": kind.api_version, "kind": kind.name, "metadata": msgspec.to_builtins(metadata)}
     if kind in CLAIM_KINDS:
         upgrade_to_v1(kind, body)
-        return msgspec.Raw(canonical_json(kept_fields(kind, body) | own))
-    kept = {field: body[field] for field in WHOLE_FIELDS if field in body} | own
-    if kind in GROUP_KINDS and (claims := kept.pop("status", {}).get("resourceClaimStatuses")):
-        kept["status"] = {"resourceClaimStatuses": claims}
-    return msgspec.Raw(canonical_json(kept))
+        return msgspec.Raw(canonical_json(trim_claim_object(kind, body) | own))
+    trimmed = {field: body[field] for field in WHOLE_FIELDS if field in body} | own
+    if kind in GROUP_KINDS and (claims := trimmed.pop("status", {}).get("resourceClaimStatuses")):
+        trimmed["status"] = {"resourceClaimStatuses": claims}
+    return msgspec.Raw(canonical_json(trimmed))
 
 
-def converted(kind: Kind, version: str, body: msgspec.Raw) -> msgspec.Raw:
-    """The manifest `body` of an object that was observed in the API `version`, as the log keeps it."""
+def convert_api_version(kind: Kind, version: str, body: msgspec.Raw) -> msgspec.Raw:
+    """Convert the manifest `body`, observed in the API `version`, to the version that the log stores."""
     version = version.rpartition("/")[2]
     return (
-        msgspec.Raw(canonical_json(as_current(kind, version, whole(body))))
+        msgspec.Raw(canonical_json(as_current(kind, version, decode_whole(body))))
         if version in kind.converted
         else body
     )
 
 
-def without_devices(source: Source) -> tuple[str, str, msgspec.Raw]:
+def slice_without_devices(source: Source) -> tuple[str, str, msgspec.Raw]:
     """Key, uid and manifest of a ResourceSlice that is not understood. Its pool stays complete with it."""
-    metadata, manifest = read_as(source, KeptObject).metadata, whole(source)
+    metadata, manifest = decode_as(source, TrimmedObject).metadata, decode_whole(source)
     metadata.annotations = {NOT_UNDERSTOOD: "true"}
     for field in ("devices", "sharedCounters"):
         manifest["spec"].pop(field, None)
-    return metadata.key, metadata.uid, manifest_of(RESOURCE_SLICE, metadata, manifest)
+    return metadata.key, metadata.uid, trimmed_manifest(RESOURCE_SLICE, metadata, manifest)
 
 
-def as_written(source: Source) -> dict[str, Any]:
-    """All that the authors of an object wrote: not its type, its status, nor what changes with each write."""
-    manifest = whole(source)
+def user_written_fields(source: Source) -> dict[str, Any]:
+    """Return what the authors of an object wrote: not its type, its status, nor what each write changes."""
+    manifest = decode_whole(source)
     metadata = manifest["metadata"]
     for field in ("apiVersion", "kind", "status"):
         manifest.pop(field, None)
@@ -123,35 +129,34 @@ def as_written(source: Source) -> dict[str, Any]:
     return manifest
 
 
-def with_all(body: msgspec.Raw, written: dict[str, Any]) -> msgspec.Raw:
-    """The manifest `body` with all that was `written`."""
-    kept = whole(body)
+def merge_written_fields(body: msgspec.Raw, written: dict[str, Any]) -> msgspec.Raw:
+    kept = decode_whole(body)
     return msgspec.Raw(canonical_json(kept | written | {"metadata": kept["metadata"] | written["metadata"]}))
 
 
-def check_name(name: str) -> str:
-    """`name`. Raises ValueError if no index takes it."""
+def validate_name(name: str) -> str:
+    """Return `name`. Raise ValueError if a database index cannot store it."""
     if "\0" in name or len(name) > _LONGEST_NAME:
         raise ValueError(f"a name must have at most {_LONGEST_NAME} characters, and no NUL")
     return name
 
 
-def conditions_in(manifest: dict[str, Any]) -> list[KeptCondition]:
+def conditions_in(manifest: dict[str, Any]) -> list[TrimmedCondition]:
     found = (manifest.get("status") or {}).get("conditions") or ()
-    return [msgspec.convert(each, KeptCondition) for each in found]
+    return [msgspec.convert(each, TrimmedCondition) for each in found]
 
 
-def key_in(source: Source) -> str:
+def best_effort_key(source: Source) -> str:
     """The key of an object that may not be readable, as far as it has one and an index takes it."""
     try:
-        metadata = read_as(source, _Named).metadata
+        metadata = decode_as(source, _Named).metadata
     except (msgspec.DecodeError, RecursionError, UnicodeError):
         return ""
-    return indexable("/".join(str(part) for part in (metadata.namespace, metadata.name) if part))
+    return to_indexable_key("/".join(str(part) for part in (metadata.namespace, metadata.name) if part))
 
 
-def indexable(key: str) -> str:
-    """`key`, as far as an index takes it."""
+def to_indexable_key(key: str) -> str:
+    """Shorten `key` and replace its NULs, so that a database index can store it."""
     return key.replace("\0", "?")[:_LONGEST_NAME]
 
 

@@ -10,15 +10,18 @@ from ganger.domain.workloads.read_kinds.objects import object_of, objects_of_kin
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RUNTIME_CLASS
 
 
-def as_created(state: State, namespace: str, template: Mapping[str, Any]) -> dict[str, Any]:
-    """`with_policies`, and with the tolerations that the cluster is seen to add. Raises as that does."""
-    made = with_policies(state, namespace, template)
+def template_as_created(state: State, namespace: str, template: Mapping[str, Any]) -> dict[str, Any]:
+    """Return `with_admission_defaults`, plus the tolerations that the cluster is seen to add.
+
+    Raise as that does.
+    """
+    made = with_admission_defaults(state, namespace, template)
     if added := added_tolerations(state, made["spec"]):
         made["spec"]["tolerations"] = [*(made["spec"].get("tolerations") or ()), *added]
     return made
 
 
-def with_policies(state: State, namespace: str, template: Mapping[str, Any]) -> dict[str, Any]:
+def with_admission_defaults(state: State, namespace: str, template: Mapping[str, Any]) -> dict[str, Any]:
     """`template` with the defaults of LimitRanges, and the overhead and scheduling of its RuntimeClass.
 
     It looks at no Pod and no node. Raises ValueError if an amount is no quantity.

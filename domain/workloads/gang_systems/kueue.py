@@ -7,41 +7,48 @@ from typing import Any
 
 import msgspec
 
-from ganger.domain.workloads.foreign.adapter import Adapter, ForeignGang, PodSet, size_in
-from ganger.domain.workloads.kept.kept_objects import (
-    Kept,
-    KeptCondition,
-    KeptEvent,
-    KeptMetadata,
-    KeptPod,
-    KeptPodSpec,
+from ganger.domain.workloads.gang_systems.adapter import Adapter, ForeignGang, PodSet, gang_size_annotation
+from ganger.domain.workloads.trimming.trimmed_objects import (
+    Trimmed,
+    TrimmedCondition,
+    TrimmedEvent,
+    TrimmedMetadata,
+    TrimmedPod,
+    TrimmedPodSpec,
 )
-from ganger.domain.workloads.kept.verdicts import ADMITTED, EVENT, Verdict, how_often, verdict_in, verdict_of
+from ganger.domain.workloads.trimming.verdicts import (
+    ADMITTED,
+    EVENT,
+    ReportedVerdict,
+    refusal_from_event,
+    repeat_count_verdict,
+    verdict_from_condition,
+)
 
 _SCHEDULER = "kueue"
 GROUP_NAME = "kueue.x-k8s.io/pod-group-name"
 GROUP_SIZE = "kueue.x-k8s.io/pod-group-total-count"
 MANAGED = "kueue.x-k8s.io/managed"
 _DEACTIVATED = "Deactivated"
-"""What the reason of a Workload begins with whose `spec.active` is false."""
+"""The prefix of the reason of a Workload whose `spec.active` is false."""
 
 
-class _KueueTemplateMetadata(Kept):
+class _KueueTemplateMetadata(Trimmed):
     labels: dict[str, str] = msgspec.field(default_factory=dict)
 
 
-class _KueueTemplate(Kept):
+class _KueueTemplate(Trimmed):
     metadata: _KueueTemplateMetadata = msgspec.field(default_factory=_KueueTemplateMetadata)
-    spec: KeptPodSpec = msgspec.field(default_factory=KeptPodSpec)
+    spec: TrimmedPodSpec = msgspec.field(default_factory=TrimmedPodSpec)
 
 
-class _KueueTopologyRequest(Kept):
+class _KueueTopologyRequest(Trimmed):
     pod_set_slice_required_topology: str = ""
     podset_slice_required_topology_constraints: tuple[Any, ...] = ()
     required: str = ""
 
 
-class _KueuePodSet(Kept):
+class _KueuePodSet(Trimmed):
     count: int = 1
     min_count: int | None = None
     name: str = ""
@@ -49,33 +56,33 @@ class _KueuePodSet(Kept):
     topology_request: _KueueTopologyRequest = msgspec.field(default_factory=_KueueTopologyRequest)
 
 
-class _KueueSpec(Kept):
+class _KueueSpec(Trimmed):
     active: bool = True
     pod_sets: tuple[_KueuePodSet, ...] = ()
 
 
-class _KueueAssignment(Kept):
+class _KueueAssignment(Trimmed):
     count: int | None = None
     name: str = ""
 
 
-class _KueueAdmission(Kept):
+class _KueueAdmission(Trimmed):
     pod_set_assignments: tuple[_KueueAssignment, ...] = ()
 
 
-class _KueueCheck(Kept):
+class _KueueCheck(Trimmed):
     message: str = ""
     name: str = ""
     state: str = ""
 
 
-class _KueueStatus(Kept):
+class _KueueStatus(Trimmed):
     admission: _KueueAdmission = msgspec.field(default_factory=_KueueAdmission)
     admission_checks: tuple[_KueueCheck, ...] = ()
-    conditions: tuple[KeptCondition, ...] = ()
+    conditions: tuple[TrimmedCondition, ...] = ()
 
 
-class _KueueWorkload(Kept):
+class _KueueWorkload(Trimmed):
     spec: _KueueSpec = msgspec.field(default_factory=_KueueSpec)
     status: _KueueStatus = msgspec.field(default_factory=_KueueStatus)
 
@@ -97,14 +104,13 @@ class Kueue(Adapter):
     lets_go = "Kueue admits it"
     no_room = re.compile(r'topology "[^"]*" (allows|doesn\'t allow) to fit')
 
-    def given_up(self, name: str, reason: str) -> str:
-        """Set `spec.active`: without it a Workload is never admitted."""
+    def reactivation_advice(self, name: str, reason: str) -> str:
+        """Advise to set `spec.active` of a deactivated Workload: without it, it is never admitted."""
         if not reason.startswith(_DEACTIVATED):
             return ""
         return f"Kueue does not try it again: set spec.active of Workload {name} to true, once there is room"
 
-    def gang(self, metadata: KeptMetadata, body: dict[str, Any]) -> ForeignGang:
-        """Its Workload."""
+    def parse_gang(self, metadata: TrimmedMetadata, body: dict[str, Any]) -> ForeignGang:
         workload = msgspec.convert(body, _KueueWorkload)
         admitted = {each.name: each.count for each in workload.status.admission.pod_set_assignments}
         sets = workload.spec.pod_sets
@@ -115,15 +121,15 @@ class Kueue(Adapter):
             sum(
                 admitted.get(each.name) or each.min_count or each.count for each in sets
             ),  # fewer can be admitted than asked for
-            verdicts=[_admission(workload)],
+            verdicts=[_admission_verdict(workload)],
             owners=[owner.uid for owner in metadata.owner_references or ()],
-            pod_sets=[_pod_set(each) for each in sets],
+            pod_sets=[_parse_pod_set(each) for each in sets],
             not_judged=["spec.podSets.topologyRequest"] if is_unread else (),
             topology_key=level or None,
             is_inferred=True,
         )
 
-    def gang_of(self, pod: KeptPod) -> str | None:
+    def gang_name_of(self, pod: TrimmedPod) -> str | None:
         """The group of a Pod without a job, or the Workload of an admitted job.
 
         Since Kueue 0.18, an annotation can name the group. It comes before the label.
@@ -132,8 +138,8 @@ class Kueue(Adapter):
         group = annotations.get(GROUP_NAME) or (pod.metadata.labels or {}).get(GROUP_NAME)
         return group or annotations.get("kueue.x-k8s.io/workload")
 
-    def owners_of(self, pod: KeptPod) -> Iterable[str]:
-        """The Pod itself if Kueue manages it, its job, or the JobSet of that."""
+    def owner_uids_of(self, pod: TrimmedPod) -> Iterable[str]:
+        """Yield the uids of the Pod itself if Kueue manages it, of its job, and of that job's JobSet."""
         labels = pod.metadata.labels or {}
         if MANAGED in labels:
             yield pod.metadata.uid
@@ -143,43 +149,43 @@ class Kueue(Adapter):
         if jobset := labels.get("jobset.sigs.k8s.io/jobset-uid"):
             yield jobset
 
-    def implied_by(self, pod: KeptPod) -> ForeignGang | None:
-        """A group of Pods that has no Workload yet."""
-        size = size_in(pod, GROUP_SIZE)
+    def gang_implied_by(self, pod: TrimmedPod) -> ForeignGang | None:
+        """Return the gang of a group of Pods that has no Workload yet."""
+        size = gang_size_annotation(pod, GROUP_SIZE)
         return None if size is None else ForeignGang(size, is_inferred=True)
 
-    def said(self, event: KeptEvent) -> Verdict | None:
-        """Why there is no Workload for a Pod, and how often one was not admitted."""
+    def verdict_from_event(self, event: TrimmedEvent) -> ReportedVerdict | None:
+        """Return why there is no Workload for a Pod, or how often a Workload was not admitted."""
         match event.about.kind, event.reason:
             case "Pod", "ErrWorkloadCompose":
-                return verdict_of(event, EVENT, _SCHEDULER)
+                return refusal_from_event(event, EVENT, _SCHEDULER)
             case "Workload", "Pending":
-                return how_often(event, ADMITTED, _SCHEDULER)
+                return repeat_count_verdict(event, ADMITTED, _SCHEDULER)
             case _:
                 return None
 
 
-def _pod_set(pods: _KueuePodSet) -> PodSet:
+def _parse_pod_set(pods: _KueuePodSet) -> PodSet:
     spec = pods.template.spec
     spec.scheduling_gates = None
     return PodSet(pods.min_count or pods.count, spec, pods.template.metadata.labels)
 
 
-def _admission(workload: _KueueWorkload) -> Verdict:
-    """Whether a Workload is admitted, and if not, why."""
-    found = {each.type: each for each in workload.status.conditions}
+def _admission_verdict(workload: _KueueWorkload) -> ReportedVerdict:
+    """Return whether a Workload is admitted, and if not, why."""
+    conditions = {each.type: each for each in workload.status.conditions}
 
-    def is_true(condition: str) -> bool:
-        return condition in found and found[condition].status == "True"
+    def is_condition_true(condition: str) -> bool:
+        return condition in conditions and conditions[condition].status == "True"
 
-    if not workload.spec.active and not is_true("Finished"):
-        return _deactivated(found.get("Evicted"))
-    if is_true("Evicted") and is_true("Admitted"):
-        return _refusal(found["Evicted"])
-    if is_true("Admitted") or is_true("Finished"):
-        return Verdict(ADMITTED, "True", "Admitted", "", _SCHEDULER)
-    if "QuotaReserved" in found and not is_true("QuotaReserved"):
-        return _refusal(found["QuotaReserved"])
+    if not workload.spec.active and not is_condition_true("Finished"):
+        return _deactivated_verdict(conditions.get("Evicted"))
+    if is_condition_true("Evicted") and is_condition_true("Admitted"):
+        return _not_admitted_verdict(conditions["Evicted"])
+    if is_condition_true("Admitted") or is_condition_true("Finished"):
+        return ReportedVerdict(ADMITTED, "True", "Admitted", "", _SCHEDULER)
+    if "QuotaReserved" in conditions and not is_condition_true("QuotaReserved"):
+        return _not_admitted_verdict(conditions["QuotaReserved"])
     checks = [
         ": ".join(filter(None, (each.name, each.state, each.message)))
         for each in workload.status.admission_checks
@@ -187,17 +193,17 @@ def _admission(workload: _KueueWorkload) -> Verdict:
     ]
     if checks:
         text = f"waiting for admission checks: {'; '.join(checks)}"
-        return Verdict(ADMITTED, "False", "AdmissionChecks", text, _SCHEDULER)
-    return Verdict(ADMITTED, "False", "", "", _SCHEDULER)
+        return ReportedVerdict(ADMITTED, "False", "AdmissionChecks", text, _SCHEDULER)
+    return ReportedVerdict(ADMITTED, "False", "", "", _SCHEDULER)
 
 
-def _deactivated(evicted: KeptCondition | None) -> Verdict:
-    """A Workload that Kueue or a user has deactivated. `evicted` may say why."""
+def _deactivated_verdict(evicted: TrimmedCondition | None) -> ReportedVerdict:
+    """Return the verdict for a Workload that Kueue or a user has deactivated. `evicted` may give a reason."""
     if evicted is None or evicted.status != "True":
-        return Verdict(ADMITTED, "False", _DEACTIVATED, "the workload is deactivated", _SCHEDULER)
-    said = _refusal(evicted)
+        return ReportedVerdict(ADMITTED, "False", _DEACTIVATED, "the workload is deactivated", _SCHEDULER)
+    said = _not_admitted_verdict(evicted)
     return said if said.reason.startswith(_DEACTIVATED) else said._replace(reason=_DEACTIVATED)
 
 
-def _refusal(condition: KeptCondition) -> Verdict:
-    return verdict_in(condition, _SCHEDULER)._replace(condition=ADMITTED, status="False")
+def _not_admitted_verdict(condition: TrimmedCondition) -> ReportedVerdict:
+    return verdict_from_condition(condition, _SCHEDULER)._replace(condition=ADMITTED, status="False")

@@ -8,23 +8,23 @@ import msgspec
 
 from ganger.domain.kube.node_selectors import label_selector_of, selects
 from ganger.domain.state.state import State
-from ganger.domain.workloads.kept.kept_objects import Kept
 from ganger.domain.workloads.read_kinds.gang_queues import HYPER_NODE
 from ganger.domain.workloads.read_kinds.objects import objects_of_kind
+from ganger.domain.workloads.trimming.trimmed_objects import Trimmed
 
 
-class _HyperSelector(Kept):
+class _HyperSelector(Trimmed):
     exact_match: dict[str, str] | None = None
     label_match: dict[str, Any] | None = None
     regex_match: dict[str, str] | None = None
 
 
-class _HyperMember(Kept):
+class _HyperMember(Trimmed):
     selector: _HyperSelector
     type: str
 
 
-class _HyperSpec(Kept):
+class _HyperSpec(Trimmed):
     members: tuple[_HyperMember, ...] = ()
     tier: int = 0
     tier_name: str = ""
@@ -47,13 +47,15 @@ def hyper_node_domains(state: State, topology: Mapping[str, Any]) -> dict[str, s
         nodes: dict[str, set[str]] = {}
         for name, spec in sorted(specs.items(), key=lambda pair: (pair[1].tier, pair[0])):
             if spec.tier <= highest:
-                nodes[name] = {node for member in spec.members for node in _nodes_of(state, member, nodes)}
+                nodes[name] = {
+                    node for member in spec.members for node in _nodes_of_member(state, member, nodes)
+                }
     except (KeyError, TypeError, ValueError, re.error):
         return None
     return {node: name for name, some in nodes.items() for node in some} if all(nodes.values()) else None
 
 
-def _nodes_of(state: State, member: _HyperMember, lower: Mapping[str, set[str]]) -> set[str]:
+def _nodes_of_member(state: State, member: _HyperMember, lower: Mapping[str, set[str]]) -> set[str]:
     selector = member.selector
     if selector.exact_match is not None:
         name = selector.exact_match["name"]

@@ -8,16 +8,29 @@ import msgspec
 from ganger.domain.gpus.fractions import FRACTION, MEMORY
 from ganger.domain.log.unchecked_names import sanitize_name
 from ganger.domain.state.objects import Rack
-from ganger.domain.workloads.foreign.adapter import Adapter, ForeignGang, SubGroup
-from ganger.domain.workloads.kept.kept_objects import Kept, KeptCondition, KeptEvent, KeptMetadata, KeptPod
-from ganger.domain.workloads.kept.verdicts import EVENT, SCHEDULED, Verdict, how_often, verdict_in, verdict_of
+from ganger.domain.workloads.gang_systems.adapter import Adapter, ForeignGang, SubGroup
 from ganger.domain.workloads.reporters.kai import KAI_SCHEDULER
+from ganger.domain.workloads.trimming.trimmed_objects import (
+    Trimmed,
+    TrimmedCondition,
+    TrimmedEvent,
+    TrimmedMetadata,
+    TrimmedPod,
+)
+from ganger.domain.workloads.trimming.verdicts import (
+    EVENT,
+    SCHEDULED,
+    ReportedVerdict,
+    refusal_from_event,
+    repeat_count_verdict,
+    verdict_from_condition,
+)
 
 KAI_GROUP = "pod-group-name"
 """The annotation in which a Pod names its PodGroup."""
 
 
-class _KaiTopology(Kept):
+class _KaiTopology(Trimmed):
     preferred_topology_level: str = ""
     required_topology_level: str | None = None
     topology: str = ""
@@ -28,7 +41,7 @@ class _KaiTopology(Kept):
         return Rack(level, is_required=False, topology=self.topology) if level else None
 
 
-class _KaiSubGroup(Kept):
+class _KaiSubGroup(Trimmed):
     min_member: int | None = None
     min_sub_group: int | None = None
     name: str = ""
@@ -41,20 +54,20 @@ class _KaiSpec(_KaiSubGroup):
     sub_groups: tuple[_KaiSubGroup, ...] = ()
 
 
-class _KaiReason(Kept):
+class _KaiReason(Trimmed):
     message: str = ""
     reason: str = ""
 
 
-class _KaiCondition(KeptCondition):
+class _KaiCondition(TrimmedCondition):
     reasons: tuple[_KaiReason, ...] = ()
 
 
-class _KaiStatus(Kept):
+class _KaiStatus(Trimmed):
     scheduling_conditions: tuple[_KaiCondition, ...] = ()
 
 
-class _KaiPodGroup(Kept):
+class _KaiPodGroup(Trimmed):
     spec: _KaiSpec = msgspec.field(default_factory=_KaiSpec)
     status: _KaiStatus = msgspec.field(default_factory=_KaiStatus)
 
@@ -73,52 +86,51 @@ class Kai(Adapter):
     requests_in = (FRACTION, MEMORY)
     topology_aliases = "Topology"
 
-    def gang(self, metadata: KeptMetadata, body: dict[str, Any]) -> ForeignGang:
-        """Its PodGroup."""
+    def parse_gang(self, metadata: TrimmedMetadata, body: dict[str, Any]) -> ForeignGang:
         group = msgspec.convert(body, _KaiPodGroup)
         spec = group.spec
         return ForeignGang(
             spec.min_sub_group if spec.sub_groups else spec.min_member or 1,
-            verdicts=list(_verdicts(group.status)),
+            verdicts=list(_verdicts_from_status(group.status)),
             priority_class=spec.priority_class_name,
-            subgroups=[_subgroup(metadata.name, each) for each in spec.sub_groups],
+            subgroups=[_parse_subgroup(metadata.name, each) for each in spec.sub_groups],
             topology_key=spec.topology_constraint.required_topology_level,
             preference=spec.topology_constraint.preference,
         )
 
-    def gang_of(self, pod: KeptPod) -> str | None:
-        """What the annotation and the label say."""
+    def gang_name_of(self, pod: TrimmedPod) -> str | None:
+        """Return the PodGroup in the Pod's annotation, joined with the subgroup in its label."""
         group = (pod.metadata.annotations or {}).get(KAI_GROUP)
         subgroup = (pod.metadata.labels or {}).get("kai.scheduler/subgroup-name")
-        return _name(group, subgroup) if group and subgroup else group
+        return _subgroup_name(group, subgroup) if group and subgroup else group
 
-    def said(self, event: KeptEvent) -> Verdict | None:
-        """That a gang has fewer Pods than its minimum: no condition does. And how often it was tried."""
+    def verdict_from_event(self, event: TrimmedEvent) -> ReportedVerdict | None:
+        """Return that a gang is below its minimum, which no condition reports, or how often it was tried."""
         match event.about.kind, event.reason:
             case "PodGroup", "NotReady":
-                return verdict_of(event, EVENT, KAI_SCHEDULER)
+                return refusal_from_event(event, EVENT, KAI_SCHEDULER)
             case "PodGroup", "Unschedulable":
-                return how_often(event, SCHEDULED, KAI_SCHEDULER)
+                return repeat_count_verdict(event, SCHEDULED, KAI_SCHEDULER)
             case _:
                 return None
 
 
-def _name(group: str, subgroup: str) -> str:
+def _subgroup_name(group: str, subgroup: str) -> str:
     """The name of a subgroup among all groups of its namespace."""
     return sanitize_name(f"{group}.{subgroup}")
 
 
-def _subgroup(group: str, spec: _KaiSubGroup) -> SubGroup:
+def _parse_subgroup(group: str, spec: _KaiSubGroup) -> SubGroup:
     return SubGroup(
-        name=_name(group, spec.name),
-        parent=_name(group, spec.parent) if spec.parent else None,
+        name=_subgroup_name(group, spec.name),
+        parent=_subgroup_name(group, spec.parent) if spec.parent else None,
         minimum=spec.min_sub_group or spec.min_member,
         topology_key=spec.topology_constraint.required_topology_level,
         preference=spec.topology_constraint.preference,
     )
 
 
-def _verdicts(status: _KaiStatus) -> Iterator[Verdict]:
+def _verdicts_from_status(status: _KaiStatus) -> Iterator[ReportedVerdict]:
     """The newest condition, with its reasons, which have the figures of the queue.
 
     It goes once the gang runs.
@@ -126,9 +138,9 @@ def _verdicts(status: _KaiStatus) -> Iterator[Verdict]:
     conditions = status.scheduling_conditions
     newest = max(conditions, key=lambda each: each.last_transition_time or "", default=None)
     if newest is None:
-        yield Verdict(SCHEDULED, "Unknown", "", "", KAI_SCHEDULER)
+        yield ReportedVerdict(SCHEDULED, "Unknown", "", "", KAI_SCHEDULER)
         return
-    verdict = verdict_in(newest, KAI_SCHEDULER)
+    verdict = verdict_from_condition(newest, KAI_SCHEDULER)
     yield verdict._replace(
         condition=SCHEDULED,
         status="False" if newest.status == "True" else "True",

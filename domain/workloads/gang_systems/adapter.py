@@ -1,7 +1,9 @@
-"""What an adapter tells of the gangs of another system.
+"""The interface of an adapter, which reads the gangs of another system.
 
-The rest of ganger knows one kind of gang. An adapter reads the objects of its system and says which gangs
-they are, which Pods belong to them, and what their scheduler says. Nothing of it gets further than the log.
+The rest of ganger knows one kind of gang. An adapter reads the objects of its system and determines which
+gangs they are, which Pods belong to them, and what their scheduler reports. Nothing of it gets further than
+the
+log.
 """
 
 import re
@@ -10,8 +12,14 @@ from collections.abc import Iterable, Mapping, Sequence
 from typing import Any, ClassVar, NamedTuple
 
 from ganger.domain.state.objects import Rack
-from ganger.domain.workloads.kept.kept_objects import Kept, KeptEvent, KeptMetadata, KeptPod, KeptPodSpec
-from ganger.domain.workloads.kept.verdicts import Verdict, repeated
+from ganger.domain.workloads.trimming.trimmed_objects import (
+    Trimmed,
+    TrimmedEvent,
+    TrimmedMetadata,
+    TrimmedPod,
+    TrimmedPodSpec,
+)
+from ganger.domain.workloads.trimming.verdicts import ReportedVerdict, kube_scheduler_event_verdict
 
 
 class SubGroup(NamedTuple):
@@ -30,10 +38,10 @@ class SubGroup(NamedTuple):
 
 
 class PodSet(NamedTuple):
-    """A `number` of Pods that a gang is to have, and what they all say."""
+    """A `number` of Pods that a gang is to have, with their common spec and labels."""
 
     number: int
-    spec: KeptPodSpec
+    spec: TrimmedPodSpec
     labels: Mapping[str, str] = {}
 
 
@@ -51,7 +59,7 @@ class ForeignGang(NamedTuple):
     """
 
     minimum: int | None
-    verdicts: Sequence[Verdict] = ()
+    verdicts: Sequence[ReportedVerdict] = ()
     priority_class: str = ""
     owners: Sequence[str] = ()
     subgroups: Sequence[SubGroup] = ()
@@ -65,7 +73,7 @@ class ForeignGang(NamedTuple):
     task_minimums: Mapping[str, int] = {}
 
 
-def size_in(pod: KeptPod, annotation: str) -> int | None:
+def gang_size_annotation(pod: TrimmedPod, annotation: str) -> int | None:
     """The number of Pods in an annotation of `pod`; None if it has none, or one that no gang can have."""
     text = (pod.metadata.annotations or {}).get(annotation, "")
     return int(text) if re.fullmatch("[0-9]{1,9}", text) else None
@@ -75,16 +83,16 @@ class Adapter(ABC):
     """Reads the objects of one system."""
 
     system: ClassVar[str]
-    """What people call it: `Volcano`."""
+    """The name that people use for the system: `Volcano`."""
 
     kinds: ClassVar[frozenset[tuple[str, str]]] = frozenset()
     """The API group and kind of the objects that are gangs."""
 
-    form: ClassVar[type[Kept]] = Kept
-    """The fields that `gang` reads of such an object. A dump has no others."""
+    form: ClassVar[type[Trimmed]] = Trimmed
+    """The fields that `parse_gang` reads of such an object. A dump has no others."""
 
     schedulers: ClassVar[frozenset[str]] = frozenset()
-    """What its scheduler and its controllers call themselves in `schedulerName` and in Events."""
+    """The names of its scheduler and its controllers, in `schedulerName` and in Events."""
 
     has_queues: ClassVar[bool] = False
     """Whether its scheduler refuses Pods for which there is room, because of the quota of their queue."""
@@ -96,19 +104,19 @@ class Adapter(ABC):
     """Whether the minimum of a gang follows from the size of its job, so that it cannot be lowered alone."""
 
     gate: ClassVar[str] = ""
-    """What the names of the scheduling gates begin with that its controllers set and remove."""
+    """The prefix of the scheduling gates that its controllers set and remove."""
 
     not_admitted: ClassVar[str] = "not admitted"
-    """What is said of a gang that may not have Pods yet, or whose Pods may not be scheduled yet."""
+    """The words for a gang that may not have Pods yet, or whose Pods may not be scheduled yet."""
 
     lets_go: ClassVar[str] = "it is admitted"
-    """What its system does to a gang that it holds, so that this can have Pods: `Kueue admits it`."""
+    """The words for the step by which the system ungates a gang: `Kueue admits it`."""
 
     vague: ClassVar[re.Pattern[str] | None] = None
     """Messages that say that a Pod did not start, but not why."""
 
     no_room: ClassVar[re.Pattern[str] | None] = None
-    """Messages with which a system that places no Pods holds a gang because the nodes lack room."""
+    """Messages with which a system that places no Pods gates a gang because the nodes lack room."""
 
     requests_in: ClassVar[tuple[str, ...]] = ()
     """Annotations in which a Pod asks its scheduler for something that is no resource."""
@@ -120,29 +128,29 @@ class Adapter(ABC):
         """Whether its controllers set and remove the scheduling gate `name`."""
         return bool(self.gate) and name.startswith(self.gate)
 
-    def given_up(self, name: str, reason: str) -> str:
-        """What users have to do if the system does not try the gang `name` again; empty if it does.
+    def reactivation_advice(self, name: str, reason: str) -> str:
+        """Return what users must do if the system does not try the gang `name` again; empty if it does.
 
         `reason` is that of the verdict that the gang is not admitted.
         """
         return ""
 
-    def gang(self, metadata: KeptMetadata, body: dict[str, Any]) -> ForeignGang:
-        """The gang that an object is, of which `body` is all it says without null fields."""
+    def parse_gang(self, metadata: TrimmedMetadata, body: dict[str, Any]) -> ForeignGang:
+        """Return the gang that an object stands for. `body` is the whole object, without null fields."""
         raise NotImplementedError(f"no objects of {self.system} are gangs")
 
     @abstractmethod
-    def gang_of(self, pod: KeptPod) -> str | None:
-        """The name of the gang that `pod` says it belongs to, in its own namespace; None if it names none."""
+    def gang_name_of(self, pod: TrimmedPod) -> str | None:
+        """Return the name of the gang that `pod` names, in its own namespace; None if it names none."""
 
-    def owners_of(self, pod: KeptPod) -> Iterable[str]:
-        """The uids of what may own `pod` and be owned by a gang."""
+    def owner_uids_of(self, pod: TrimmedPod) -> Iterable[str]:
+        """Return the uids of the objects that may own `pod` and be owners of a gang."""
         return ()
 
-    def implied_by(self, pod: KeptPod) -> ForeignGang | None:
-        """What `pod` says of its gang, which has no object, or none yet."""
+    def gang_implied_by(self, pod: TrimmedPod) -> ForeignGang | None:
+        """Return the gang that the metadata of `pod` implies, for a gang that has no object (yet)."""
         return None
 
-    def said(self, event: KeptEvent) -> Verdict | None:
-        """What a Kubernetes Event of its scheduler adds to the conditions of the object that it is about."""
-        return repeated(event)
+    def verdict_from_event(self, event: TrimmedEvent) -> ReportedVerdict | None:
+        """Return what a Kubernetes Event of its scheduler adds to the conditions of the Event's object."""
+        return kube_scheduler_event_verdict(event)

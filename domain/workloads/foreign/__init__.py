@@ -1,4 +1,0 @@
-"""Gangs of other systems: an adapter each, which says what they are in Kubernetes' own terms.
-
-Start with `adapter.py`.
-"""

@@ -1,0 +1,4 @@
+"""Gangs of other systems: one adapter for each, which translates them into Kubernetes' own terms.
+
+Start with `adapter.py`.
+"""

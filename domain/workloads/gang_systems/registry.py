@@ -1,0 +1,42 @@
+"""The systems whose gangs ganger reads."""
+
+from ganger.domain.workloads.gang_systems.adapter import Adapter
+from ganger.domain.workloads.gang_systems.coscheduling import Coscheduling
+from ganger.domain.workloads.gang_systems.kai import Kai
+from ganger.domain.workloads.gang_systems.kueue import Kueue
+from ganger.domain.workloads.gang_systems.labelled import Labelled
+from ganger.domain.workloads.gang_systems.leaderworkerset import LeaderWorkerSet
+from ganger.domain.workloads.gang_systems.volcano import Volcano
+from ganger.domain.workloads.trimming.trimmed_objects import TrimmedEvent
+from ganger.domain.workloads.trimming.verdicts import ReportedVerdict, kube_scheduler_event_verdict
+
+ADAPTERS: tuple[Adapter, ...] = (Volcano(), Coscheduling(), Kai(), Labelled(), Kueue(), LeaderWorkerSet())
+"""A Pod that several of them know belongs to the gang of the first: it is the one that is scheduled."""
+
+_BY_KIND = {kind: adapter for adapter in ADAPTERS for kind in adapter.kinds}
+_BY_SYSTEM = {adapter.system: adapter for adapter in ADAPTERS}
+_BY_SCHEDULER = {name: adapter for adapter in ADAPTERS for name in adapter.schedulers}
+
+
+def adapter_for_kind(api_group: str, kind: str) -> Adapter | None:
+    """The adapter for objects of this kind; None if they are no gangs."""
+    return _BY_KIND.get((api_group, kind))
+
+
+def adapter_for_system(system: str) -> Adapter | None:
+    return _BY_SYSTEM.get(system)
+
+
+def adapter_for_scheduler(name: str) -> Adapter | None:
+    return _BY_SCHEDULER.get(name)
+
+
+def verdict_from_event(event: TrimmedEvent) -> ReportedVerdict | None:
+    """Return what a Kubernetes Event adds to the conditions of its object; None if nothing."""
+    adapter = adapter_for_scheduler(event.reporter)
+    return kube_scheduler_event_verdict(event) if adapter is None else adapter.verdict_from_event(event)
+
+
+def is_vague_message(message: str) -> bool:
+    """Whether a scheduler's `message` reports that a Pod did not start, but not why."""
+    return any(adapter.vague is not None and adapter.vague.search(message) for adapter in ADAPTERS)

@@ -1,1 +1,0 @@
-"""The fields of real objects that a log keeps. Start with `kept_objects.py`."""
