@@ -43,7 +43,7 @@ from ganger.api.schemas import response_schemas
 from ganger.api.tenants.answers import TenantFilter
 from ganger.api.url_parameters import reject_unknown_parameters
 from ganger.domain.log.scheduler_version import VERSION
-from ganger.domain.nodes.plugins.installed import load_with
+from ganger.domain.nodes.plugins.installed import set_plugin_loader
 from ganger.worker.load_plugins import load_installed_plugin
 
 _DESCRIPTION = """
@@ -90,7 +90,7 @@ def create_app(
         redoc_url=None,
         redirect_slashes=False,
     )
-    load_with(load_installed_plugin)
+    set_plugin_loader(load_installed_plugin)
     app.state.clusters = clusters
     app.state.policy = policy or AccessPolicy()
     app.state.title = title

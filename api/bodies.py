@@ -13,7 +13,7 @@ from starlette.requests import ClientDisconnect
 
 from ganger.api.errors import RequestEntityTooLarge, UnsupportedMediaType, bad_value_error
 from ganger.api.protobuf import PROTOBUF, UnknownKind, read_protobuf
-from ganger.domain.admission.documents import read_documents, read_value
+from ganger.domain.admission.documents import parse_json_value, read_documents
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import Kind
 
@@ -120,7 +120,7 @@ def _check_json(body: bytes) -> None:
         msgspec.json.decode(body, type=msgspec.Raw)
     except msgspec.DecodeError as error:
         if (fault := _describe_json_error(body)) is None:
-            read_value(body, "body")  # Python accepts more than JSON: this names the fault
+            parse_json_value(body, "body")  # Python accepts more than JSON: this names the fault
         raise BadRequest(f"body: {fault or error}") from error
     except RecursionError as error:
         raise BadRequest("body: it is nested too deep") from error

@@ -5,7 +5,7 @@ from fastapi import Request
 from ganger.api.access import list_pods_right, user_access_of
 from ganger.api.tenants.names import namespace_of
 from ganger.domain.errors import BadRequest, NotFound
-from ganger.domain.findings.phrase import OF_ANY_NAMESPACE
+from ganger.domain.findings.phrase import CROSS_NAMESPACE_KINDS
 from ganger.domain.kube.kinds import Kind, kind_named
 
 
@@ -37,6 +37,6 @@ def parse_subject(request: Request, text: str, field: str = "entity") -> str:
     access, namespace = user_access_of(request), namespace_of(subject)
     if namespace is not None and not access.sees_all:
         access.require(list_pods_right(namespace))
-    if kind.name in OF_ANY_NAMESPACE:
+    if kind.name in CROSS_NAMESPACE_KINDS:
         access.require(list_pods_right())
     return subject

@@ -9,12 +9,12 @@ from benchmarks.harness import AS_FAST, THE_COST, Row, median_ratio
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape, shape_of
-from ganger.domain.nodes.eligibility import eligibility
-from ganger.domain.nodes.filter import feasible
+from ganger.domain.nodes.eligibility import node_eligibility
+from ganger.domain.nodes.filter import feasible_nodes
 from ganger.domain.nodes.node_table import NodeTable
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.place import place
-from ganger.domain.nodes.score import by_facts, by_resources
+from ganger.domain.nodes.place import place_pods
+from ganger.domain.nodes.score import score_by_facts, score_by_usage
 
 NODES = 5_000
 MANY_NODES = 100_000
@@ -46,15 +46,15 @@ def used_nodes(count: int = NODES, *, zones: int = 0, peers: Sequence[Peer] = ()
         table.put(NodeFacts(name=name, labels=labels, allocatable=allocatable))
     shapes = [shape(cpu, memory) for cpu in (100, 500, 1000) for memory in (200, 1000, 3000)]
     for _ in range(BOUND * count):
-        table.take(draw.choice(names), draw.choice(shapes), *([draw.choice(peers)] if peers else []))
+        table.add_pods(draw.choice(names), draw.choice(shapes), *([draw.choice(peers)] if peers else []))
     return table
 
 
 def recomputed(usage: NodeUsage, wanted: PodShape) -> int:
     """The row for one more Pod, after one pass over all nodes."""
-    rows = np.flatnonzero(feasible(usage, wanted))
-    points = by_facts(eligibility(usage, wanted), rows, usage.profile.weights)
-    points += by_resources(usage, wanted, rows)
+    rows = np.flatnonzero(feasible_nodes(usage, wanted))
+    points = score_by_facts(node_eligibility(usage, wanted), rows, usage.profile.weights)
+    points += score_by_usage(usage, wanted, rows)
     row = int(rows[np.argmax(points)])
     usage.assume(row, wanted)
     return row
@@ -68,11 +68,11 @@ def measure() -> list[Row]:
 
 def _on_many_nodes() -> Row:
     """A hundred thousand nodes."""
-    usage, wanted = used_nodes(count=MANY_NODES).for_cycle(), shape(500, 1024)
-    eligible = eligibility(usage, wanted).allowed
+    usage, wanted = used_nodes(count=MANY_NODES).usage_for_cycle(), shape(500, 1024)
+    eligible = node_eligibility(usage, wanted).allowed
 
     def ours() -> list[int]:
-        rows = place(usage, wanted, PODS)
+        rows = place_pods(usage, wanted, PODS)
         for row in rows:
             usage.forget(row, wanted)
         return rows
@@ -81,8 +81,8 @@ def _on_many_nodes() -> Row:
         best = row = -1
         for start in range(0, len(usage), BLOCK):
             block = slice(start, start + BLOCK)
-            points = by_resources(usage, wanted, block)
-            fits = eligible[block] & (usage.capacity(wanted, block, limit=1) > 0)
+            points = score_by_usage(usage, wanted, block)
+            fits = eligible[block] & (usage.count_fitting_pods(wanted, block, limit=1) > 0)
             first = int(np.argmax(np.where(fits, points, -1)))
             if points[first] > best:
                 best, row = int(points[first]), start + first
@@ -105,11 +105,11 @@ def _in_turn(table: NodeTable) -> Row:
     turns = [shapes[number % SHAPES] for number in range(PODS)]
 
     def ours() -> list[int]:
-        usage = table.for_cycle()
-        return [row for wanted in turns for row in place(usage, wanted, 1)]
+        usage = table.usage_for_cycle()
+        return [row for wanted in turns for row in place_pods(usage, wanted, 1)]
 
     def pod_by_pod() -> list[int]:
-        usage = table.for_cycle()
+        usage = table.usage_for_cycle()
         return [recomputed(usage, wanted) for wanted in turns]
 
     assert ours() == pod_by_pod(), "the fast path must place Pods like the plain loop"
@@ -128,14 +128,14 @@ def _identical(table: NodeTable) -> list[Row]:
     wanted = shape(500, 1024)
 
     def ours() -> list[int]:
-        return place(table.for_cycle(), wanted, PODS)
+        return place_pods(table.usage_for_cycle(), wanted, PODS)
 
     def pod_by_pod() -> list[int]:
-        usage = table.for_cycle()
+        usage = table.usage_for_cycle()
         return [recomputed(usage, wanted) for _ in range(PODS)]
 
     def one_pass() -> int:
-        return recomputed(table.for_cycle(), wanted)
+        return recomputed(table.usage_for_cycle(), wanted)
 
     assert ours() == pod_by_pod(), "the fast path must place Pods like the plain loop"
     faster = median_ratio(ours, pod_by_pod)

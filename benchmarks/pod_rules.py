@@ -6,7 +6,7 @@ from benchmarks.harness import AS_FAST, Row, median_ratio
 from benchmarks.placement import HOST, NODES, PODS, ZONE, used_nodes
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape, shape_of
-from ganger.domain.nodes.place import place
+from ganger.domain.nodes.place import place_pods
 
 ZONES = 10
 LABELS = {"app": "train"}
@@ -34,17 +34,17 @@ def measure() -> list[Row]:
     wanted = wanted_pod()
 
     def ours() -> list[int]:
-        return place(table.for_cycle(), wanted, PODS)
+        return place_pods(table.usage_for_cycle(), wanted, PODS)
 
     def pod_by_pod() -> list[int]:
         placed = []
         for _ in range(PLAIN_PODS):
-            usage = table.for_cycle()
-            (row,) = place(usage, wanted, 1)
-            table.take(usage.names[row], wanted, wanted.peer)
+            usage = table.usage_for_cycle()
+            (row,) = place_pods(usage, wanted, 1)
+            table.add_pods(usage.names[row], wanted, wanted.peer)
             placed.append(row)
         for row in placed:
-            table.give_back(usage.names[row], wanted, wanted.peer)
+            table.remove_pod(usage.names[row], wanted, wanted.peer)
         return placed
 
     assert ours()[:PLAIN_PODS] == pod_by_pod(), "the fast path must place Pods like the plain loop"

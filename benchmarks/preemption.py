@@ -7,9 +7,9 @@ from typing import Any
 
 from benchmarks.harness import AS_FAST, THE_COST, Row, median_ratio
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.nodes.filter import fits
+from ganger.domain.nodes.filter import fits_on_node
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.place import place
+from ganger.domain.nodes.place import place_pods
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.victims import DisruptionUnit, units_below_priority
@@ -62,7 +62,7 @@ def plain_search(state: State) -> set[str]:
     units = sorted(units_below_priority(state, group.priority), key=DisruptionUnit.importance_key)
     for pod in (pod for unit in units for pod in unit.pods):
         usage.forget(row_of[str(pod.node)], pod.spec.shape)
-    placed = [(shape, place(usage, shape, 1)[0]) for _, shape in members]
+    placed = [(shape, place_pods(usage, shape, 1)[0]) for _, shape in members]
     for shape, row in placed:
         usage.forget(row, shape)
     gone: set[str] = set()
@@ -79,7 +79,7 @@ def plain_search(state: State) -> set[str]:
 
 def _all_fit(usage: NodeUsage, placed: list[tuple[PodShape, int]]) -> bool:
     seated = 0
-    while seated < len(placed) and fits(usage, *placed[seated]):
+    while seated < len(placed) and fits_on_node(usage, *placed[seated]):
         shape, row = placed[seated]
         usage.assume(row, shape)
         seated += 1

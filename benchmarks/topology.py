@@ -54,7 +54,7 @@ def _one_gang() -> Row:
     wanted = _wanted()
 
     def ours() -> list[str]:
-        return [placed.node for placed in schedule_tree(wanted, table.for_cycle()).placed]
+        return [placed.node for placed in schedule_tree(wanted, table.usage_for_cycle()).placed]
 
     def heap_per_rack() -> list[str]:
         return _best_rack(racks)
@@ -93,7 +93,7 @@ def _used_racks() -> tuple[NodeTable, dict[str, list[_Host]]]:
             table.put(NodeFacts(name=name, labels={RACK: rack}, allocatable=allocatable))
             pods = sum(draw.random() < busy for _ in range(16))
             for _ in range(pods):
-                table.take(name, small)
+                table.add_pods(name, small)
             racks.setdefault(rack, []).append((name, cpu, memory, pods * 1000, pods * 2 * 2**30))
     return table, racks
 

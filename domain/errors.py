@@ -1,4 +1,4 @@
-"""What can go wrong, by kind; texts are for people, attributes for programs.
+"""The errors of ganger. Their texts are for people, their attributes for programs.
 
 Two families. A `Refused` is the API server's answer to a request it does not take; `reason` is
 the reason of a Kubernetes `Status`, which decides the HTTP code at the edge. The others are a
@@ -10,7 +10,7 @@ from dataclasses import dataclass
 
 
 class GangerError(Exception):
-    """Anything ganger itself raises. The text is one line that a person can act on."""
+    """The base of all errors that ganger raises. The text is one line that a person can act on."""
 
 
 @dataclass(frozen=True)
@@ -29,9 +29,9 @@ class FieldError:
 
 
 class Refused(GangerError):
-    """A request that was not taken; nothing of its batch is in the log.
+    """A refused request; nothing of its batch is in the log.
 
-    `kind` is what `details.kind` says: the kind for Invalid, else the resource (`podgroups`).
+    `kind` is the value of `details.kind`: the kind for Invalid, else the resource (`podgroups`).
     """
 
     reason = "Unknown"
@@ -60,7 +60,7 @@ class BadRequest(Refused):
 
 
 class Forbidden(Refused):
-    """Admission says no, for instance to a priority that no class gives."""
+    """Admission refuses the object, for instance for a priority that no class gives."""
 
     reason = "Forbidden"
 
@@ -106,7 +106,7 @@ class PositionConflict(GangerError):
 
 
 class CorruptLog(GangerError):
-    """The log says what cannot be: a broken chain, a gap, an event that could not happen there."""
+    """The log is inconsistent: it has a broken chain, a gap, or an event that cannot happen there."""
 
     def __init__(self, message: str, *, position: int | None = None) -> None:
         super().__init__(message if position is None else f"position {position}: {message}")
@@ -118,7 +118,7 @@ class PluginError(GangerError):
 
 
 class Unfoldable(GangerError):
-    """What a request comes to would make the log unreadable, a defect of ganger; nothing was appended.
+    """A request's events would make the log unreadable, a defect of ganger; nothing was appended.
 
     `index` is that of the event in its batch.
     """

@@ -7,10 +7,10 @@ from collections.abc import Callable
 from typing import Final
 
 CHECKS: Final[list[Callable[[], None]]] = []
-"""Whoever has a clock, and knows which thread is to stop, adds a function."""
+"""Functions that raise to stop the work. A caller that has a clock, and knows the thread, adds one."""
 
 
-def may_interrupt() -> None:
-    """To be called before a costly step. No cache may be half filled then."""
+def check_for_interrupt() -> None:
+    """Run the checks, which may raise. Call it before a costly step, when no cache is half filled."""
     for check in CHECKS:
         check()

@@ -1,6 +1,6 @@
-"""The stages of a job, the moves between them, its wait, and how many Pods it needs to count as started.
+"""The states of a job, the moves between them, its wait, and how many Pods it needs to count as started.
 
-A job waits from its creation to its first start. It can fall back to an earlier stage, as after a preemption,
+A job waits from its creation to its first start. It can fall back to an earlier state, as after a preemption,
 but that begins no second wait. Each Job of a CronJob, and each start of a service from zero, is another life.
 """
 
@@ -14,7 +14,7 @@ from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP
 
 
-class Stage(enum.IntEnum):
+class JobState(enum.IntEnum):
     QUEUED = 0
     """It is suspended, or a queue has not admitted it."""
     SCHEDULING = 1
@@ -27,19 +27,23 @@ class Stage(enum.IntEnum):
     """It has succeeded or failed, or is deleted."""
 
 
-TRANSITIONS: Final[Mapping[Stage, frozenset[Stage]]] = {
-    Stage.QUEUED: frozenset({Stage.SCHEDULING, Stage.ENDED}),
-    Stage.SCHEDULING: frozenset({Stage.STARTING, Stage.QUEUED, Stage.ENDED}),
-    Stage.STARTING: frozenset({Stage.RUNNING, Stage.SCHEDULING, Stage.QUEUED, Stage.ENDED}),
-    Stage.RUNNING: frozenset({Stage.STARTING, Stage.SCHEDULING, Stage.QUEUED, Stage.ENDED}),
-    Stage.ENDED: frozenset({Stage.QUEUED}),
+TRANSITIONS: Final[Mapping[JobState, frozenset[JobState]]] = {
+    JobState.QUEUED: frozenset({JobState.SCHEDULING, JobState.ENDED}),
+    JobState.SCHEDULING: frozenset({JobState.STARTING, JobState.QUEUED, JobState.ENDED}),
+    JobState.STARTING: frozenset({JobState.RUNNING, JobState.SCHEDULING, JobState.QUEUED, JobState.ENDED}),
+    JobState.RUNNING: frozenset({JobState.STARTING, JobState.SCHEDULING, JobState.QUEUED, JobState.ENDED}),
+    JobState.ENDED: frozenset({JobState.QUEUED}),
 }
-"""The stages that can follow each one. A job that is known only by its Pods goes on with a new Pod."""
+"""The states that can follow each one. A job that is known only by its Pods goes on with a new Pod."""
 
-_FIRST_TIME: Final = {Stage.SCHEDULING: "admitted", Stage.STARTING: "bound", Stage.RUNNING: "started"}
+_FIRST_TIME: Final = {
+    JobState.SCHEDULING: "admitted",
+    JobState.STARTING: "bound",
+    JobState.RUNNING: "started",
+}
 
 
-class Wait(NamedTuple):
+class WaitDurations(NamedTuple):
     """The microseconds of a wait, by its parts."""
 
     queue: int
@@ -47,36 +51,36 @@ class Wait(NamedTuple):
     startup: int
 
 
-class Life(msgspec.Struct, array_like=True, gc=False):
+class JobLifecycle(msgspec.Struct, array_like=True, gc=False):
     """`admitted`, `bound` and `started` are when the job first reached SCHEDULING, STARTING and RUNNING.
 
     Each is None until then, and so are all later ones. A job can have `ended` without a start.
     """
 
     created: int
-    stage: Stage = Stage.QUEUED
+    stage: JobState = JobState.QUEUED
     admitted: int | None = None
     bound: int | None = None
     started: int | None = None
     ended: int | None = None
 
-    def move_to(self, stage: Stage, at: int) -> None:
-        """Go through the stages that lie between, all `at` one time."""
+    def move_to(self, stage: JobState, at: int) -> None:
+        """Move to `stage` through the states that lie between, all `at` one time."""
         while self.stage is not stage:
             is_next = stage in TRANSITIONS[self.stage]
-            self.stage = stage if is_next else Stage((self.stage + 1) % len(Stage))
-            self.ended = at if self.stage is Stage.ENDED else None
+            self.stage = stage if is_next else JobState((self.stage + 1) % len(JobState))
+            self.ended = at if self.stage is JobState.ENDED else None
             if (field := _FIRST_TIME.get(self.stage)) and getattr(self, field) is None:
                 setattr(self, field, at)
 
-    def take_back(self, stage: Stage) -> None:
-        """It turns out that the job has never reached `stage`."""
-        self.stage = self.stage if self.stage is Stage.ENDED else min(self.stage, Stage(stage - 1))
+    def revert_to_before(self, stage: JobState) -> None:
+        """Forget that the job has reached `stage` or a later state, since it never did."""
+        self.stage = self.stage if self.stage is JobState.ENDED else min(self.stage, JobState(stage - 1))
         for each, field in _FIRST_TIME.items():
             if each >= stage:
                 setattr(self, field, None)
 
-    def in_order(self) -> "Life":
+    def with_ordered_times(self) -> "JobLifecycle":
         """A copy whose times ascend. Objects have only whole seconds, and a log can learn of a step late."""
         created, admitted, bound, started = self.created, self.admitted, self.bound, self.started
         if started is not None:
@@ -86,38 +90,44 @@ class Life(msgspec.Struct, array_like=True, gc=False):
         if admitted is not None:
             admitted = max(created, admitted if bound is None else min(admitted, bound))
         ended = None if self.ended is None else max(self.ended, started or bound or admitted or created)
-        return Life(created, self.stage, admitted, bound, started, ended)
+        return JobLifecycle(created, self.stage, admitted, bound, started, ended)
 
-    def wait(self, now: int) -> Wait:
-        """Up to its start, or else up to its end, or else up to `now`."""
+    def wait_durations(self, now: int) -> WaitDurations:
+        """Return the parts of the job's wait: up to its start, or else its end, or else `now`."""
         stop = self.started
         if stop is None:
             stop = max(self.created, now if self.ended is None else self.ended)
         bound = stop if self.bound is None or self.bound > stop else self.bound
         admitted = bound if self.admitted is None or self.admitted > bound else self.admitted
-        return Wait(admitted - self.created, bound - admitted, stop - bound)
+        return WaitDurations(admitted - self.created, bound - admitted, stop - bound)
 
 
-def stage_of(needs: int, on_nodes: int, running: int, *, is_held: bool = False) -> Stage:
-    """Of a job that has not ended and `needs` so many Pods. Pods that have succeeded are in both counts."""
+def job_state_of(needs: int, on_nodes: int, running: int, *, is_gated: bool = False) -> JobState:
+    """Return the state of a live job that `needs` so many Pods. Succeeded Pods are in both counts."""
     needs = max(needs, 1)
-    if is_held and on_nodes < needs:
-        return Stage.QUEUED
-    return Stage.RUNNING if running >= needs else Stage.STARTING if on_nodes >= needs else Stage.SCHEDULING
+    if is_gated and on_nodes < needs:
+        return JobState.QUEUED
+    return (
+        JobState.RUNNING
+        if running >= needs
+        else JobState.STARTING
+        if on_nodes >= needs
+        else JobState.SCHEDULING
+    )
 
 
-def fewest_pods(tree: Tree) -> int:
+def min_pods_of_tree(tree: Tree) -> int:
     """The fewest Pods with which `tree` has its minimum."""
-    return pods_lacking(tree, lambda _: 0)
+    return count_missing_pods(tree, lambda _: 0)
 
 
-def pods_lacking(tree: Tree, members: Callable[[str], int]) -> int:
-    """How many more Pods `tree` needs at least, if `members` gives their number for the key of each PodGroup.
+def count_missing_pods(tree: Tree, members: Callable[[str], int]) -> int:
+    """Count the Pods that `tree` still needs. `members` gives their number for each PodGroup's key.
 
     A composite takes the groups that lack the fewest. A group that does not exist yet lacks one Pod.
     """
     needs = max(tree.group.min_count, 1)
     if tree.group.kind == POD_GROUP:
         return max(needs - members(tree.group.key), 0)
-    below = sorted(pods_lacking(child, members) for child in tree.children)[:needs]
+    below = sorted(count_missing_pods(child, members) for child in tree.children)[:needs]
     return sum(below) + needs - len(below)

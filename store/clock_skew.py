@@ -4,7 +4,7 @@ import logging
 from collections.abc import Callable
 from typing import Final
 
-from ganger.domain.kube.ages import duration
+from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND
 from ganger.store.errors import ClockWrong
 
@@ -56,7 +56,7 @@ class ClockSkew:
             log.warning(
                 "this machine's clock has jumped %s by %s; the times of events only go forward",
                 "forward" if jump > 0 else "back",
-                duration(abs(jump) + SECOND // 2),
+                format_duration(abs(jump) + SECOND // 2),
             )
         if (
             self._compared is None
@@ -72,4 +72,4 @@ class ClockSkew:
 def describe_clock_skew(other: str, skew_us: int) -> str:
     """Describe how far this machine's clock is ahead of, or behind, the clock of `other`."""
     direction = "ahead of" if skew_us > 0 else "behind"
-    return f"this machine's clock is {duration(abs(skew_us) + SECOND // 2)} {direction} the {other}'s"
+    return f"this machine's clock is {format_duration(abs(skew_us) + SECOND // 2)} {direction} the {other}'s"

@@ -13,7 +13,7 @@ from sqlalchemy import URL, Connection, Engine
 from sqlalchemy.exc import DBAPIError
 from sqlalchemy.exc import TimeoutError as PoolTimeout
 
-from ganger.domain.kube.locations import shown
+from ganger.domain.kube.locations import mask_secrets
 from ganger.store import schema_revision
 from ganger.store.change_feed import HEADS_SQL, ChangeFeed, Positions
 from ganger.store.clock_skew import ClockSkew
@@ -41,7 +41,9 @@ class Store:
         self.read_only = read_only
         self._creates = create and not read_only
         self.backend = _create_backend(self.url, create=create, durable=durable, read_only=read_only)
-        self.where = (self.url.database or "") if self.url.get_backend_name() == "sqlite" else shown(location)
+        self.where = (
+            (self.url.database or "") if self.url.get_backend_name() == "sqlite" else mask_secrets(location)
+        )
         self.older_revision: str | None = None
         """The schema of the tables, if they are older and are read as if they were upgraded."""
         self._frozen: Connection | None = None

@@ -8,7 +8,7 @@ from typing import Final
 from sqlalchemy import URL, make_url
 from sqlalchemy.exc import ArgumentError
 
-from ganger.domain.kube.locations import shown
+from ganger.domain.kube.locations import mask_secrets
 from ganger.store.errors import StoreError
 
 _SQLITE_MAGIC: Final = b"SQLite format 3\0"
@@ -52,11 +52,13 @@ def parse_location(location: str) -> URL:
         is_path = not _MISTYPED_SERVER.search(location)
         url = URL.create("sqlite", database=location) if is_path else make_url(location)
     except (ArgumentError, ValueError):
-        raise StoreError(f"{shown(location)!r} is neither a path nor a database URL") from None
+        raise StoreError(f"{mask_secrets(location)!r} is neither a path nor a database URL") from None
     if url.get_backend_name() != "sqlite":
         raise StoreError(f"{url.drivername!r} is not supported: give a path, sqlite:///… or postgresql://…")
     if url.username or url.password or url.host or url.port:
-        raise StoreError(f"{shown(location)!r} names a user or a host: write sqlite:///PATH for a file")
+        raise StoreError(
+            f"{mask_secrets(location)!r} names a user or a host: write sqlite:///PATH for a file"
+        )
     if url.database in (None, "", ":memory:"):
         raise StoreError("a store in memory is not supported: give the path of a file")
     return url.set(drivername="sqlite+pysqlite")

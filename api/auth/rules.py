@@ -14,7 +14,7 @@ from ganger.api.access import PathRight, ResourceRight, Right, list_pods_right
 from ganger.api.kubernetes.reading import ListQuery
 from ganger.api.kubernetes.resource import Resource, all_resources
 from ganger.api.subjects import parse_path_kind
-from ganger.domain.kube.kinds import NAMESPACE, Kind, known_kind
+from ganger.domain.kube.kinds import NAMESPACE, Kind, find_kind
 
 AccessRule: TypeAlias = Callable[[Request], Sequence[Right]]
 
@@ -138,7 +138,7 @@ def _queried_namespace_rights(request: Request) -> Iterator[Right]:
 
 def _job_or_object_rights(names: Sequence[str], request: Request) -> list[Right]:
     """Return the subresource rights; for a job, those for all Pods, since the answer is about its Pods."""
-    if known_kind(request.path_params["kind"]) is not None:
+    if find_kind(request.path_params["kind"]) is not None:
         return _subresource_rights(names, request)
     return [
         ResourceRight("get", "pods", request.path_params["namespace"], subresource=each) for each in names
@@ -147,7 +147,7 @@ def _job_or_object_rights(names: Sequence[str], request: Request) -> list[Right]
 
 def _list_page_rights(request: Request) -> list[Right]:
     """A namespaced kind needs no right to list: its page shows only the namespaces that the user sees."""
-    kind = known_kind(request.path_params["kind"])
+    kind = find_kind(request.path_params["kind"])
     return (
         [_UI_RIGHT]
         if kind is None or kind.namespaced

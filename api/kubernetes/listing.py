@@ -16,7 +16,7 @@ import msgspec
 
 from ganger.api.errors import bad_value_error
 from ganger.domain.admission import label_selectors
-from ganger.domain.admission.label_selectors import LabelSelector, SelectorRequirement, selects
+from ganger.domain.admission.label_selectors import LabelSelector, SelectorRequirement, matches_labels
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.state.budgets import BudgetCounts
@@ -67,7 +67,7 @@ _FIELD_ALIASES = {"source": "reportingComponent"}
 def parse_label_selector(text: str) -> LabelSelector:
     """The label selector in `text`; an empty one selects everything. Raises BadRequest."""
     try:
-        return label_selectors.parse_labels(text)
+        return label_selectors.parse_label_selector(text)
     except ValueError as error:
         raise bad_value_error("labelSelector", text, str(error)) from error
 
@@ -145,7 +145,7 @@ def matches_selection(selection: Selection, shown: Mapping[str, Any]) -> bool:
     metadata = shown["metadata"]
     return (
         selection.namespace in (None, metadata.get("namespace"))
-        and selects(selection.labels, metadata.get("labels") or {})
+        and matches_labels(selection.labels, metadata.get("labels") or {})
         and matches_field_selector(selection.fields, shown)
     )
 

@@ -15,7 +15,7 @@ from jsonpointer import JsonPointer, JsonPointerException
 from ganger.api.bodies import MAX_BODY_BYTES, media_type_error, media_type_of, read_body
 from ganger.api.errors import RequestEntityTooLarge
 from ganger.api.kubernetes.strategic_merge import merge_rules_of, strategic_merge
-from ganger.domain.admission.documents import read_value
+from ganger.domain.admission.documents import parse_json_value
 from ganger.domain.admission.nesting import is_too_deep
 from ganger.domain.errors import BadRequest, FieldError, Invalid
 from ganger.domain.kube.kinds import Kind
@@ -52,7 +52,7 @@ async def read_patch(request: Request, kind: Kind) -> Patch:
     if media_type not in PATCH_TYPES:
         raise media_type_error(PATCH_TYPES, _NO_APPLY if media_type in _APPLY else "")
     body = await read_body(request)
-    change = _parse_patch(read_value(body, "error decoding patch"), media_type, kind)
+    change = _parse_patch(parse_json_value(body, "error decoding patch"), media_type, kind)
     return Patch(body.decode("utf-8-sig"), change)
 
 

@@ -21,7 +21,7 @@ from ganger.api.kubernetes.resource import Resource
 from ganger.api.url_parameters import AT_HELP, MAX_INT64, check_not_future, parse_moment
 from ganger.domain.admission import faults
 from ganger.domain.errors import FieldError
-from ganger.domain.kube.kinds import Kind, not_found
+from ganger.domain.kube.kinds import Kind, not_found_error
 from ganger.domain.state.state import State
 from ganger.history.times.moments import Moment
 from ganger.worker.cluster import Cluster
@@ -100,7 +100,7 @@ def get_object(
             cluster.refresh()
             shown = cluster.get_object(kind, key)
     if shown is None:
-        raise not_found(kind, name)
+        raise not_found_error(kind, name)
     return resource.with_type_meta(shown)
 
 
@@ -122,7 +122,7 @@ def parse_selection(resource: Resource, namespace: str | None, query: Selectors)
         kind=resource.kind,
         namespace=namespace,
         labels=parse_label_selector(query.label_selector),
-        fields=parse_field_selector(query.field_selector, resource.kind.qualified),
+        fields=parse_field_selector(query.field_selector, resource.kind.qualified_name),
     )
 
 
@@ -220,4 +220,4 @@ def _version_match_fault(detail: str) -> FieldError:
 
 def _raise_if_invalid(errors: list[FieldError]) -> None:
     if errors:
-        raise faults.refusal(_OPTIONS, "", errors)
+        raise faults.invalid_object_error(_OPTIONS, "", errors)

@@ -36,7 +36,7 @@ class FieldValidation:
         if self.mode != "Strict":
             return
         kind, rules = self.resource.kind, RULES[self.resource.kind.name]
-        there = () if before is None else unknown_fields(rules.read(before))
+        there = () if before is None else unknown_fields(rules.read_stored(before))
         made = decode(rules.model, kind, self.resource.version, manifest)
         new = sorted(set(unknown_fields(made)).difference(there))
         if new:

@@ -20,7 +20,7 @@ from ganger.api.replies import json_reply
 from ganger.api.url_parameters import MAX_INT64
 from ganger.domain.admission.configuration.write import CONFIGURATION
 from ganger.domain.errors import BadRequest, NotFound
-from ganger.domain.kube.kinds import POD, Kind, conflict, not_found
+from ganger.domain.kube.kinds import POD, Kind, conflict_error, not_found_error
 from ganger.worker.batch import Batch, ObjectRead, RequestOutcome
 from ganger.worker.requests import RequestReply
 
@@ -89,13 +89,13 @@ class DeleteRequest:
         wanted = self._preconditions
         if wanted.uid is not None and wanted.uid != uid:
             why = f"Precondition failed: UID in precondition: {wanted.uid}, UID in object meta: {uid}"
-            raise conflict(self._kind, self._name, why)
+            raise conflict_error(self._kind, self._name, why)
         if wanted.resource_version is not None and wanted.resource_version != version:
             why = (
                 f"the ResourceVersion in the precondition ({wanted.resource_version}) does not match the"
                 f" ResourceVersion in record ({version}). The object might have been modified"
             )
-            raise conflict(self._kind, self._name, why)
+            raise conflict_error(self._kind, self._name, why)
 
 
 def deleted_object_body(resource: Resource, before: Mapping[str, Any]) -> dict[str, Any]:
@@ -260,7 +260,7 @@ class ReplaceRequest:
         key = kind.key_of(self._namespace, self._name)
         current = batch.read(kind.name, key)
         if current is None:
-            raise not_found(kind, self._name)
+            raise not_found_error(kind, self._name)
         changed = self._change(self._resource.with_type_meta(current.shown))
         if not isinstance(changed, dict):
             raise BadRequest("error decoding patch: the result is not an object")

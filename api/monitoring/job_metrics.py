@@ -23,7 +23,7 @@ from prometheus_client.registry import Collector
 from prometheus_client.utils import floatToGoString
 
 from ganger.domain.errors import GangerError
-from ganger.domain.gpus.cards import Gpus, as_number
+from ganger.domain.gpus.cards import Gpus, to_card_count
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.report.projection import with_claims_divided
@@ -167,13 +167,13 @@ class GpuMetrics(Collector):
             name, gpus, (counts, sum_us) = usage.cluster.log.stream, usage.gpus, usage.waits
             waits.add_metric([name], list(zip(limits, accumulate(counts), strict=True)), sum_us / SECOND)
             if gpus is not None:
-                allocatable.add_metric([name], as_number(gpus.allocatable))
+                allocatable.add_metric([name], to_card_count(gpus.allocatable))
                 for family, by_namespace in ((allocated, gpus.allocated), (waiting, gpus.waiting)):
                     shown: Counter[str] = Counter()
                     for namespace, count in by_namespace.items():
                         shown[namespace if self._is_named(name, namespace) else ""] += count
                     for namespace, count in sorted(shown.items()):
-                        family.add_metric([name, namespace], as_number(count))
+                        family.add_metric([name, namespace], to_card_count(count))
         yield from (allocatable, allocated, waiting, waits)
 
 
@@ -277,7 +277,7 @@ class _UnstartedJobsCollector(Collector):
             unchecked.add_metric([name], left_out)
             for labels, same in sorted(self._group_by_labels(name, found).items()):
                 jobs.add_metric(labels, len(same))
-                gpus.add_metric(labels, as_number(sum(job.gpus for job in same)))
+                gpus.add_metric(labels, to_card_count(sum(job.gpus for job in same)))
                 wait.add_metric(labels, max(now - min(job.since for job in same), 0) // SECOND)
         yield from (jobs, gpus, wait, checked, unchecked)
 

@@ -5,7 +5,7 @@ from typing import Final, Literal, NamedTuple
 
 from ganger.api.pages.formatting import format_short_time
 from ganger.api.pages.time_axis import Tick, time_ticks
-from ganger.domain.kube.ages import duration
+from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import rfc3339
 
 _MIN_BAR_WIDTH: Final = 0.4
@@ -27,7 +27,7 @@ class BarPeriod(NamedTuple):
         begin = format_short_time(rfc3339(self.begin))
         if self.end is None:
             return f"{self.kind} since {begin}"
-        return f"{_VERBS[self.kind]} for {duration(self.end - self.begin)} from {begin}"
+        return f"{_VERBS[self.kind]} for {format_duration(self.end - self.begin)} from {begin}"
 
 
 class BarRow(NamedTuple):

@@ -7,7 +7,7 @@ from typing import Final
 from markupsafe import Markup, escape
 
 from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.domain.kube.times import rfc3339_micro, without_zeros
+from ganger.domain.kube.times import rfc3339_micro, strip_zero_micros
 from ganger.history.timeline import GPU_CARDS
 
 CARDS: Final = "gpu-cards"
@@ -33,7 +33,7 @@ def format_short_time(moment: str, *, seconds: bool = False, year: bool = False)
 
 def format_url_time(at: int) -> str:
     """Format a time in microseconds for the address of a page."""
-    return without_zeros(rfc3339_micro(at))
+    return strip_zero_micros(rfc3339_micro(at))
 
 
 def html_time_element(moment: str, *, seconds: bool = False, year: bool = False) -> Markup:
@@ -43,7 +43,7 @@ def html_time_element(moment: str, *, seconds: bool = False, year: bool = False)
     if not moment:
         return Markup()
     shown = format_short_time(moment, seconds=seconds, year=year)
-    return Markup('<time datetime="{0}" title="{0}">{1}</time>').format(without_zeros(moment), shown)
+    return Markup('<time datetime="{0}" title="{0}">{1}</time>').format(strip_zero_micros(moment), shown)
 
 
 def mark_up_times(text: str) -> Markup:

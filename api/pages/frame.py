@@ -273,12 +273,12 @@ class Names:
 
     def page_of(self, subject: str) -> str:
         """Return the link to the page of `subject`; for a Workload of Kueue, to that of its group."""
-        ref = Ref.of(subject)
+        ref = Ref.parse(subject)
         return self.links.of(f"{POD_GROUP.name}/{ref.key}" if ref.kind == WORKLOAD.name else subject)
 
     def renamed(self, text: str, namespace: str | None = None) -> str:
         """Name groups in `text` by their kinds. A bare name is in `namespace`, or in that of the page."""
-        return self.titles.in_text(text, namespace or Ref.of(self.own).namespace)
+        return self.titles.in_text(text, namespace or Ref.parse(self.own).namespace)
 
     def sentence(self, text: str, subjects: Iterable[str] = (), namespace: str | None = None) -> Markup:
         """As `linked`, with `8 GPUs` for `8 nvidia.com/gpu`."""
@@ -286,7 +286,7 @@ class Names:
 
     def linked(self, text: str, subjects: Iterable[str] = (), namespace: str | None = None) -> Markup:
         """`text` with a link wherever it names one of `subjects` or a queue."""
-        home = namespace or Ref.of(self.own).namespace
+        home = namespace or Ref.parse(self.own).namespace
         text = self.renamed(text, home)
         targets = {
             words: self.page_of(subject)
@@ -308,7 +308,7 @@ class Names:
         )
 
     def _spellings(self, subject: str, namespace: str) -> Iterator[str]:
-        ref, kind = Ref.of(subject), self.titles.kind_of(subject)
+        ref, kind = Ref.parse(subject), self.titles.kind_of(subject)
         if kind == NODE.name and not ref.name.isalpha():  # a name of letters can be a word of the sentence
             yield ref.name
         elif kind.partition(".")[0] in _WITH_PAGES and ref.namespace:

@@ -10,12 +10,12 @@ from ganger.api.pages.formatting import amount_with_unit, display_name, format_u
 from ganger.api.pages.frame import PageFrame
 from ganger.api.pages.links import Links
 from ganger.api.pages.page_cache import PageCache
-from ganger.domain.gpus.cards import as_number
-from ganger.domain.kube.ages import duration_of_seconds
+from ganger.domain.gpus.cards import to_card_count
+from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.kube.wording import gpu_figure, gpu_noun
+from ganger.domain.kube.wording import format_gpus, gpu_noun
 from ganger.history.holding import SCHEDULED, NodesHeld, next_start
 from ganger.history.timeline import DAY, LEAST_POINTS, TimeWindow, timeline, until_now
 from ganger.history.times.moments import Moment
@@ -127,14 +127,16 @@ def longest_waits_values(
 def longest_waits_chart(jobs: Iterable[JobRow], logged: TimeWindow, links: Links) -> BarChart | None:
     """Chart the longest waits, on an axis as long as these. Return None if no job waited."""
     rows, ends = [], []
-    for job in nlargest(_LONGEST_WAITS_SHOWN, jobs, key=lambda each: sum(each.life.wait(logged.end))):
-        if wait := sum(job.life.wait(logged.end)):
+    for job in nlargest(
+        _LONGEST_WAITS_SHOWN, jobs, key=lambda each: sum(each.life.wait_durations(logged.end))
+    ):
+        if wait := sum(job.life.wait_durations(logged.end)):
             periods = [BarPeriod("waits", job.created, job.ended if job.started is None else job.started)]
             if job.started is not None:
                 stopped = next((each for each in job.preempted if each > job.started), job.ended)
                 periods.append(BarPeriod("runs", job.started, stopped))
-            gpus = as_number(job.gpus)
-            note = f"{gpu_figure(gpus)} {gpu_noun(gpus)}, {duration_of_seconds(wait / SECOND)}"
+            gpus = to_card_count(job.gpus)
+            note = f"{format_gpus(gpus)} {gpu_noun(gpus)}, {format_seconds(wait / SECOND)}"
             rows.append(
                 BarRow(f"{job.namespace}/{job.name}", _link_to_mid_wait(job, logged, links), note, periods)
             )
@@ -152,7 +154,9 @@ def _link_to_mid_wait(job: JobRow, logged: TimeWindow, links: Links) -> str:
     and a record sees each change a little later.
     """
     subject = f"{job.kind}/{job.namespace}/{job.name}"
-    edges = (max(each, logged.begin) for each in accumulate((job.created, *job.life.wait(logged.end))))
+    edges = (
+        max(each, logged.begin) for each in accumulate((job.created, *job.life.wait_durations(logged.end)))
+    )
     length, begin = max((end - begin, begin) for begin, end in pairwise(edges))
     if not length:  # a saved cluster has one moment
         return links.of(subject) if job.started is None and job.ended is None else ""

@@ -14,13 +14,13 @@ from ganger.api.pages.gantt import longest_waits_values
 from ganger.api.pages.key_figures import KeyFigure
 from ganger.api.pages.paging import paginate, sort_rows
 from ganger.api.routers.why import visible_unstarted_jobs
-from ganger.domain.describing.contention import started
+from ganger.domain.describing.contention import pod_start_time
 from ganger.domain.findings.finding import Outlook, Stage
 from ganger.domain.findings.shown import JobCounts, ShownFinding
-from ganger.domain.gpus.cards import as_number
-from ganger.domain.kube.ages import duration
+from ganger.domain.gpus.cards import to_card_count
+from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.kube.wording import gpu_figure, gpu_noun, number_of
+from ganger.domain.kube.wording import by_count, format_gpus, gpu_noun
 from ganger.why.case.case import Case
 from ganger.why.case.job_gpus import total_gpus_of_pods
 from ganger.why.checks.started import job_pod_counts
@@ -60,7 +60,7 @@ class _Row(NamedTuple):
 
     @property
     def gpu_figure(self) -> str:
-        return gpu_figure(self.gpus)
+        return format_gpus(self.gpus)
 
     @property
     def first_fact(self) -> str:
@@ -182,10 +182,10 @@ def _key_figures(
     """Yield the key figures. If some jobs were not checked, a `+` shows that each can be larger."""
     more = "+" if is_partial else ""
     if gpus := sum(row.gpus for row in waiting):
-        yield KeyFigure(gpu_figure(gpus) + more, f"{gpu_noun(gpus)} requested and waiting")
+        yield KeyFigure(format_gpus(gpus) + more, f"{gpu_noun(gpus)} requested and waiting")
     if ages := [row.age for row in waiting if row.age is not None]:
-        yield KeyFigure(duration(max(ages)) + more, "is the longest wait")
-    yield KeyFigure(f"{len(running)}{more}", number_of(len(running), "job runs", "jobs run"))
+        yield KeyFigure(format_duration(max(ages)) + more, "is the longest wait")
+    yield KeyFigure(f"{len(running)}{more}", by_count(len(running), "job runs", "jobs run"))
 
 
 def _waiting_job_row(job: UnstartedJob, now: int) -> _Row:
@@ -195,5 +195,5 @@ def _waiting_job_row(job: UnstartedJob, now: int) -> _Row:
 
 def _running_job_row(case: Case) -> _Row:
     pods = case.job.bound
-    gpus = as_number(total_gpus_of_pods(case, pods))
-    return _Row(job_pod_counts(case), case.now - min(map(started, pods)), gpus)
+    gpus = to_card_count(total_gpus_of_pods(case, pods))
+    return _Row(job_pod_counts(case), case.now - min(map(pod_start_time, pods)), gpus)

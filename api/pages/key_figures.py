@@ -5,10 +5,10 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from ganger.api.pages.formatting import resource_unit, shorten_gpu_amounts
-from ganger.domain.kube.ages import duration
-from ganger.domain.kube.readable_amounts import readable, scarce_first
+from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
-from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
@@ -29,16 +29,17 @@ def ended_pod_figures(phases: Counter[str]) -> Iterator[KeyFigure]:
     """Yield the number of Pods in each phase, if all have ended."""
     if phases.keys() <= set(TERMINAL_PHASES):
         yield from (
-            KeyFigure(so_many(count, "Pod"), phase.lower()) for phase, count in sorted(phases.items())
+            KeyFigure(count_noun(count, "Pod"), phase.lower()) for phase, count in sorted(phases.items())
         )
 
 
 def describe_job_size(progress: JobProgress) -> Sequence[str]:
     """Return texts such as `128 Pods`, and their request of the scarcest resource."""
     asked = [
-        shorten_gpu_amounts(f"{readable(name, amount)} {name}") for name, amount in progress.requests.items()
+        shorten_gpu_amounts(f"{format_amount(name, amount)} {name}")
+        for name, amount in progress.requests.items()
     ]
-    return [so_many(progress.phases.total(), "Pod"), *asked[:1]]
+    return [count_noun(progress.phases.total(), "Pod"), *asked[:1]]
 
 
 def figures_of_wait(answer: Explanation) -> Iterator[KeyFigure]:
@@ -46,15 +47,17 @@ def figures_of_wait(answer: Explanation) -> Iterator[KeyFigure]:
     if answer.waiting_since is None:
         return
     waited = parse_rfc3339(answer.at.time) - parse_rfc3339(answer.waiting_since)
-    yield KeyFigure(duration(waited), "waiting, since", answer.waiting_since)
+    yield KeyFigure(format_duration(waited), "waiting, since", answer.waiting_since)
     yield from _attempt_count_figure(answer)
     if answer.holders:
         count = len(answer.holders) + answer.more_holders
         what = resource_unit(answer.holders[0].resource)
-        yield KeyFigure(so_many(count, "job"), f"{number_of(count, 'uses', 'use')} {what} that it could have")
+        yield KeyFigure(
+            count_noun(count, "job"), f"{by_count(count, 'uses', 'use')} {what} that it could have"
+        )
     if answer.overtaken_by:
         count = len(answer.overtaken_by) + answer.more_overtakers
-        jobs = f"{count}+ jobs" if answer.overtakers_cut_off else so_many(count, "job")
+        jobs = f"{count}+ jobs" if answer.overtakers_cut_off else count_noun(count, "job")
         yield KeyFigure(jobs, "came later and started first")
 
 
@@ -62,13 +65,15 @@ def figures_of_run(answer: Explanation, progress: JobProgress, ended: int | None
     """The numbers of an object that has started, and perhaps has `ended` (microseconds)."""
     if progress.started is None:
         return
-    yield KeyFigure(duration(progress.waited), "waited, until", rfc3339(progress.started))
+    yield KeyFigure(format_duration(progress.waited), "waited, until", rfc3339(progress.started))
     yield from _attempt_count_figure(answer)
-    nodes = so_many(progress.nodes, "node")
+    nodes = count_noun(progress.nodes, "node")
     if ended is not None:
-        yield KeyFigure(duration(ended - progress.started), f"ran on {nodes}")
+        yield KeyFigure(format_duration(ended - progress.started), f"ran on {nodes}")
     elif not progress.phases.keys() <= set(TERMINAL_PHASES):
-        yield KeyFigure(duration(parse_rfc3339(answer.at.time) - progress.started), f"on {nodes} so far")
+        yield KeyFigure(
+            format_duration(parse_rfc3339(answer.at.time) - progress.started), f"on {nodes} so far"
+        )
 
 
 def figures_of_cluster(state: State) -> list[KeyFigure]:
@@ -76,14 +81,14 @@ def figures_of_cluster(state: State) -> list[KeyFigure]:
     if not state.node_records or lacks_other_namespaces(state, for_certain=True):
         return []
     totals = totals_of(state)
-    resource = min(totals.resources, key=scarce_first)
+    resource = min(totals.resources, key=gpus_first_key)
     amounts = totals.resources[resource]
-    every = f"{readable(resource, amounts.allocatable)} {resource_unit(resource)}"
-    return [KeyFigure(readable(resource, amounts.in_use), f"of {every} in use in the cluster")]
+    every = f"{format_amount(resource, amounts.allocatable)} {resource_unit(resource)}"
+    return [KeyFigure(format_amount(resource, amounts.in_use), f"of {every} in use in the cluster")]
 
 
 def _attempt_count_figure(answer: Explanation) -> Iterator[KeyFigure]:
     if answer.attempts:
         yield KeyFigure(
-            str(answer.attempts), f"{number_of(answer.attempts, 'attempt', 'attempts')} to schedule it"
+            str(answer.attempts), f"{by_count(answer.attempts, 'attempt', 'attempts')} to schedule it"
         )

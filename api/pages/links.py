@@ -7,7 +7,7 @@ from starlette.requests import Request
 
 from ganger.api.cluster_prefix import CLUSTER_KEY
 from ganger.api.tenants.texts import PageLink
-from ganger.domain.kube.kinds import Kind, known_kind
+from ganger.domain.kube.kinds import Kind, find_kind
 
 ROOT = "/ui"
 
@@ -59,7 +59,7 @@ def _path_of_subject(subject: str) -> str:
     """Return the object's path. For an unknown kind of job, use the singular, which routes also take."""
     name, _, key = subject.partition("/")
     return object_path(
-        known_kind(name) or Kind(name=name, versions=(), plural=quote(name.lower(), safe="")), key
+        find_kind(name) or Kind(name=name, versions=(), plural=quote(name.lower(), safe="")), key
     )
 
 

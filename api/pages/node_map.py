@@ -83,7 +83,7 @@ def _map_for_missing_pods(case: Case, explanation: Explanation) -> NodeMap | Non
     case = case.for_its_scheduler()
     if not any(role.number for role in case.job.missing) or (plan := planned_job(case)).entity is None:
         return None
-    ref = Ref.of(plan.entity.name)
+    ref = Ref.parse(plan.entity.name)
     about = ObjectRef(kind=ref.kind, namespace=ref.namespace, name=ref.name, uid="")
     found = build_node_map(plan.trial.state, _PlannedPods(about, explanation.at))
     return replace(found, object=explanation.object, group=None, pod=None)

@@ -16,11 +16,11 @@ from ganger.api.pages.key_figures import KeyFigure
 from ganger.api.pages.paging import paginate, sort_rows
 from ganger.api.pages.quota_bars import BarPart
 from ganger.api.url_parameters import detached_state
-from ganger.domain.admission.label_selectors import parse_labels, selects
-from ganger.domain.gpus.cards import Gpus, as_number, gpu_amounts
-from ganger.domain.kube.readable_amounts import readable, scarce_first
+from ganger.domain.admission.label_selectors import matches_labels, parse_label_selector
+from ganger.domain.gpus.cards import Gpus, gpu_amounts, to_card_count
+from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import CPU, MEMORY
-from ganger.domain.kube.wording import gpu_figure, number_of
+from ganger.domain.kube.wording import by_count, format_gpus
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import is_extended_resource
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
@@ -120,10 +120,10 @@ def _node_search_filter(state: State, text: str) -> Callable[[str], bool]:
     if set(text).isdisjoint("=!(/,"):
         return lambda name: text.lower() in name
     try:
-        selector = parse_labels(text)
+        selector = parse_label_selector(text)
     except ValueError as error:
         raise bad_value_error("search", text, str(error)) from error
-    return lambda name: selects(selector, state.nodes.facts(name).labels)
+    return lambda name: matches_labels(selector, state.nodes.facts(name).labels)
 
 
 def _key_figures(nodes: Sequence[NodeUse], *, is_partial: bool) -> Iterator[KeyFigure]:
@@ -136,7 +136,7 @@ def _key_figures(nodes: Sequence[NodeUse], *, is_partial: bool) -> Iterator[KeyF
     )
     yield KeyFigure(_format_gpus(free), f"free{most}")
     empty = sum(0 < each.free == each.gpus for each in nodes)
-    yield KeyFigure(str(empty), f"{number_of(empty, 'node has', 'nodes have')} all GPUs free{most}")
+    yield KeyFigure(str(empty), f"{by_count(empty, 'node has', 'nodes have')} all GPUs free{most}")
     if closed := sum(each.idle for each in nodes) - free:
         yield KeyFigure(_format_gpus(closed), "idle on nodes that are cordoned or not ready")
     if failed := sum(each.failed for each in nodes):
@@ -163,13 +163,13 @@ def _node_row(state: State, node: NodeUse, largest: Gpus) -> _Row:
         use=f"{use}, {_format_gpus(node.failed)} failed" if node.failed else use,
         free=_format_gpus(node.free) if bar else "",
         pods=node.pods,
-        cpu=readable(CPU, node.left.get(CPU, 0)),
-        memory=readable(MEMORY, node.left.get(MEMORY, 0)),
+        cpu=format_amount(CPU, node.left.get(CPU, 0)),
+        memory=format_amount(MEMORY, node.left.get(MEMORY, 0)),
         others=", ".join(
-            f"{readable(each, node.left[each])} {each}" for each in sorted(others, key=scarce_first)
+            f"{format_amount(each, node.left[each])} {each}" for each in sorted(others, key=gpus_first_key)
         ),
     )
 
 
 def _format_gpus(gpus: Gpus) -> str:
-    return gpu_figure(as_number(gpus))
+    return format_gpus(to_card_count(gpus))

@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from ganger.api.pages.templating import render_template
 from ganger.api.pages.time_axis import MAX_TICKS, Tick, axis_percent
-from ganger.domain.kube.ages import duration_of_seconds
+from ganger.domain.kube.ages import format_seconds
 from ganger.plan.goal import Goal
 from ganger.plan.plan import Plan
 from ganger.plan.run import Run
@@ -133,7 +133,7 @@ def _build_panel(
         return round(100 - 100 * log1p(seconds / _LINEAR_S) / log1p(top / _LINEAR_S), 2)
 
     def point(line: PlanSeries, run: Run) -> Point:
-        text = f"{line.name}, {run.nodes} nodes: {duration_of_seconds(wait_seconds(run))}"
+        text = f"{line.name}, {run.nodes} nodes: {format_seconds(wait_seconds(run))}"
         return Point(
             axis_percent(run.nodes, *nodes),
             y_percent(wait_seconds(run)),

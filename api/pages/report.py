@@ -24,7 +24,7 @@ from ganger.api.pages.paging import paginate
 from ganger.api.pages.time_axis import Tick, axis_percent, time_ticks
 from ganger.api.routers.report import PARTIAL_REPORT_NOTE
 from ganger.api.url_parameters import parse_time, state_as_of
-from ganger.domain.kube.ages import duration, duration_of_seconds
+from ganger.domain.kube.ages import format_duration, format_seconds
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
 from ganger.history.timeline import TimeWindow, round_step, until_now
 from ganger.history.times.moments import FORMS, is_moment, written_in_utc
@@ -155,8 +155,8 @@ def _key_figures(totals: Report) -> Iterator[KeyFigure]:
         yield KeyFigure(percent(hours.idle_while_jobs_waited, hours.allocatable), "idle while jobs waited")
     if totals.total.jobs:
         yield KeyFigure(f"{totals.total.jobs:,}", "job created" if totals.total.jobs == 1 else "jobs created")
-        yield KeyFigure(duration_of_seconds(waits.median), "is the median wait")
-        yield KeyFigure(duration_of_seconds(waits.p95), "is the p95 wait")
+        yield KeyFigure(format_seconds(waits.median), "is the median wait")
+        yield KeyFigure(format_seconds(waits.p95), "is the p95 wait")
 
 
 # The chart of a report: allocated GPUs by namespace, and above them the GPUs that jobs waited for.
@@ -229,7 +229,7 @@ def gpu_chart(projection: Projection, since: int, until: int, sees: Callable[[st
             (x, round(end - x, 2), column_tooltip(column)) for column, (x, end) in enumerate(pairwise(places))
         ],
         ticks=time_ticks(since, until),
-        step=duration(step),
+        step=format_duration(step),
     )
 
 
@@ -276,13 +276,10 @@ _COLUMNS: Final[Mapping[str, _Column]] = {
     "notStarted": _Column("not started", attrgetter("not_started")),
     "preemptions": _Column("preemptions", attrgetter("preemptions")),
     **{
-        each: _Column(f"{each} wait", attrgetter(f"wait_seconds.{each}"), duration_of_seconds)
+        each: _Column(f"{each} wait", attrgetter(f"wait_seconds.{each}"), format_seconds)
         for each in ("median", "p95", "max", "mean")
     },
-    **{
-        each: _Column(f"in {each}", partial(_mean_wait_part_s, each), duration_of_seconds)
-        for each in _WAIT_PARTS
-    },
+    **{each: _Column(f"in {each}", partial(_mean_wait_part_s, each), format_seconds) for each in _WAIT_PARTS},
 }
 """The table's columns, by their value of `sort`."""
 
@@ -334,9 +331,7 @@ def _table_rows(
         parts, left = [], 0.0
         for part in _WAIT_PARTS:
             if longest and (mean := _mean_wait_part_s(part, group)):
-                parts.append(
-                    (part, f"{part}: {duration_of_seconds(mean)}", left, round(100 * mean / longest, 2))
-                )
+                parts.append((part, f"{part}: {format_seconds(mean)}", left, round(100 * mean / longest, 2)))
                 left = round(left + parts[-1][-1], 2)
         name, link = _group_name(group), ""
         if by == "job":
@@ -345,9 +340,7 @@ def _table_rows(
             link = page.link_with_parameters({"namespace": name, "by": "job"})
         elif by == "size":
             name += " GPU" if name == "1" else " GPUs"
-        yield _Row(
-            name, link, _format_cells(group, columns), duration_of_seconds(group.wait_seconds.mean), parts
-        )
+        yield _Row(name, link, _format_cells(group, columns), format_seconds(group.wait_seconds.mean), parts)
 
 
 def _group_name(group: ReportGroup) -> str:
@@ -357,6 +350,6 @@ def _group_name(group: ReportGroup) -> str:
 def _format_cells(group: ReportGroup, columns: Mapping[str, _Column]) -> list[str]:
     """Format a row. A group of older jobs has GPU-hours, but no waits."""
     return [
-        each.text(each.value(group)) if group.jobs or each.text is not duration_of_seconds else "-"
+        each.text(each.value(group)) if group.jobs or each.text is not format_seconds else "-"
         for each in columns.values()
     ]

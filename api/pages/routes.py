@@ -38,7 +38,7 @@ from ganger.api.pages.would_help import remedies_template_values, render_remedie
 from ganger.api.subjects import parse_path_kind
 from ganger.api.tenants.answers import visibility_check
 from ganger.api.url_parameters import state_as_of, state_for_user
-from ganger.domain.describing.figures import VerdictKind, title
+from ganger.domain.describing.figures import VerdictKind, format_subject
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube import wording
@@ -48,8 +48,8 @@ from ganger.domain.kube.kinds import (
     POD_GROUP,
     WORKLOAD,
     Kind,
-    known_kind,
-    not_found,
+    find_kind,
+    not_found_error,
 )
 from ganger.history.history import Entry, decision_of, entries, events_of
 from ganger.history.job_progress import JobProgress, last_phases, progress_of
@@ -184,7 +184,7 @@ def one(
     request: Request, served: ExistingCluster, namespace: str, kind: str, name: str, query: ObjectQuery
 ) -> Response:
     """The explanation of a job, or that of an object with its history."""
-    if known_kind(kind) is None:
+    if find_kind(kind) is None:
         return _render_job_page(request, served, Ref(kind, namespace, name), query)
     found = parse_path_kind(kind, namespaced=True)
     return _render_object_page(request, served, found, found.key_of(namespace, name), query)
@@ -214,12 +214,12 @@ def _render_job_page(request: Request, served: ServedCluster, named: Ref, query:
     has_help = not explanation.started and explanation.verdict is not VerdictKind.DELETED
     answer = page.render(
         "job.html",
-        title=title(job.subject),
+        title=format_subject(job.subject),
         later=LATER_MARKER,
         has_help=has_help,
         job=job.subject,
         subject=explanation.object.subject,
-        has_object=known_kind(explanation.object.kind) is not None,
+        has_object=find_kind(explanation.object.kind) is not None,
         answer=explanation,
     )
 
@@ -267,7 +267,7 @@ def _render_object_page(
         events_of(cluster.log, kind, key, after=after, until=page.position, limit=ROWS_PER_PAGE + 1)
     )
     if not stored and after == 0:
-        raise not_found(kind, key.rpartition("/")[2])
+        raise not_found_error(kind, key.rpartition("/")[2])
     waits, is_gang = explanation.entity is not None, kind in (POD_GROUP, COMPOSITE_POD_GROUP, WORKLOAD)
     answer = page.render(
         "object.html",
@@ -294,7 +294,7 @@ def _render_object_page(
         parts += [partial(part, cluster, page, explanation) for part in (render_map_part, render_gantt_part)]
     if is_gang:
         parts.append(
-            partial(render_story_part, request, cluster, page, Ref.of(subject), query.story, query.rivals)
+            partial(render_story_part, request, cluster, page, Ref.parse(subject), query.story, query.rivals)
         )
     return stream_page_parts(answer, *parts) if parts else answer
 

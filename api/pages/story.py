@@ -39,7 +39,7 @@ async def render_story_part(
         return {
             "story": story,
             "after": after,
-            "named": [each for each, _ in seen if Ref.of(each).key in texts],
+            "named": [each for each, _ in seen if Ref.parse(each).key in texts],
             "rivals": shown,
             "pages": pages,
             "hidden": len(every) - len(seen),

@@ -14,7 +14,7 @@ from ganger.api.pages import formatting
 from ganger.api.pages.paging import paginate
 from ganger.api.pages.quota_bars import quota_bar_parts
 from ganger.api.pages.stages import build_stage_row, css_tone_of
-from ganger.domain.kube.ages import duration
+from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import HIDDEN
 from ganger.history.history import Entry
@@ -79,7 +79,7 @@ _environment.filters |= {
     "subject": _subject_title,
     "page": paginate,
     "time": formatting.html_time_element,
-    "duration": duration,
+    "duration": format_duration,
     "name": formatting.display_name,
     "unit": formatting.resource_unit,
     "with_gpus": formatting.shorten_gpu_amounts,

@@ -13,10 +13,10 @@ from ganger.api.clusters import ServedCluster
 from ganger.api.pages.formatting import CARDS, JOBS, format_short_time, resource_unit
 from ganger.api.pages.frame import PageFrame
 from ganger.api.pages.time_axis import Tick, time_ticks
-from ganger.domain.kube.readable_amounts import readable, scarce_first
+from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
-from ganger.domain.kube.wording import gpu_figure, so_many
+from ganger.domain.kube.wording import count_noun, format_gpus
 from ganger.history.holding import AttemptInTime
 from ganger.history.timeline import ResourceInTime, TimelineMoment, TimeWindow, round_step
 from ganger.history.times.moments import Moment
@@ -82,7 +82,7 @@ def column_start_times(window: TimeWindow) -> range:
 def _resources_in(moments: Iterable[TimelineMoment]) -> list[str]:
     """The resources that nodes have or Pods request at one of `moments`, GPUs first."""
     names = {name for each in moments for name, amount in each.resources.items() if amount != _NO_AMOUNTS}
-    return sorted(names, key=scarce_first)
+    return sorted(names, key=gpus_first_key)
 
 
 def _resource_levels(moments: Iterable[TimelineMoment], resource: str) -> list[Level]:
@@ -125,19 +125,19 @@ def attempt_marks(chart: Chart, attempts: Iterable[AttemptInTime]) -> Iterator[A
         tried = list(group)
         last = tried[-1]
         when = format_short_time(last.time, seconds=True)
-        text = f"{so_many(len(tried), 'attempt')}, the last on {when}: {last.outcome}"
+        text = f"{count_noun(len(tried), 'attempt')}, the last on {when}: {last.outcome}"
         yield AttemptMark(column, last.position, last.outcome, text)
 
 
 def _format_amount(resource: str, amount: float) -> str:
-    return gpu_figure(amount) if resource in (CARDS, JOBS) else readable(resource, int(amount))
+    return format_gpus(amount) if resource in (CARDS, JOBS) else format_amount(resource, int(amount))
 
 
 def _describe_level(level: Level, resource: str) -> str:
     has, used, waiting, queued = (_format_amount(resource, each) for each in level)
     in_queue = f" ({queued} not yet admitted)" if level.queued else ""
     if resource == JOBS:
-        return f"{so_many(int(level.in_use), 'job')} started, {waiting} waiting{in_queue}"
+        return f"{count_noun(int(level.in_use), 'job')} started, {waiting} waiting{in_queue}"
     return f"{used} of {has} {resource_unit(resource)} in use, {waiting} waiting{in_queue}"
 
 

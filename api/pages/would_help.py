@@ -19,12 +19,12 @@ from ganger.api.pages.time_axis import axis_percent, time_ticks
 from ganger.api.subjects import parse_path_kind
 from ganger.api.tenants.answers import visibility_check
 from ganger.api.url_parameters import state_as_of
-from ganger.domain.describing.figures import title
+from ganger.domain.describing.figures import format_subject
 from ganger.domain.findings.finding import WAIT_FOR_JOBS
-from ganger.domain.kube.ages import duration
-from ganger.domain.kube.readable_amounts import readable
+from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.readable_amounts import format_amount
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.kube.wording import named, so_many
+from ganger.domain.kube.wording import count_noun, first_few
 from ganger.history.timeline import ResourceInTime
 from ganger.tables.dumping import dump
 from ganger.whatif.forking.courses import JobCourse, StartInFork
@@ -144,7 +144,7 @@ class TrialView:
         )
         never = "does not start"
         if not self._tried.complete:
-            never += f" within {duration(self._length)}"
+            never += f" within {format_duration(self._length)}"
         if self._tried.change.kind == WAIT_FOR_JOBS:
             return (
                 f"Waiting changes nothing: "
@@ -162,7 +162,9 @@ class TrialView:
     @property
     def deleted(self) -> str:
         """The objects that the change deletes, groups before their Pods."""
-        return named(map(title, sorted(self._tried.delete, key=lambda each: each.startswith("Pod/"))))
+        return first_few(
+            map(format_subject, sorted(self._tried.delete, key=lambda each: each.startswith("Pod/")))
+        )
 
     @property
     def manifests(self) -> list[str]:
@@ -181,7 +183,7 @@ class TrialView:
         ):
             most = max(max(amount(each), each.allocatable) for each in (*without, *changed))
             paths = (self._svg_step_path(list(map(amount, course)), most) for course in (without, changed))
-            yield TwoCurves(label, kind, readable(resource, most), *paths)
+            yield TwoCurves(label, kind, format_amount(resource, most), *paths)
 
     def bars(self, jobs: Sequence[AffectedJob]) -> BarChart:
         """Two rows for each of the first `jobs`: without the change, then with it."""
@@ -209,19 +211,19 @@ def _short_name(subject: str) -> str:
 
 
 def _start_delay_text(start: StartInFork) -> str:
-    return "at once" if start.after_us < SECOND else f"after {duration(start.after_us)}"
+    return "at once" if start.after_us < SECOND else f"after {format_duration(start.after_us)}"
 
 
 def _describe_effect(job: AffectedJob) -> str:
     """Describe by how much a job gains or loses."""
     pods, longer, left_waiting = job.loss
     if job.deleted_pods:
-        return f"{so_many(job.deleted_pods, 'Pod')} deleted"
+        return f"{count_noun(job.deleted_pods, 'Pod')} deleted"
     if pods:
-        return f"{so_many(abs(pods), 'Pod')} {'preempted' if pods > 0 else 'not preempted'}"
+        return f"{count_noun(abs(pods), 'Pod')} {'preempted' if pods > 0 else 'not preempted'}"
     if abs(longer) >= SECOND:
         least = "over " if left_waiting * longer > 0 else ""
-        return f"waits {least}{duration(abs(longer))} {'longer' if longer > 0 else 'less'}"
+        return f"waits {least}{format_duration(abs(longer))} {'longer' if longer > 0 else 'less'}"
     if left_waiting:
         return "does not start" if left_waiting > 0 else "no longer waits"
     return "waits about as long"

@@ -17,7 +17,7 @@ from ganger.api.schemas import AttemptPage, AttemptRecord, route_responses
 from ganger.api.subjects import parse_subject
 from ganger.api.tenants.answers import visibility_check
 from ganger.api.url_parameters import After, Limit, Position, check_not_future
-from ganger.domain.describing.event_summaries import OUTCOMES
+from ganger.domain.describing.event_summaries import OUTCOME_LABELS
 from ganger.domain.errors import NotFound
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import INCOMPLETE, WOULD_NOT_BIND, WOULD_START
@@ -42,7 +42,7 @@ class _AttemptLine(msgspec.Struct):
 
 _decode = msgspec.json.Decoder(_AttemptLine).decode
 
-_OUTCOMES = (*OUTCOMES, WOULD_START, INCOMPLETE, WOULD_NOT_BIND)
+_OUTCOMES = (*OUTCOME_LABELS, WOULD_START, INCOMPLETE, WOULD_NOT_BIND)
 
 Before = Annotated[int | None, Query(ge=1, description="only attempts before this position")]
 Entity = Annotated[str | None, Query(description="only attempts of this entity: PodGroup/default/trainer")]

@@ -11,7 +11,7 @@ from ganger.api.replies import json_reply
 from ganger.api.routers.objects import DryRun
 from ganger.api.schemas import Configuration, route_responses, schema_ref
 from ganger.api.url_parameters import At, state_as_of
-from ganger.domain.admission.configuration.write import CONFIGURATION, configuration_of
+from ganger.domain.admission.configuration.write import CONFIGURATION, dump_configuration
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=PastRoute)
 
@@ -26,7 +26,7 @@ _BODY = {media_type: {"schema": schema_ref(Configuration)} for media_type in MED
 def config(served: ExistingCluster, at: At = None) -> Response:
     """A KubeSchedulerConfiguration, which PUT accepts."""
     with state_as_of(served.cluster, at) as (state, _):
-        in_force = configuration_of(state.config)
+        in_force = dump_configuration(state.config)
     return json_reply(in_force)
 
 

@@ -24,7 +24,7 @@ from ganger.api.url_parameters import (
     state_as_of,
 )
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import known_kind
+from ganger.domain.kube.kinds import find_kind
 from ganger.history.log_pages import LogPage
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.times.moments import FORMS
@@ -86,7 +86,7 @@ def history(
     known: IfNoneMatch = None,
 ) -> Response:
     """All events and attempts of an object, or of a whole job. Deleted objects keep their history."""
-    if known_kind(kind) is None:
+    if find_kind(kind) is None:
         ref = _find_job(served.cluster, kind, namespace, name)
     else:
         ref = Ref(parse_path_kind(kind, namespaced=True).name, namespace, name)
@@ -108,7 +108,9 @@ def _find_job(cluster: Cluster, kind: str, namespace: str, name: str) -> Ref:
     cluster.refresh_if_empty()
     with state_as_of(cluster, None) as (state, _):
         found = JobFinder(cluster, state, namespace, only=True).here(kind, name)
-    return found if isinstance(found, Ref) else find_owning_job(cluster, Ref.of(found[0].subject), kind, name)
+    return (
+        found if isinstance(found, Ref) else find_owning_job(cluster, Ref.parse(found[0].subject), kind, name)
+    )
 
 
 def _history_response(

@@ -32,9 +32,9 @@ from ganger.api.kubernetes.resource import CORE_EVENTS, GROUP_EVENTS, Resource
 from ganger.api.kubernetes.tables import TableFormat
 from ganger.api.schemas import Object, ObjectList, route_responses
 from ganger.api.url_parameters import check_not_future
-from ganger.domain.admission.label_selectors import selects
+from ganger.domain.admission.label_selectors import matches_labels
 from ganger.domain.describing.kube_events import KubeEvent
-from ganger.domain.kube.kinds import not_found
+from ganger.domain.kube.kinds import not_found_error
 from ganger.history.kube_events import as_core, as_events_k8s_io, events_about, recent_events
 from ganger.history.times.moments import Moment
 from ganger.worker.cluster import Cluster
@@ -112,7 +112,7 @@ def _get_event(
     for event in events_about(cluster, f"{namespace}/{name.rpartition('.')[0]}", until=then.position):
         if event.name == name:
             return _event_formatter(resource)(event)
-    raise not_found(resource.kind, name)
+    raise not_found_error(resource.kind, name)
 
 
 def _list_events(
@@ -121,7 +121,7 @@ def _list_events(
     """An `EventList` as of `then`, by namespace and name: of the last hour, or all of a Pod that the fields
     name. Raises BadRequest."""
     labels = parse_label_selector(query.label_selector)
-    fields = parse_field_selector(query.field_selector, resource.kind.qualified)
+    fields = parse_field_selector(query.field_selector, resource.kind.qualified_name)
     resume = decode_continue_token(query.resume) if query.resume else None
     form = _event_formatter(resource)
     shown = [
@@ -129,7 +129,7 @@ def _list_events(
         for event in sorted(_candidate_events(cluster, resource, namespace, fields, then), key=_event_key)
         if (resume is None or _event_key(event) > resume.key)
         and namespace in (None, event.namespace)
-        and selects(labels, {})
+        and matches_labels(labels, {})
         and matches_field_selector(fields, manifest := form(event))
     ]
     return page_to_list_body(_paginate(shown, then, query.limit, counted=not (labels or fields)), resource)

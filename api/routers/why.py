@@ -18,7 +18,7 @@ from ganger.api.subjects import parse_path_kind
 from ganger.api.tenants.answers import visibility_check
 from ganger.api.url_parameters import At, parse_moment
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import Kind, known_kind
+from ganger.domain.kube.kinds import Kind, find_kind
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.times.moments import Moment
 from ganger.whatif.tried_help import TriedHelp
@@ -74,7 +74,7 @@ def why_it_is(
     deadline: Deadline = None,
 ) -> Response:
     """Why a job has not started, or why an object is scheduled, waits or is deleted, now or in the past."""
-    if known_kind(kind) is None:
+    if find_kind(kind) is None:
         asked = None if at is None else parse_moment(served.cluster, at)
         return _explain_job(request, served, Ref(kind, namespace, name), asked, level, deadline)
     found = parse_path_kind(kind, namespaced=True)

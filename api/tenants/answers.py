@@ -24,7 +24,7 @@ from ganger.api.tenants.names import NameIndex, namespace_of
 from ganger.api.tenants.records import redact_value
 from ganger.api.tenants.texts import RefusalFilter, TextFilter, humanize_hidden_names
 from ganger.domain.errors import Forbidden, GangerError
-from ganger.domain.findings.phrase import OF_ANY_NAMESPACE, Ref
+from ganger.domain.findings.phrase import CROSS_NAMESPACE_KINDS, Ref
 from ganger.domain.kube.wording import HIDDEN
 
 _ANSWER: Final = "ganger.filtered_answer"
@@ -82,7 +82,7 @@ def visibility_check(request: Mapping[str, Any]) -> Callable[[str], bool]:
     access = user_access_of(request)
 
     def sees(subject: str) -> bool:
-        if Ref.of(subject).kind in OF_ANY_NAMESPACE:
+        if Ref.parse(subject).kind in CROSS_NAMESPACE_KINDS:
             return access.sees_all
         home = namespace_of(subject)
         return home is None or access.can_see_namespace(home)

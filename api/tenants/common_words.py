@@ -3,7 +3,7 @@
 import re
 from typing import Final
 
-from ganger.domain.kube.kinds import known_kind
+from ganger.domain.kube.kinds import find_kind
 from ganger.domain.redaction.message_words import MESSAGE_WORDS
 
 WORD: Final = re.compile(r"\w(?:[\w.-]*\w)?")
@@ -36,4 +36,4 @@ def is_common_word(word: str) -> bool:
     """Return whether `word` cannot be a name. That includes `minCount`: names have no capital letters."""
     if word.lower() in MESSAGE_WORDS or _FIGURE.fullmatch(word):
         return True
-    return word.isascii() and word.isalpha() and (not word.islower() or known_kind(word) is not None)
+    return word.isascii() and word.isalpha() and (not word.islower() or find_kind(word) is not None)

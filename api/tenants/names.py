@@ -10,7 +10,7 @@ from typing import Final, Self
 import msgspec
 
 from ganger.api.tenants.common_words import WORD, may_be_name
-from ganger.domain.findings.phrase import OF_ANY_NAMESPACE, Ref
+from ganger.domain.findings.phrase import CROSS_NAMESPACE_KINDS, Ref
 from ganger.domain.kube.kinds import NAMESPACE, PERSISTENT_VOLUME
 from ganger.domain.log.events import ObjectObserved, VerdictObserved
 from ganger.store.log import EventLog
@@ -59,7 +59,7 @@ def namespace_of(subject: str) -> str | None:
 def needs_cluster_wide_right(subject: str) -> bool:
     """Whether only users who see all namespaces see the object. A volume is also for those that claim it."""
     kind, slash, _ = subject.partition("/")
-    return bool(slash) and kind in OF_ANY_NAMESPACE and kind != PERSISTENT_VOLUME.name
+    return bool(slash) and kind in CROSS_NAMESPACE_KINDS and kind != PERSISTENT_VOLUME.name
 
 
 class _NamespaceWords:
@@ -177,7 +177,7 @@ class NameIndex:
 def _claiming_namespace(event: _NamingLine) -> str | None:
     """The namespace in the `claimRef` of a PersistentVolume."""
     volume = event.payload.object
-    if volume is None or not volume.spec or Ref.of(event.subjects[0]).kind != PERSISTENT_VOLUME.name:
+    if volume is None or not volume.spec or Ref.parse(event.subjects[0]).kind != PERSISTENT_VOLUME.name:
         return None
     return (msgspec.json.decode(volume.spec).get("claimRef") or {}).get("namespace") or None
 

@@ -34,39 +34,40 @@ def affinity_faults(path: str, affinity: Affinity) -> list[FieldError]:
     return found
 
 
-def spread_faults(path: str, constraints: Sequence[TopologySpreadConstraint] | None) -> list[FieldError]:
-    """The errors in topology spread constraints at `path`."""
-    found: list[FieldError] = []
+def topology_spread_faults(
+    path: str, constraints: Sequence[TopologySpreadConstraint] | None
+) -> list[FieldError]:
+    errors: list[FieldError] = []
     seen: set[tuple[str, str]] = set()
     for index, constraint in enumerate(constraints or ()):
         at = f"{path}[{index}]"
         if (constraint.max_skew or 0) <= 0:
-            found.append(
+            errors.append(
                 faults.invalid(f"{at}.maxSkew", constraint.max_skew or 0, "must be greater than zero")
             )
-        found += _topology_key_faults(at, constraint.topology_key)
+        errors += _topology_key_faults(at, constraint.topology_key)
         when = constraint.when_unsatisfiable or ""
         if when not in _WHEN_UNSATISFIABLE:
-            found.append(faults.not_supported(f"{at}.whenUnsatisfiable", when, _WHEN_UNSATISFIABLE))
+            errors.append(faults.not_supported(f"{at}.whenUnsatisfiable", when, _WHEN_UNSATISFIABLE))
         pair = (constraint.topology_key or "", when)
         if pair in seen:
-            found.append(
+            errors.append(
                 faults.duplicate(f"{at}.{{topologyKey, whenUnsatisfiable}}", f"{{{pair[0]}, {pair[1]}}}")
             )
         seen.add(pair)
-        found += _min_domains_faults(at, constraint)
+        errors += _min_domains_faults(at, constraint)
         policies = {
             "nodeAffinityPolicy": constraint.node_affinity_policy,
             "nodeTaintsPolicy": constraint.node_taints_policy,
         }
         for field, policy in policies.items():
             if policy is not None and policy not in _NODE_POLICIES:
-                found.append(faults.not_supported(f"{at}.{field}", policy, _NODE_POLICIES))
-        found += _label_keys_faults(
+                errors.append(faults.not_supported(f"{at}.{field}", policy, _NODE_POLICIES))
+        errors += _label_keys_faults(
             f"{at}.matchLabelKeys", constraint.match_label_keys, constraint.label_selector
         )
-        found += selector_faults(f"{at}.labelSelector", constraint.label_selector)
-    return found
+        errors += selector_faults(f"{at}.labelSelector", constraint.label_selector)
+    return errors
 
 
 def node_selector_faults(path: str, selector: NodeSelector) -> list[FieldError]:
@@ -75,7 +76,9 @@ def node_selector_faults(path: str, selector: NodeSelector) -> list[FieldError]:
     if not selector.node_selector_terms:
         return [faults.required(at, "must have at least one node selector term")]
     terms = enumerate(selector.node_selector_terms)
-    return [fault for index, term in terms for fault in _term_faults(f"{at}[{index}]", term, required=True)]
+    return [
+        fault for index, term in terms for fault in _node_term_faults(f"{at}[{index}]", term, required=True)
+    ]
 
 
 def _min_domains_faults(path: str, constraint: TopologySpreadConstraint) -> list[FieldError]:
@@ -92,35 +95,36 @@ def _min_domains_faults(path: str, constraint: TopologySpreadConstraint) -> list
 
 
 def _node_affinity_faults(path: str, affinity: NodeAffinity) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     required = affinity.required_during_scheduling_ignored_during_execution
     if required is not None:
-        found += node_selector_faults(f"{path}.{REQUIRED}", required)
+        errors += node_selector_faults(f"{path}.{REQUIRED}", required)
     preferred = affinity.preferred_during_scheduling_ignored_during_execution
     for index, item in enumerate(preferred or ()):
         at = f"{path}.{PREFERRED}[{index}]"
-        found += _weight_faults(at, item.weight)
+        errors += _weight_faults(at, item.weight)
         if item.preference is not None:
-            found += _term_faults(f"{at}.preference", item.preference, required=False)
-    return found
+            errors += _node_term_faults(f"{at}.preference", item.preference, required=False)
+    return errors
 
 
-def _term_faults(path: str, term: NodeSelectorTerm, *, required: bool) -> list[FieldError]:
+def _node_term_faults(path: str, term: NodeSelectorTerm, *, required: bool) -> list[FieldError]:
     """The errors in a term at `path`. Only in a required term, values must be valid label values."""
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for index, requirement in enumerate(term.match_expressions or ()):
         at = f"{path}.matchExpressions[{index}]"
-        found += _expression_faults(at, requirement)
+        errors += _match_expression_faults(at, requirement)
         for place, value in enumerate(requirement.values or () if required else ()):
-            found += [
-                faults.invalid(f"{at}.values[{place}]", value, text) for text in names.label_value(value)
+            errors += [
+                faults.invalid(f"{at}.values[{place}]", value, text)
+                for text in names.label_value_errors(value)
             ]
     for index, requirement in enumerate(term.match_fields or ()):
-        found += _match_field_faults(f"{path}.matchFields[{index}]", requirement)
-    return found
+        errors += _match_field_faults(f"{path}.matchFields[{index}]", requirement)
+    return errors
 
 
-def _expression_faults(path: str, requirement: NodeSelectorRequirement) -> list[FieldError]:
+def _match_expression_faults(path: str, requirement: NodeSelectorRequirement) -> list[FieldError]:
     operator, values = requirement.operator or "", requirement.values or []
     found: list[FieldError] = []
     if operator not in ("Gt", "Lt"):
@@ -129,43 +133,45 @@ def _expression_faults(path: str, requirement: NodeSelectorRequirement) -> list[
         text = "must be specified single value when `operator` is 'Lt' or 'Gt'"
         found.append(faults.required(f"{path}.values", text))
     key = requirement.key or ""
-    return found + [faults.invalid(f"{path}.key", key, text) for text in names.qualified(key)]
+    return found + [faults.invalid(f"{path}.key", key, text) for text in names.qualified_errors(key)]
 
 
 def _match_field_faults(path: str, requirement: NodeSelectorRequirement) -> list[FieldError]:
     operator, values = requirement.operator or "", requirement.values or []
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if operator not in ("In", "NotIn"):
-        found.append(faults.invalid(f"{path}.operator", operator, "not a valid selector operator"))
+        errors.append(faults.invalid(f"{path}.operator", operator, "not a valid selector operator"))
     elif len(values) != 1:
         text = "must be only one value when `operator` is 'In' or 'NotIn' for node field selector"
-        found.append(faults.required(f"{path}.values", text))
+        errors.append(faults.required(f"{path}.values", text))
     if requirement.key != "metadata.name":
-        found.append(faults.invalid(f"{path}.key", requirement.key or "", "not a valid field selector key"))
-        return found
+        errors.append(faults.invalid(f"{path}.key", requirement.key or "", "not a valid field selector key"))
+        return errors
     for index, value in enumerate(values):
-        found += [faults.invalid(f"{path}.values[{index}]", value, text) for text in names.subdomain(value)]
-    return found
+        errors += [
+            faults.invalid(f"{path}.values[{index}]", value, text) for text in names.subdomain_errors(value)
+        ]
+    return errors
 
 
 def _pod_affinity_faults(path: str, affinity: PodAffinity | PodAntiAffinity) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     required = affinity.required_during_scheduling_ignored_during_execution
     for index, term in enumerate(required or ()):
-        found += _pod_term_faults(f"{path}.{REQUIRED}[{index}]", term)
+        errors += _pod_term_faults(f"{path}.{REQUIRED}[{index}]", term)
     preferred = affinity.preferred_during_scheduling_ignored_during_execution
     for index, item in enumerate(preferred or ()):
         at = f"{path}.{PREFERRED}[{index}]"
-        found += _weight_faults(at, item.weight)
-        found += _pod_term_faults(f"{at}.podAffinityTerm", item.pod_affinity_term or PodAffinityTerm())
-    return found
+        errors += _weight_faults(at, item.weight)
+        errors += _pod_term_faults(f"{at}.podAffinityTerm", item.pod_affinity_term or PodAffinityTerm())
+    return errors
 
 
 def _pod_term_faults(path: str, term: PodAffinityTerm) -> list[FieldError]:
     found = selector_faults(f"{path}.labelSelector", term.label_selector)
     found += selector_faults(f"{path}.namespaceSelector", term.namespace_selector)
     for name in term.namespaces or ():
-        found += [faults.invalid(f"{path}.namespace", name, text) for text in names.label(name)]
+        found += [faults.invalid(f"{path}.namespace", name, text) for text in names.dns_label_errors(name)]
     found += _topology_key_faults(path, term.topology_key)
     alike, unlike = term.match_label_keys or [], term.mismatch_label_keys or []
     found += _label_keys_faults(f"{path}.matchLabelKeys", alike, term.label_selector)
@@ -180,8 +186,7 @@ def _pod_term_faults(path: str, term: PodAffinityTerm) -> list[FieldError]:
 def _label_keys_faults(
     path: str, keys: Sequence[str] | None, selector: LabelSelector | None
 ) -> list[FieldError]:
-    """The errors in `keys`, whose values a rule takes from the labels of its Pod, in addition to its
-    `selector`."""
+    """Validate `matchLabelKeys` or `mismatchLabelKeys`, which need a `selector` beside them."""
     if not keys:
         return []
     if selector is None:
@@ -189,14 +194,14 @@ def _label_keys_faults(
     return [
         faults.invalid(f"{path}[{index}]", key, text)
         for index, key in enumerate(keys)
-        for text in names.qualified(key)
+        for text in names.qualified_errors(key)
     ]
 
 
 def _topology_key_faults(path: str, key: str | None) -> list[FieldError]:
     if not key:
         return [faults.required(f"{path}.topologyKey", "can not be empty")]
-    return [faults.invalid(f"{path}.topologyKey", key, text) for text in names.qualified(key)]
+    return [faults.invalid(f"{path}.topologyKey", key, text) for text in names.qualified_errors(key)]
 
 
 def _weight_faults(path: str, weight: int | None) -> list[FieldError]:

@@ -13,28 +13,26 @@ _PERCENT = "[0-9]+%"
 
 
 def budget_faults(budget: PodDisruptionBudget) -> list[FieldError]:
-    """All errors in a new PodDisruptionBudget."""
-    return meta.meta_faults(POD_DISRUPTION_BUDGET, budget.meta) + _content_faults(budget)
+    return meta.meta_faults(POD_DISRUPTION_BUDGET, budget.meta) + _spec_and_status_faults(budget)
 
 
 def budget_update_faults(budget: PodDisruptionBudget, old: PodDisruptionBudget) -> list[FieldError]:
-    """All errors in an update of the PodDisruptionBudget `old` to `budget`."""
-    return meta.meta_update_faults(budget.meta, old.meta) + _content_faults(budget)
+    return meta.meta_update_faults(budget.meta, old.meta) + _spec_and_status_faults(budget)
 
 
-def _content_faults(budget: PodDisruptionBudget) -> list[FieldError]:
+def _spec_and_status_faults(budget: PodDisruptionBudget) -> list[FieldError]:
     spec = budget.spec or PodDisruptionBudgetSpec()
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if spec.min_available is not None and spec.max_unavailable is not None:
         text = "minAvailable and maxUnavailable cannot be both set"
-        found.append(faults.invalid("spec", spec.dump(), text))
+        errors.append(faults.invalid("spec", spec.dump(), text))
     for field, amount in (("minAvailable", spec.min_available), ("maxUnavailable", spec.max_unavailable)):
         if amount is not None:
-            found += _amount_faults(f"spec.{field}", amount)
-    found += meta.selector_faults("spec.selector", spec.selector)
+            errors += _int_or_percent_faults(f"spec.{field}", amount)
+    errors += meta.selector_faults("spec.selector", spec.selector)
     policy = spec.unhealthy_pod_eviction_policy
     if policy is not None and policy not in _EVICTION_POLICIES:
-        found.append(faults.not_supported("spec.unhealthyPodEvictionPolicy", policy, _EVICTION_POLICIES))
+        errors.append(faults.not_supported("spec.unhealthyPodEvictionPolicy", policy, _EVICTION_POLICIES))
     status = budget.status
     if status is not None:
         for field, count in (
@@ -44,13 +42,13 @@ def _content_faults(budget: PodDisruptionBudget) -> list[FieldError]:
             ("expectedPods", status.expected_pods),
         ):
             if count is not None and count < 0:
-                found.append(faults.not_at_least(f"status.{field}", count, 0))
-    return found
+                errors.append(faults.below_minimum(f"status.{field}", count, 0))
+    return errors
 
 
-def _amount_faults(path: str, amount: int | str) -> list[FieldError]:
+def _int_or_percent_faults(path: str, amount: int | str) -> list[FieldError]:
     if isinstance(amount, int):
-        return [] if amount >= 0 else [faults.not_at_least(path, amount, 0)]
+        return [] if amount >= 0 else [faults.below_minimum(path, amount, 0)]
     if re.fullmatch(_PERCENT, amount, re.ASCII) is None:
         text = (
             "a valid percent string must be a numeric string followed by an ending '%' (e.g. '1%',  or "

@@ -18,16 +18,16 @@ from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.stored_manifests import FOLLOWERS, MAX_FOLLOWERS
 
 _KINDS = {kind.name: kind for kind in KINDS}
-_NOT_READ = re.compile(
+_UNNEEDED_FIELDS = re.compile(
     r".*(\.image|\.limits|\.workloadRef|[cC]ontainers\[\d+\]\.name|\.(attributes|volumes|claims|resourceClaims)\[.*)"
 )
 """Fields that admission requires, but reading does not. Dumps that were tidied up can lack them."""
-_REMEMBERED = 16_384
-_SOME_METADATA = {"name": "a", "namespace": "a", "uid": "a"}
+_MAX_CACHED_DIGESTS = 16_384
+_DUMMY_METADATA = {"name": "a", "namespace": "a", "uid": "a"}
 _decode_parts = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 
 
-class StoredManifests:
+class StoredManifestChecker:
     """Checks manifests one after the other. Equal parts are checked once.
 
     It checks types and required fields, which reading depends on. Other rules may have changed since a
@@ -47,25 +47,25 @@ class StoredManifests:
         digest = hashlib.sha256(body).digest()
         if digest not in self._checked:
             _check_body(kind, msgspec.json.decode(body))
-            if len(self._checked) >= _REMEMBERED:
+            if len(self._checked) >= _MAX_CACHED_DIGESTS:
                 self._checked.clear()
             self._checked.add(digest)
 
 
 def _check_metadata(kind: Kind, key: str, raw: msgspec.Raw | None) -> None:
     metadata = {} if raw is None else msgspec.json.decode(raw)
-    made = decode(Object, kind, kind.version, {"metadata": metadata}).meta
-    for field, value in (("name", made.name), ("uid", made.uid)):
+    meta = decode(Object, kind, kind.version, {"metadata": metadata}).meta
+    for field, value in (("name", meta.name), ("uid", meta.uid)):
         if not value:
             raise BadRequest(f"metadata.{field}: Required value")
-    if kind.key_of(made.namespace, made.name or "") != key:
-        raise BadRequest(f"metadata.name: Invalid value: {made.name!r}: must be the name in the key {key}")
-    _check_values({"metadata": metadata})
+    if kind.key_of(meta.namespace, meta.name or "") != key:
+        raise BadRequest(f"metadata.name: Invalid value: {meta.name!r}: must be the name in the key {key}")
+    _check_depth_and_nulls({"metadata": metadata})
 
 
 def _check_body(kind: Kind, body: dict[str, Any]) -> None:
     """Check a manifest without its metadata."""
-    manifest = {**body, "metadata": _SOME_METADATA}
+    manifest = {**body, "metadata": _DUMMY_METADATA}
     if kind_of(manifest) is not kind:
         raise BadRequest(f"kind: Invalid value: {manifest['kind']!r}: must be {kind.name!r}")
     if kind in (POD_GROUP, COMPOSITE_POD_GROUP) and "spec" not in body:
@@ -74,10 +74,10 @@ def _check_body(kind: Kind, body: dict[str, Any]) -> None:
     made = decode(rules.model, kind, kind.version, manifest)
     # Of volumes, a log can have only some fields, and reading needs none of them.
     for fault in () if kind in VOLUME_KINDS else rules.faults(made):
-        if fault.reason == REQUIRED and not _NOT_READ.fullmatch(fault.field):
+        if fault.reason == REQUIRED and not _UNNEEDED_FIELDS.fullmatch(fault.field):
             raise BadRequest(str(fault))
-    _check_values(manifest)
-    check_followers(kind, manifest)
+    _check_depth_and_nulls(manifest)
+    check_followers_field(kind, manifest)
 
 
 class _Followers(msgspec.Struct, rename="camel"):
@@ -87,8 +87,8 @@ class _Followers(msgspec.Struct, rename="camel"):
     spec: dict[str, Any] | None = None
 
 
-def check_followers(kind: Kind, manifest: Mapping[str, Any]) -> None:
-    """Raise BadRequest if a group has this field of ganger's own in a form that cannot be read."""
+def check_followers_field(kind: Kind, manifest: Mapping[str, Any]) -> None:
+    """Raise BadRequest if ganger's own field for a group's follower Pods is malformed."""
     if kind not in (POD_GROUP, COMPOSITE_POD_GROUP) or FOLLOWERS not in (spec := manifest.get("spec") or {}):
         return
     try:
@@ -103,20 +103,20 @@ def check_followers(kind: Kind, manifest: Mapping[str, Any]) -> None:
             raise BadRequest(f"spec.{FOLLOWERS}[{number}]: {error}") from error
 
 
-def _check_values(manifest: dict[str, Any]) -> None:
+def _check_depth_and_nulls(manifest: dict[str, Any]) -> None:
     """Raise BadRequest if `manifest` is nested more deeply than is allowed, or has a null."""
     if is_too_deep(manifest):
         raise BadRequest("it is nested too deep")
-    _check_nulls(manifest)
+    _reject_nulls(manifest)
 
 
-def _check_nulls(value: Any, path: str = "") -> None:
+def _reject_nulls(value: Any, path: str = "") -> None:
     """Raise BadRequest for a field that is null, since admission removes these fields."""
     if value is None:
         raise BadRequest(f"{path}: Invalid value: null: must not be null")
     if isinstance(value, dict):
         for name, part in value.items():
-            _check_nulls(part, f"{path}.{name}" if path else name)
+            _reject_nulls(part, f"{path}.{name}" if path else name)
     elif isinstance(value, list):
         for number, part in enumerate(value):
-            _check_nulls(part, f"{path}[{number}]")
+            _reject_nulls(part, f"{path}[{number}]")

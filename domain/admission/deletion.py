@@ -1,6 +1,6 @@
 """Deletion: which objects are deleted at once, and which ones stay for some time.
 
-A Pod on a node has a grace period, after which the kubelet ends it. Finalizers keep any object. A PodGroup
+A Pod on a node has a grace period, after which the kubelet ends it. Finalizers block any deletion. A PodGroup
 stays while unfinished Pods refer to it, a CompositePodGroup while it has children. Source: k8s.io/apiserver,
 registry/rest; Kubernetes 1.37, podgroupprotection; KEP-6012.
 """
@@ -11,11 +11,18 @@ from typing import Any
 import msgspec
 
 from ganger.domain.admission.admit import AdmissionView
-from ganger.domain.admission.faults import not_admitted
-from ganger.domain.admission.groups import PROTECTION
+from ganger.domain.admission.faults import forbidden_error
+from ganger.domain.admission.groups import PROTECTION_FINALIZER
 from ganger.domain.admission.pods import DEFAULT_GRACE_SECONDS
 from ganger.domain.admission.priority import SYSTEM_CLASSES
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, PRIORITY_CLASS, Kind, not_found
+from ganger.domain.kube.kinds import (
+    COMPOSITE_POD_GROUP,
+    POD,
+    POD_GROUP,
+    PRIORITY_CLASS,
+    Kind,
+    not_found_error,
+)
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.state.objects import TERMINAL_PHASES
 
@@ -41,15 +48,15 @@ def delete(world: AdmissionView, kind: Kind, key: str, *, now: int, grace: int |
     """
     name = key.rpartition("/")[2]
     if kind is PRIORITY_CLASS and name in SYSTEM_CLASSES:
-        raise not_admitted(kind, name, "this is a system priority class and cannot be deleted")
+        raise forbidden_error(kind, name, "this is a system priority class and cannot be deleted")
     stored = world.get(kind.name, key)
     if stored is None:
-        raise not_found(kind, name)
-    seconds = _grace(kind, stored, grace)
+        raise not_found_error(kind, name)
+    seconds = _grace_seconds(kind, stored, grace)
     metadata = stored["metadata"]
     if metadata.get("deletionTimestamp") is not None:
-        return _delete_again(world, kind, key, stored, seconds)
-    left = _finalizers_left(world, kind, key, metadata.get("finalizers") or [])
+        return _shorten_grace_period(world, kind, key, stored, seconds)
+    left = _remaining_finalizers(world, kind, key, metadata.get("finalizers") or [])
     if seconds == 0 and not left and not _has_children(world, kind, key):
         return Removal(kind=kind, key=key, object=None)
     marked = _with_finalizers(stored, left)
@@ -60,7 +67,7 @@ def delete(world: AdmissionView, kind: Kind, key: str, *, now: int, grace: int |
     return Removal(kind=kind, key=key, object=marked, grace=seconds)
 
 
-def release(world: AdmissionView, kind: Kind, key: str) -> Removal | None:
+def finish_group_deletion(world: AdmissionView, kind: Kind, key: str) -> Removal | None:
     """Delete a group, if nothing protects it any more, after one of its Pods ended or a child was deleted.
 
     None if nothing changes: it is not being deleted, or is still protected.
@@ -69,7 +76,7 @@ def release(world: AdmissionView, kind: Kind, key: str) -> Removal | None:
     if stored is None or stored["metadata"].get("deletionTimestamp") is None:
         return None
     finalizers = stored["metadata"].get("finalizers") or []
-    left = _finalizers_left(world, kind, key, finalizers)
+    left = _remaining_finalizers(world, kind, key, finalizers)
     if not left and not _has_children(world, kind, key):
         return Removal(kind=kind, key=key, object=None)
     if left == finalizers:
@@ -77,19 +84,19 @@ def release(world: AdmissionView, kind: Kind, key: str) -> Removal | None:
     return Removal(kind=kind, key=key, object=_with_finalizers(stored, left))
 
 
-def ended(world: AdmissionView, key: str) -> Removal:
+def finish_pod_deletion(world: AdmissionView, key: str) -> Removal:
     """Delete a Pod whose deletion the kubelet has completed, unless it has finalizers. Raises NotFound."""
     return delete(world, POD, key, now=0, grace=0)
 
 
-def _delete_again(
+def _shorten_grace_period(
     world: AdmissionView, kind: Kind, key: str, stored: Mapping[str, Any], seconds: int
 ) -> Removal:
-    """A second request for an object that is being deleted can only shorten its grace period."""
+    """Handle a repeated delete request, which can only shorten the grace period."""
     metadata = stored["metadata"]
     before = metadata.get("deletionGracePeriodSeconds") or 0
     finalizers = metadata.get("finalizers") or []
-    left = _finalizers_left(world, kind, key, finalizers)
+    left = _remaining_finalizers(world, kind, key, finalizers)
     if seconds == 0 and not left and not _has_children(world, kind, key):
         return Removal(kind=kind, key=key, object=None)
     marked = _with_finalizers(stored, left)
@@ -101,25 +108,27 @@ def _delete_again(
     return Removal(kind=kind, key=key, object=marked, grace=min(seconds, before), changed=changed)
 
 
-def _grace(kind: Kind, stored: Mapping[str, Any], asked: int | None) -> int:
+def _grace_seconds(kind: Kind, stored: Mapping[str, Any], requested: int | None) -> int:
     """The grace period in seconds: only a Pod that a kubelet must stop has one."""
     spec = stored.get("spec") or {}
     ended = (stored.get("status") or {}).get("phase") in TERMINAL_PHASES
     if kind is not POD or not spec.get("nodeName") or ended:
         return 0
-    seconds = spec.get("terminationGracePeriodSeconds", DEFAULT_GRACE_SECONDS) if asked is None else asked
+    seconds = (
+        spec.get("terminationGracePeriodSeconds", DEFAULT_GRACE_SECONDS) if requested is None else requested
+    )
     return seconds if seconds >= 0 else 1
 
 
-def _finalizers_left(world: AdmissionView, kind: Kind, key: str, finalizers: list[str]) -> list[str]:
-    """The finalizers that still have something to wait for."""
-    if kind is not POD_GROUP or PROTECTION not in finalizers or world.active_pods_of(key):
+def _remaining_finalizers(world: AdmissionView, kind: Kind, key: str, finalizers: list[str]) -> list[str]:
+    """Return `finalizers` without the protection of a PodGroup that has no active Pods."""
+    if kind is not POD_GROUP or PROTECTION_FINALIZER not in finalizers or world.has_active_pods(key):
         return finalizers
-    return [finalizer for finalizer in finalizers if finalizer != PROTECTION]
+    return [finalizer for finalizer in finalizers if finalizer != PROTECTION_FINALIZER]
 
 
 def _has_children(world: AdmissionView, kind: Kind, key: str) -> bool:
-    return kind is COMPOSITE_POD_GROUP and world.children_of(key)
+    return kind is COMPOSITE_POD_GROUP and world.has_child_groups(key)
 
 
 def _with_finalizers(stored: Mapping[str, Any], finalizers: list[str]) -> dict[str, Any]:

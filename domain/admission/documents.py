@@ -17,27 +17,27 @@ import msgspec
 import yaml
 
 from ganger.domain.admission.encodings import as_utf8
-from ganger.domain.admission.nesting import MOST_DEPTH, is_too_deep
+from ganger.domain.admission.nesting import MAX_DEPTH, is_too_deep
 from ganger.domain.errors import BadRequest
 from ganger.domain.log.envelope import is_utf8_encodable
 
-MOST_VALUES: Final = 10_000_000
+MAX_JSON_VALUES: Final = 10_000_000
 """The most values in a JSON text, which need a gigabyte of memory: 30,000 Pods have as many."""
 
-MOST_YAML_VALUES: Final = 3_000_000
+MAX_YAML_VALUES: Final = 3_000_000
 """The same for YAML, whose reader needs more memory for each value, and counts the keys."""
 
-MOST_UNFOLDING: Final = 10
+MAX_ALIAS_EXPANSION: Final = 10
 """The most values that aliases may make of a byte of YAML. More can only come from aliases of aliases."""
 
-MOST_REPEATED: Final = 64 << 20
+MAX_ALIASED_CHARS: Final = 64 << 20
 """The most characters that the aliases of a YAML text may repeat."""
 
 TOO_DEEP: Final = "it is nested too deep"
 
-_PIECE: Final = 1 << 20
+_CHUNK_BYTES: Final = 1 << 20
 _SMALL_YAML: Final = 16 << 10
-_ALWAYS: Final = 1000
+_ALWAYS_ALLOWED: Final = 1000
 
 _HINTS: Final = (
     (rb"^ *\t", "indent with spaces, not with tabs"),
@@ -49,7 +49,7 @@ _NO_STRUCTURE: Final = bytes(set(range(256)) - set(b'"[]{},'))
 _DEPTH_STEPS: Final = bytes.maketrans(b"[{]}", b"\x01\x01\xff\xff")
 
 _MAX_DIGITS = 300
-_NO_CHARACTER = "half of a surrogate pair is not a character"
+_LONE_SURROGATE = "half of a surrogate pair is not a character"
 _LIST_SUFFIX = "List"
 
 _JSON_OBJECT = re.compile(rb"\s*\{")
@@ -64,56 +64,56 @@ _FRACTION = re.compile(r"[-+]?(?:\.[0-9]+|[0-9]+(?:\.[0-9]*)?)(?:[eE][-+]?[0-9]+
 # The limits on values, nesting and aliases, checked before a text is turned into objects.
 #
 # Objects need a hundred times the memory of their text. So a large text is measured first, in one pass that
-# keeps nothing: what is beyond a limit is refused at little cost, wherever in the text the excess stands.
+# stores nothing: what is beyond a limit is refused at little cost, wherever in the text the excess stands.
 
 
-def _check_json(content: bytes, source: str) -> None:
+def _check_json_limits(content: bytes, source: str) -> None:
     """Raise BadRequest if a large JSON text is beyond a limit. A small one is cheap to parse first."""
-    if len(content) <= _PIECE:
+    if len(content) <= _CHUNK_BYTES:
         return
     values = depth = 0
-    for marks in _structure(content):
+    for marks in _structural_characters(content):
         values += sum(map(marks.count, b",[{"))  # each value follows one of these
-        if values > MOST_VALUES:
-            raise BadRequest(f"{source}: it has more than {MOST_VALUES:,} values: split it")
+        if values > MAX_JSON_VALUES:
+            raise BadRequest(f"{source}: it has more than {MAX_JSON_VALUES:,} values: split it")
         steps = memoryview(marks.translate(_DEPTH_STEPS, b",")).cast("b")
         depths = list(accumulate(steps, initial=depth))
-        if max(depths) > MOST_DEPTH:
+        if max(depths) > MAX_DEPTH:
             raise BadRequest(f"{source}: {TOO_DEEP}")
         depth = depths[-1]
         if depth < 0:
-            return  # malformed, which the parser says
+            return  # malformed, which the parser reports
 
 
-def _structure(content: bytes) -> Iterator[bytes]:
+def _structural_characters(content: bytes) -> Iterator[bytes]:
     """The brackets and commas of a JSON text that stand outside of its strings, in pieces."""
     in_string, backslash = 0, b""
-    for start in range(0, len(content), _PIECE):
-        piece = (backslash + content[start : start + _PIECE]).replace(b"\\\\", b"").replace(b'\\"', b"")
+    for start in range(0, len(content), _CHUNK_BYTES):
+        piece = (backslash + content[start : start + _CHUNK_BYTES]).replace(b"\\\\", b"").replace(b'\\"', b"")
         backslash = b"\\" if piece.endswith(b"\\") else b""
         parts = piece.translate(None, _NO_STRUCTURE).replace(b'""', b"").split(b'"')
         yield b"".join(parts[in_string::2])
         in_string = (in_string + len(parts) - 1) % 2
 
 
-def _check_yaml(content: bytes, source: str, most: int, parser: Any) -> None:
+def _check_yaml_limits(content: bytes, source: str, most: int, parser: Any) -> None:
     """Raise BadRequest if a YAML text is malformed, or beyond a limit; `most` is that for its values.
 
     `parser` is a loader class of PyYAML. A small text without aliases is cheap to parse first.
     """
     is_small = len(content) <= min(_SMALL_YAML, most // 3)
-    if is_small and b"&" not in content and sum(map(content.count, b"[{-?")) <= _ALWAYS:
+    if is_small and b"&" not in content and sum(map(content.count, b"[{-?")) <= _ALWAYS_ALLOWED:
         return
-    measure = _YamlMeasure(most, min(MOST_UNFOLDING * len(content) + _ALWAYS, most))
+    measure = _YamlLimitChecker(most, min(MAX_ALIAS_EXPANSION * len(content) + _ALWAYS_ALLOWED, most))
     try:
-        measure.read(parser(content))
+        measure.check_limits(parser(content))
     except yaml.MarkedYAMLError as error:
-        raise _not_yaml(content, source, max(measure.documents, 1), error) from error
+        raise _yaml_error_with_hint(content, source, max(measure.documents, 1), error) from error
     except yaml.reader.ReaderError:
-        return  # the reader stops at the same character, and says where it is
+        return  # the reader stops at the same character, and reports where it is
 
 
-class _YamlMeasure:
+class _YamlLimitChecker:
     """Counts the values of a text: `most` may be written, and aliases may make `most_unfolded` of them."""
 
     def __init__(self, most: int, most_unfolded: int) -> None:
@@ -121,8 +121,8 @@ class _YamlMeasure:
         self._most_unfolded = most_unfolded
         self.documents = 0
 
-    def read(self, parser: Any) -> None:
-        """Raises MarkedYAMLError. This loop runs millions of times, so it makes few calls."""
+    def check_limits(self, parser: Any) -> None:
+        """Raise MarkedYAMLError beyond a limit. The loop runs millions of times, so it makes few calls."""
         values = characters = aliased = repeated = 0
         sizes: dict[str, tuple[int, int]] = {}  # the values and characters of each anchor
         opened: list[tuple[str | None, int, int]] = []  # anchor, and both counts at its beginning
@@ -139,8 +139,8 @@ class _YamlMeasure:
             elif kind in starts:
                 opened.append((event.anchor, values, characters))
                 values += 1
-                if len(opened) > MOST_DEPTH:
-                    raise _beyond(TOO_DEEP, event)
+                if len(opened) > MAX_DEPTH:
+                    raise _limit_error(TOO_DEEP, event)
             elif kind in ends:
                 anchor, values_before, characters_before = opened.pop()
                 if anchor:
@@ -149,29 +149,29 @@ class _YamlMeasure:
                 more_values, more_characters = sizes.get(event.anchor, (1, 0))
                 values, aliased = values + more_values, aliased + more_values
                 characters, repeated = characters + more_characters, repeated + more_characters
-                if aliased > self._most_unfolded or repeated > MOST_REPEATED or values > most:
-                    raise _beyond("its aliases expand to too many values", event)
+                if aliased > self._most_unfolded or repeated > MAX_ALIASED_CHARS or values > most:
+                    raise _limit_error("its aliases expand to too many values", event)
             elif kind is yaml.DocumentStartEvent:
                 self.documents += 1
             if values > most:
-                raise _beyond(f"it has more than {most:,} values: use JSON, or split it", event)
+                raise _limit_error(f"it has more than {most:,} values: use JSON, or split it", event)
 
 
-def _beyond(problem: str, event: Any) -> yaml.MarkedYAMLError:
+def _limit_error(problem: str, event: Any) -> yaml.MarkedYAMLError:
     return yaml.MarkedYAMLError(problem=problem, problem_mark=event.start_mark)
 
 
-def _not_yaml(content: bytes, source: str, index: int, error: yaml.MarkedYAMLError) -> BadRequest:
+def _yaml_error_with_hint(content: bytes, source: str, index: int, error: yaml.MarkedYAMLError) -> BadRequest:
     """The error for a fault in `content`, with a hint if its line has what editors and web pages add."""
     mark, problem = error.problem_mark or error.context_mark, error.problem or str(error)
     if mark is not None and isinstance(error, yaml.scanner.ScannerError):
         lines = re.finditer(rb"[^\n]*\n?", content)
         near = b"".join(line[0] for line in islice(lines, max(mark.line - 1, 0), mark.line + 1))
         problem += next((f": {hint}" for sign, hint in _HINTS if re.search(sign, near, re.MULTILINE)), "")
-    return malformed(source, index, mark, problem)
+    return malformed_yaml_error(source, index, mark, problem)
 
 
-def malformed(source: str, index: int, mark: Any, problem: str) -> BadRequest:
+def malformed_yaml_error(source: str, index: int, mark: Any, problem: str) -> BadRequest:
     """The error for a `problem` at a `mark` of PyYAML, in the `index`-th document of `source`."""
     where = f", line {mark.line + 1}, column {mark.column + 1}" if mark is not None else ""
     return BadRequest(f"{source}, document {index}{where}: {problem}")
@@ -186,7 +186,7 @@ class Document(msgspec.Struct, frozen=True, kw_only=True):
     line: int
 
     @property
-    def place(self) -> str:
+    def location(self) -> str:
         return f"{self.source}, document {self.index}, line {self.line}"
 
 
@@ -194,27 +194,27 @@ class _Loader(getattr(yaml, "CSafeLoader", yaml.SafeLoader)):  # type: ignore[mi
     """The fast loader, if libyaml is installed. Only its parser and resolver are used."""
 
 
-def _implicit(tag: str, pattern: str, first: str) -> None:
+def _add_resolver(tag: str, pattern: str, first: str) -> None:
     _Loader.add_implicit_resolver(tag, re.compile(pattern), list(first))
 
 
 _Loader.yaml_implicit_resolvers = {}
-_implicit(
+_add_resolver(
     "bool",
     r"^(?:yes|Yes|YES|no|No|NO|true|True|TRUE|false|False|FALSE|on|On|ON|off|Off|OFF)$",
     "yYnNtTfFoO",
 )
-_implicit("letter", r"^[yYnN]$", "yYnN")
-_implicit("null", r"^(?:~|null|Null|NULL|)$", "~nN")
+_add_resolver("letter", r"^[yYnN]$", "yYnN")
+_add_resolver("null", r"^(?:~|null|Null|NULL|)$", "~nN")
 _Loader.yaml_implicit_resolvers[""] = [("null", re.compile(r"^$"))]
-_implicit("int", f"^(?:{_INTEGER.pattern})$", "-+0123456789")
-_implicit("float", f"^(?:{_FRACTION.pattern})$", "-+.0123456789")
-_implicit("float", r"^[-+]?\.(?:inf|Inf|INF|nan|NaN|NAN)$", "-+.")
-_implicit("merge", r"^<<$", "<")
+_add_resolver("int", f"^(?:{_INTEGER.pattern})$", "-+0123456789")
+_add_resolver("float", f"^(?:{_FRACTION.pattern})$", "-+.0123456789")
+_add_resolver("float", r"^[-+]?\.(?:inf|Inf|INF|nan|NaN|NAN)$", "-+.")
+_add_resolver("merge", r"^<<$", "<")
 
 
 def read_documents(
-    text: str | bytes, source: str, *, most_of_yaml: int = MOST_YAML_VALUES, letters_are_text: bool = False
+    text: str | bytes, source: str, *, most_of_yaml: int = MAX_YAML_VALUES, letters_are_text: bool = False
 ) -> list[Document]:
     """The objects in `text` in order, also those in lists of objects. YAML may have `most_of_yaml` values.
 
@@ -222,25 +222,25 @@ def read_documents(
     Raises BadRequest with `source`, document, line and column if the text is malformed, has a duplicate key,
     or contains something that is not an object.
     """
-    content = _encoded(text)
+    content = _to_utf8_bytes(text)
     if _JSON_OBJECT.match(content):
         try:
             value = _read_json(content, source)
         except _NotJson:
             pass  # it may be a flow mapping of YAML, whose reader reports any error
         else:
-            return list(_flattened(value, source, 1, 1))
+            return list(_flatten_lists(value, source, 1, 1))
     documents: list[Document] = []
-    _check_yaml(content, source, most_of_yaml, _Loader)
-    for index, line, value in _read_yaml(_decoded(content, source), source, letters_are_text):
-        documents += _flattened(value, source, index, line)
+    _check_yaml_limits(content, source, most_of_yaml, _Loader)
+    for index, line, value in _read_yaml(_decode_utf8(content, source), source, letters_are_text):
+        documents += _flatten_lists(value, source, index, line)
     return documents
 
 
-def read_value(text: str | bytes, source: str) -> Any:
+def parse_json_value(text: str | bytes, source: str) -> Any:
     """The JSON value in `text`, with numbers as in manifests. Raises BadRequest."""
     try:
-        return _read_json(_encoded(text), source)
+        return _read_json(_to_utf8_bytes(text), source)
     except _NotJson as error:
         raise BadRequest(f"{source}: {error.__cause__ or TOO_DEEP}") from error
 
@@ -254,11 +254,11 @@ class _NotJson(Exception):
     """The text is not a single JSON document."""
 
 
-def _encoded(text: str | bytes) -> bytes:
+def _to_utf8_bytes(text: str | bytes) -> bytes:
     return text.encode(errors="surrogatepass") if isinstance(text, str) else as_utf8(text)
 
 
-def _decoded(text: bytes, source: str) -> str:
+def _decode_utf8(text: bytes, source: str) -> str:
     try:
         return text.decode()
     except UnicodeDecodeError as error:
@@ -267,18 +267,18 @@ def _decoded(text: bytes, source: str) -> str:
         raise BadRequest(f"{source}, line {line}, column {column}: not UTF-8") from error
 
 
-def _flattened(value: Any, source: str, index: int, line: int) -> Iterator[Document]:
+def _flatten_lists(value: Any, source: str, index: int, line: int) -> Iterator[Document]:
     if not isinstance(value, dict):
         raise BadRequest(f"{source}, document {index}, line {line}: must be an object with fields")
     items = value.get("items")
     if str(value.get("kind", "")).endswith(_LIST_SUFFIX) and isinstance(items, list):
         for item in items:
-            yield from _flattened(_with_kind_of(value, item), source, index, line)
+            yield from _flatten_lists(_with_list_kind(value, item), source, index, line)
     else:
         yield Document(value=value, source=source, index=index, line=line)
 
 
-def _with_kind_of(listed: dict[str, Any], item: Any) -> Any:
+def _with_list_kind(listed: dict[str, Any], item: Any) -> Any:
     """An item of a typed list such as `PodList`, with the kind of the list if it has none."""
     kind = str(listed["kind"]).removesuffix(_LIST_SUFFIX)
     if not kind or not isinstance(item, dict):
@@ -288,49 +288,49 @@ def _with_kind_of(listed: dict[str, Any], item: Any) -> Any:
 
 def _read_json(content: bytes, source: str) -> Any:
     """The JSON value in `content`. Raises _NotJson, and BadRequest for text that cannot be stored."""
-    _check_json(content, source)
-    text = _decoded(content, source)
+    _check_json_limits(content, source)
+    text = _decode_utf8(content, source)
     try:
         value = json.loads(
             text,
-            parse_float=_fraction,
-            parse_int=_integer,
-            parse_constant=_no_number,
-            object_pairs_hook=_unique,
+            parse_float=_parse_decimal,
+            parse_int=_parse_integer,
+            parse_constant=_reject_nan_and_infinity,
+            object_pairs_hook=_reject_duplicate_keys,
         )
     except (ValueError, RecursionError) as error:
         raise _NotJson from error
     if is_too_deep(value):
         raise _NotJson
     if _SURROGATE.search(text):
-        for path, found in _texts(value):
+        for path, found in _strings_with_paths(value):
             if not is_utf8_encodable(found):
                 where = f"{source}: {path}" if path else source
-                raise BadRequest(f"{where}: Invalid value: {json.dumps(found)}: {_NO_CHARACTER}")
+                raise BadRequest(f"{where}: Invalid value: {json.dumps(found)}: {_LONE_SURROGATE}")
     return value
 
 
-def _texts(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
+def _strings_with_paths(value: Any, path: str = "") -> Iterator[tuple[str, str]]:
     """Every text in `value` with the path of its field. Field names come after those of their parents."""
     if isinstance(value, str):
         yield path, value
     elif isinstance(value, dict):
         for name, inner in value.items():
             yield path, name
-            yield from _texts(inner, f"{path}.{name}" if path else name)
+            yield from _strings_with_paths(inner, f"{path}.{name}" if path else name)
     elif isinstance(value, list):
         for index, inner in enumerate(value):
-            yield from _texts(inner, f"{path}[{index}]")
+            yield from _strings_with_paths(inner, f"{path}[{index}]")
 
 
-def _unique(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
+def _reject_duplicate_keys(pairs: list[tuple[str, Any]]) -> dict[str, Any]:
     mapping = dict(pairs)
     if len(mapping) != len(pairs):
         raise ValueError("duplicate key")
     return mapping
 
 
-def _no_number(name: str) -> Any:
+def _reject_nan_and_infinity(name: str) -> Any:
     raise ValueError(f"{name} is not a number")
 
 
@@ -343,11 +343,11 @@ def _read_yaml(text: str, source: str, letters_are_text: bool) -> Iterator[tuple
         while loader.check_node():
             index += 1
             node = loader.get_node()
-            value = _Values(source, index, letters_are_text).of(node)
+            value = _YamlConverter(source, index, letters_are_text).convert(node)
             if value is not None:
                 yield index, node.start_mark.line + 1, value
     except yaml.MarkedYAMLError as error:
-        raise _not_yaml(text.encode(), source, max(index, 1), error) from error
+        raise _yaml_error_with_hint(text.encode(), source, max(index, 1), error) from error
     except yaml.reader.ReaderError as error:
         before = text[: int(error.position)]
         line, column = before.count("\n") + 1, len(before) - (before.rfind("\n") + 1) + 1
@@ -360,7 +360,7 @@ def _read_yaml(text: str, source: str, letters_are_text: bool) -> Iterator[tuple
             loader.dispose()
 
 
-class _Values:
+class _YamlConverter:
     """Converts the nodes of one document to plain values."""
 
     def __init__(self, source: str, index: int, letters_are_text: bool) -> None:
@@ -368,43 +368,43 @@ class _Values:
         self._index = index
         self._letters_are_text = letters_are_text
 
-    def of(self, node: yaml.Node, depth: int = 0) -> Any:
+    def convert(self, node: yaml.Node, depth: int = 0) -> Any:
         if isinstance(node, yaml.ScalarNode):
-            return self._scalar(node)
-        if depth == MOST_DEPTH:
-            raise self._wrong(node, TOO_DEEP)
+            return self._convert_scalar(node)
+        if depth == MAX_DEPTH:
+            raise self._error_at(node, TOO_DEEP)
         if isinstance(node, yaml.MappingNode):
-            return self._mapping(node, depth + 1)
-        return [self.of(item, depth + 1) for item in node.value]
+            return self._convert_mapping(node, depth + 1)
+        return [self.convert(item, depth + 1) for item in node.value]
 
-    def _mapping(self, node: yaml.MappingNode, depth: int) -> dict[str, Any]:
+    def _convert_mapping(self, node: yaml.MappingNode, depth: int) -> dict[str, Any]:
         mapping: dict[str, Any] = {}
         merged: dict[str, Any] = {}
         for key_node, value_node in node.value:
             if key_node.tag == "merge":
-                values = self.of(value_node, depth)
+                values = self.convert(value_node, depth)
                 for value in values if isinstance(values, list) else [values]:
                     if not isinstance(value, dict):
-                        raise self._wrong(value_node, "only mappings can be merged")
+                        raise self._error_at(value_node, "only mappings can be merged")
                     for key, inner in value.items():
                         merged.setdefault(key, inner)
                 continue
-            key = self._key(key_node)
+            key = self._convert_key(key_node)
             if key in mapping:
-                raise self._wrong(key_node, f"duplicate key {key!r}")
-            mapping[key] = self.of(value_node, depth)
+                raise self._error_at(key_node, f"duplicate key {key!r}")
+            mapping[key] = self.convert(value_node, depth)
         return {**merged, **mapping} if merged else mapping
 
-    def _key(self, node: yaml.Node) -> str:
+    def _convert_key(self, node: yaml.Node) -> str:
         if not isinstance(node, yaml.ScalarNode):
             hint = ": fill in the placeholder {{ ... }} first" if isinstance(node, yaml.MappingNode) else ""
-            raise self._wrong(node, f"a key must be a string{hint}")
-        value = self._scalar(node)
+            raise self._error_at(node, f"a key must be a string{hint}")
+        value = self._convert_scalar(node)
         if isinstance(value, bool):
             return "true" if value else "false"
         return "null" if value is None else str(value)
 
-    def _scalar(self, node: yaml.ScalarNode) -> Any:
+    def _convert_scalar(self, node: yaml.ScalarNode) -> Any:
         tag, text = node.tag.removeprefix("tag:yaml.org,2002:"), node.value
         if tag in ("str", "merge") or (tag == "letter" and self._letters_are_text):
             return text
@@ -413,30 +413,30 @@ class _Values:
         if tag in ("bool", "letter"):
             return text[:1] in "yYtT" or text.lower() == "on"
         is_untagged_number = node.tag in ("int", "float")
-        if is_untagged_number and len(text) <= _MAX_DIGITS and _is_no_number(text):
+        if is_untagged_number and len(text) <= _MAX_DIGITS and _only_looks_numeric(text):
             return text
         try:
             if tag == "int":
-                return _integer(text)
+                return _parse_integer(text)
             if tag == "float":
-                return _fraction(text)
+                return _parse_decimal(text)
         except ValueError as error:
-            raise self._wrong(node, str(error)) from error
-        raise self._wrong(node, f"the tag {node.tag} is not supported")
+            raise self._error_at(node, str(error)) from error
+        raise self._error_at(node, f"the tag {node.tag} is not supported")
 
-    def _wrong(self, node: yaml.Node, problem: str) -> BadRequest:
-        return malformed(self._source, self._index, node.start_mark, problem)
+    def _error_at(self, node: yaml.Node, problem: str) -> BadRequest:
+        return malformed_yaml_error(self._source, self._index, node.start_mark, problem)
 
 
-def _is_no_number(text: str) -> bool:
-    """Whether `text` only looks like a number: Go's 64 bits cannot hold it, or it has no digits."""
+def _only_looks_numeric(text: str) -> bool:
+    """Return True if Go cannot parse `text` as a number: it exceeds 64 bits, or has no digits."""
     plain = text.replace("_", "").lstrip("+-")
     if plain.startswith(("0b", "0o", "0x")):
         return len(plain) == len("0x") or int(plain, 0) >= 1 << 64
     return _FRACTION.fullmatch(plain) is not None and math.isinf(float(plain))
 
 
-def _integer(text: str) -> int:
+def _parse_integer(text: str) -> int:
     if len(text) > _MAX_DIGITS:
         raise ValueError("the number has too many digits")
     plain = text.replace("_", "")
@@ -447,7 +447,7 @@ def _integer(text: str) -> int:
     return int(plain, 0)
 
 
-def _fraction(text: str) -> Decimal:
+def _parse_decimal(text: str) -> Decimal:
     if len(text) > _MAX_DIGITS or _FRACTION.fullmatch(text) is None:
         raise ValueError(f"{text[:20]} is not a number")
     try:

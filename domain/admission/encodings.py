@@ -1,6 +1,7 @@
 """Converts text as editors and Windows save it to UTF-8. `>` in PowerShell writes UTF-16.
 
-Without a byte order mark, the zero bytes around the first character tell the encoding, as in YAML 1.2 (5.2).
+Without a byte order mark, the zero bytes around the first character reveal the encoding, as in YAML 1.2
+(5.2).
 """
 
 import codecs
@@ -8,8 +9,8 @@ import re
 from collections.abc import Callable
 from typing import Final
 
-TELLING_BYTES: Final = 8
-"""How many bytes at the beginning of a text tell its encoding."""
+SNIFF_BYTES: Final = 8
+"""The number of leading bytes that determine a text's encoding."""
 
 _ENCODINGS: Final = (
     (rb"\xef\xbb\xbf", "utf-8-sig"),
@@ -30,12 +31,12 @@ def as_utf8(content: bytes) -> bytes:
 
     What is invalid in its encoding becomes invalid UTF-8, so that the reader of the text can name the line.
     """
-    convert = converter_to_utf8(content[:TELLING_BYTES])
+    convert = converter_to_utf8(content[:SNIFF_BYTES])
     return content if convert is None else convert(content, True)
 
 
 def converter_to_utf8(beginning: bytes) -> Callable[[bytes, bool], bytes] | None:
-    """`as_utf8` piece by piece, for the text with this `beginning`; None if it needs no conversion.
+    """Return an incremental `as_utf8` for the text with this `beginning`; None if it needs none.
 
     The function takes the next piece, and whether that is the last one.
     """
@@ -47,11 +48,11 @@ def converter_to_utf8(beginning: bytes) -> Callable[[bytes, bool], bytes] | None
     return None
 
 
-def _keep_invalid(error: UnicodeError) -> tuple[str, int]:
+def _mark_invalid_bytes(error: UnicodeError) -> tuple[str, int]:
     """The character that `surrogateescape` encodes as 0xff, a byte that UTF-8 never has."""
     if not isinstance(error, UnicodeDecodeError):
         raise error
     return "\udcff", error.end
 
 
-codecs.register_error(_KEEP_INVALID, _keep_invalid)
+codecs.register_error(_KEEP_INVALID, _mark_invalid_bytes)

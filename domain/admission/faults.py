@@ -10,7 +10,7 @@ from typing import Any, Final
 from ganger.domain.errors import FieldError, Forbidden, Invalid
 from ganger.domain.kube.kinds import Kind
 
-MOST: Final = 1000
+MAX_ERRORS: Final = 1000
 """The most errors in one refusal."""
 
 MUST_BE_IMMUTABLE = "field is immutable"
@@ -20,11 +20,11 @@ REQUIRED = "FieldValueRequired"
 
 
 def required(path: str, detail: str = "") -> FieldError:
-    return FieldError(REQUIRED, _join("Required value", detail), path)
+    return FieldError(REQUIRED, _join_detail("Required value", detail), path)
 
 
 def invalid(path: str, value: Any, detail: str) -> FieldError:
-    return FieldError("FieldValueInvalid", f"Invalid value: {_shown(value)}: {detail}", path)
+    return FieldError("FieldValueInvalid", f"Invalid value: {_format_value(value)}: {detail}", path)
 
 
 def immutable(path: str) -> FieldError:
@@ -37,11 +37,11 @@ def forbidden(path: str, detail: str) -> FieldError:
 
 
 def duplicate(path: str, value: Any) -> FieldError:
-    return FieldError("FieldValueDuplicate", f"Duplicate value: {_shown(value)}", path)
+    return FieldError("FieldValueDuplicate", f"Duplicate value: {_format_value(value)}", path)
 
 
 def not_found(path: str, value: str, detail: str) -> FieldError:
-    return FieldError("FieldValueNotFound", f"Not found: {_shown(value)}: {detail}", path)
+    return FieldError("FieldValueNotFound", f"Not found: {_format_value(value)}: {detail}", path)
 
 
 def too_many(path: str, count: int, limit: int) -> FieldError:
@@ -56,19 +56,21 @@ def too_long(path: str, limit: int) -> FieldError:
 def not_supported(path: str, value: Any, supported: Iterable[str]) -> FieldError:
     values = ", ".join(f'"{name}"' for name in supported)
     return FieldError(
-        "FieldValueNotSupported", f"Unsupported value: {_shown(value)}: supported values: {values}", path
+        "FieldValueNotSupported",
+        f"Unsupported value: {_format_value(value)}: supported values: {values}",
+        path,
     )
 
 
-def not_between(path: str, value: int, low: int, high: int) -> FieldError:
+def out_of_range(path: str, value: int, low: int, high: int) -> FieldError:
     return invalid(path, value, f"must be between {low} and {high}, inclusive")
 
 
-def not_at_least(path: str, value: Any, least: int) -> FieldError:
+def below_minimum(path: str, value: Any, least: int) -> FieldError:
     return invalid(path, value, f"must be greater than or equal to {least}")
 
 
-def exactly_one(path: str, given: Sequence[str], members: Sequence[str]) -> list[FieldError]:
+def exactly_one_faults(path: str, given: Sequence[str], members: Sequence[str]) -> list[FieldError]:
     """The error if not exactly one of `members` is set; `given` are those that are set."""
     names = ", ".join(f"`{member}`" for member in members)
     if not given:
@@ -78,35 +80,38 @@ def exactly_one(path: str, given: Sequence[str], members: Sequence[str]) -> list
     return []
 
 
-def refusal(kind: Kind, name: str, faults: Sequence[FieldError]) -> Invalid:
-    """The refusal with all `faults`, or the first `MOST` of them; there is at least one."""
-    if len(faults) > MOST:
-        left_out = f"this and {len(faults) - MOST - 1:,} more errors are not listed"
-        faults = [*faults[:MOST], FieldError(faults[MOST].reason, left_out, faults[MOST].field)]
-    text = f'{kind.qualified} "{name}" is invalid: {listed(faults)}'
+def invalid_object_error(kind: Kind, name: str, faults: Sequence[FieldError]) -> Invalid:
+    """The refusal with all `faults`, or the first `MAX_ERRORS` of them; there is at least one."""
+    if len(faults) > MAX_ERRORS:
+        left_out = f"this and {len(faults) - MAX_ERRORS - 1:,} more errors are not listed"
+        faults = [
+            *faults[:MAX_ERRORS],
+            FieldError(faults[MAX_ERRORS].reason, left_out, faults[MAX_ERRORS].field),
+        ]
+    text = f'{kind.qualified_name} "{name}" is invalid: {format_list(faults)}'
     return Invalid(text, name=name, group=kind.group, kind=kind.name, causes=faults)
 
 
-def listed(faults: Sequence[FieldError]) -> str:
+def format_list(faults: Sequence[FieldError]) -> str:
     """The texts of `faults`, in brackets if there are several."""
     texts = [str(fault) for fault in faults]
     return texts[0] if len(texts) == 1 else f"[{', '.join(texts)}]"
 
 
-def not_admitted(kind: Kind, name: str, why: str) -> Forbidden:
+def forbidden_error(kind: Kind, name: str, why: str) -> Forbidden:
     text = f'{kind.resource} "{name}" is forbidden: {why}'
     return Forbidden(text, name=name, group=kind.group, kind=kind.plural)
 
 
-def _shown(value: Any) -> str:
+def _format_value(value: Any) -> str:
     if isinstance(value, str):
-        return f'"{_escaped(value)}"'
+        return f'"{_escape_json(value)}"'
     return json.dumps(value, separators=(",", ":"), ensure_ascii=False)
 
 
-def _escaped(text: str) -> str:
+def _escape_json(text: str) -> str:
     return json.dumps(text, ensure_ascii=False)[1:-1]
 
 
-def _join(head: str, detail: str) -> str:
+def _join_detail(head: str, detail: str) -> str:
     return f"{head}: {detail}" if detail else head

@@ -30,8 +30,8 @@ from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
 from ganger.domain.state.objects import PREEMPT_LOWER
 
-PROTECTION = "scheduling.k8s.io/podgroup-protection"
-"""The finalizer that keeps a PodGroup while unfinished Pods refer to it."""
+PROTECTION_FINALIZER = "scheduling.k8s.io/podgroup-protection"
+"""The finalizer that blocks the deletion of a PodGroup while unfinished Pods refer to it."""
 
 Policy = PodGroupSchedulingPolicy | CompositePodGroupSchedulingPolicy
 Constraints = PodGroupSchedulingConstraints | CompositePodGroupSchedulingConstraints
@@ -58,50 +58,49 @@ def set_defaults(group: PodGroup | CompositePodGroup) -> None:
         spec.disruption_mode = DisruptionMode.read({"single": {}})
 
 
-def protect(group: PodGroup) -> None:
-    """Add the finalizer that every new PodGroup gets."""
+def add_protection_finalizer(group: PodGroup) -> None:
     finalizers = group.meta.finalizers or []
-    if PROTECTION not in finalizers:
-        group.meta.finalizers = [*finalizers, PROTECTION]
+    if PROTECTION_FINALIZER not in finalizers:
+        group.meta.finalizers = [*finalizers, PROTECTION_FINALIZER]
 
 
 def group_faults(group: PodGroup) -> list[FieldError]:
     """All errors in a new PodGroup."""
     spec = group.asked
-    found = meta.meta_faults(POD_GROUP, group.meta)
+    errors = meta.meta_faults(POD_GROUP, group.meta)
     if spec.parent_composite_pod_group_name is not None and spec.workload_ref is None:
         text = "must be set when parentCompositePodGroupName is set"
-        found.append(faults.required("spec.workloadRef", text))
-    found += _parent_faults(spec.parent_composite_pod_group_name)
+        errors.append(faults.required("spec.workloadRef", text))
+    errors += _parent_name_faults(spec.parent_composite_pod_group_name)
     if spec.workload_ref is not None:
-        found += _reference_faults("spec.workloadRef", spec.workload_ref)
-    found += policy_faults("spec.schedulingPolicy", spec.scheduling_policy)
-    found += constraints_faults("spec.schedulingConstraints", spec.scheduling_constraints)
-    found += claims_faults("spec.resourceClaims", spec.resource_claims)
-    return found + _rest_faults(spec)
+        errors += _workload_ref_faults("spec.workloadRef", spec.workload_ref)
+    errors += policy_faults("spec.schedulingPolicy", spec.scheduling_policy)
+    errors += constraints_faults("spec.schedulingConstraints", spec.scheduling_constraints)
+    errors += resource_claim_faults("spec.resourceClaims", spec.resource_claims)
+    return errors + _disruption_priority_faults(spec)
 
 
 def composite_faults(group: CompositePodGroup) -> list[FieldError]:
     """All errors in a new CompositePodGroup."""
     spec = group.asked
-    found = meta.meta_faults(COMPOSITE_POD_GROUP, group.meta)
-    found += _parent_faults(spec.parent_composite_pod_group_name)
+    errors = meta.meta_faults(COMPOSITE_POD_GROUP, group.meta)
+    errors += _parent_name_faults(spec.parent_composite_pod_group_name)
     if spec.workload_ref is None:
-        found.append(faults.required("spec.workloadRef"))
+        errors.append(faults.required("spec.workloadRef"))
     else:
-        found += _reference_faults("spec.workloadRef", spec.workload_ref)
-    found += policy_faults("spec.schedulingPolicy", spec.scheduling_policy)
-    found += constraints_faults("spec.schedulingConstraints", spec.scheduling_constraints)
-    return found + _rest_faults(spec)
+        errors += _workload_ref_faults("spec.workloadRef", spec.workload_ref)
+    errors += policy_faults("spec.schedulingPolicy", spec.scheduling_policy)
+    errors += constraints_faults("spec.schedulingConstraints", spec.scheduling_constraints)
+    return errors + _disruption_priority_faults(spec)
 
 
 def group_update_faults(group: PodGroup, old: PodGroup) -> list[FieldError]:
     """All errors in an update of the PodGroup `old` to `group`: only `minCount` may change."""
     new, before = group.asked, old.asked
     found = meta.meta_update_faults(group.meta, old.meta)
-    found += changed("spec", new, before, ("parent_composite_pod_group_name", "workload_ref"))
+    found += immutable_faults("spec", new, before, ("parent_composite_pod_group_name", "workload_ref"))
     found += policy_update_faults("spec.schedulingPolicy", new.scheduling_policy, before.scheduling_policy)
-    return found + changed("spec", new, before, _IMMUTABLE_AFTER_POLICY)
+    return found + immutable_faults("spec", new, before, _IMMUTABLE_AFTER_POLICY)
 
 
 def composite_update_faults(group: CompositePodGroup, old: CompositePodGroup) -> list[FieldError]:
@@ -109,11 +108,11 @@ def composite_update_faults(group: CompositePodGroup, old: CompositePodGroup) ->
     new, before = group.asked, old.asked
     found = meta.meta_update_faults(group.meta, old.meta)
     fields = ("parent_composite_pod_group_name", "workload_ref", "scheduling_policy")
-    return found + changed("spec", new, before, (*fields, *_IMMUTABLE_AFTER_POLICY))
+    return found + immutable_faults("spec", new, before, (*fields, *_IMMUTABLE_AFTER_POLICY))
 
 
-def changed(path: str, new: Any, old: Any, fields: Sequence[str]) -> list[FieldError]:
-    """The faults of those of `fields`, which may not change, that differ between two structs."""
+def immutable_faults(path: str, new: Any, old: Any, fields: Sequence[str]) -> list[FieldError]:
+    """Return an error for each of the immutable `fields` that differs between two structs."""
     known = fields_of(type(new))
     return [
         faults.immutable(f"{path}.{known[name].alias}")
@@ -125,9 +124,9 @@ def changed(path: str, new: Any, old: Any, fields: Sequence[str]) -> list[FieldE
 def policy_faults(path: str, policy: Policy | None) -> list[FieldError]:
     """The errors in a scheduling policy: exactly one must be set, and a gang needs its minimum."""
     gang = None if policy is None else policy.gang
-    found = _union_faults(path, policy)
+    found = _basic_or_gang_faults(path, policy)
     if gang is not None:
-        found += _minimum_faults(f"{path}.gang", gang)
+        found += _min_count_faults(f"{path}.gang", gang)
     return found
 
 
@@ -137,16 +136,16 @@ def policy_update_faults(path: str, policy: Policy | None, old: Policy | None) -
         return []
     basic, gang = (None, None) if policy is None else (policy.basic, policy.gang)
     old_basic, old_gang = (None, None) if old is None else (old.basic, old.gang)
-    found = _union_faults(path, policy)
+    errors = _basic_or_gang_faults(path, policy)
     if (basic is None) != (old_basic is None):
-        found.append(faults.immutable(f"{path}.basic"))
+        errors.append(faults.immutable(f"{path}.basic"))
     if gang is None and old_gang is not None:
-        found.append(faults.invalid(f"{path}.gang", None, "field cannot be cleared once set"))
+        errors.append(faults.invalid(f"{path}.gang", None, "field cannot be cleared once set"))
     elif gang is not None and old_gang is None:
-        found.append(faults.invalid(f"{path}.gang", None, "field cannot be set once created"))
+        errors.append(faults.invalid(f"{path}.gang", None, "field cannot be set once created"))
     elif gang is not None:
-        found += _minimum_faults(f"{path}.gang", gang)
-    return found
+        errors += _min_count_faults(f"{path}.gang", gang)
+    return errors
 
 
 def constraints_faults(path: str, constraints: Constraints | None) -> list[FieldError]:
@@ -160,15 +159,16 @@ def constraints_faults(path: str, constraints: Constraints | None) -> list[Field
         if not constraint.key:
             found.append(faults.required(at))
         else:
-            found += [faults.invalid(at, constraint.key, text) for text in names.qualified(constraint.key)]
+            found += [
+                faults.invalid(at, constraint.key, text) for text in names.qualified_errors(constraint.key)
+            ]
     return found
 
 
-def claims_faults(path: str, claims: Sequence[PodGroupResourceClaim] | None) -> list[FieldError]:
-    """The errors in the resource claims of a group."""
+def resource_claim_faults(path: str, claims: Sequence[PodGroupResourceClaim] | None) -> list[FieldError]:
     if len(claims or ()) > _MAX_CLAIMS:
         return [faults.too_many(path, len(claims or ()), _MAX_CLAIMS)]
-    found = repeated_items(path, claims or ())
+    errors = duplicate_name_faults(path, claims or ())
     for index, claim in enumerate(claims or ()):
         at = f"{path}[{index}]"
         sources = {
@@ -176,16 +176,17 @@ def claims_faults(path: str, claims: Sequence[PodGroupResourceClaim] | None) -> 
             "resourceClaimTemplateName": claim.resource_claim_template_name,
         }
         given = [name for name, value in sources.items() if value is not None]
-        found += faults.exactly_one(at, given, tuple(sources))
-        found += name_faults(f"{at}.name", claim.name)
+        errors += faults.exactly_one_faults(at, given, tuple(sources))
+        errors += name_faults(f"{at}.name", claim.name)
         for name, value in sources.items():
             if value is not None:
-                found += [faults.invalid(f"{at}.{name}", value, text) for text in names.subdomain(value)]
-    return found
+                errors += [
+                    faults.invalid(f"{at}.{name}", value, text) for text in names.subdomain_errors(value)
+                ]
+    return errors
 
 
-def repeated_items(path: str, items: Sequence[Named]) -> list[FieldError]:
-    """The errors for items of the list at `path` with the same name as an earlier item."""
+def duplicate_name_faults(path: str, items: Sequence[Named]) -> list[FieldError]:
     found: list[FieldError] = []
     seen: set[str | None] = set()
     for index, item in enumerate(items):
@@ -201,66 +202,67 @@ def disruption_faults(path: str, mode: DisruptionMode | None) -> list[FieldError
         return []
     modes = {"single": mode.single, "all": mode.all_}
     given = [name for name, value in modes.items() if value is not None]
-    return faults.exactly_one(path, given, tuple(modes))
+    return faults.exactly_one_faults(path, given, tuple(modes))
 
 
 def priority_faults(
     path: str, class_name: str | None, priority: int | None, policy: str | None
 ) -> list[FieldError]:
     """The errors in the priority fields below `path`."""
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if class_name:
         at = f"{path}.priorityClassName"
-        found += [faults.invalid(at, class_name, text) for text in names.subdomain(class_name)]
+        errors += [faults.invalid(at, class_name, text) for text in names.subdomain_errors(class_name)]
     if priority is not None and priority > HIGHEST_USER_DEFINABLE:
         text = f"must be less than or equal to {HIGHEST_USER_DEFINABLE}"
-        found.append(faults.invalid(f"{path}.priority", priority, text))
+        errors.append(faults.invalid(f"{path}.priority", priority, text))
     if policy is not None and policy not in _PREEMPTION_POLICIES:
-        found.append(faults.not_supported(f"{path}.preemptionPolicy", policy, _PREEMPTION_POLICIES))
-    return found
+        errors.append(faults.not_supported(f"{path}.preemptionPolicy", policy, _PREEMPTION_POLICIES))
+    return errors
 
 
 def name_faults(path: str, name: str | None) -> list[FieldError]:
     """The errors in a required name that must be a DNS label."""
     if not name:
         return [faults.required(path)]
-    return [faults.invalid(path, name, text) for text in names.label(name)]
+    return [faults.invalid(path, name, text) for text in names.dns_label_errors(name)]
 
 
-def _rest_faults(spec: PodGroupSpec | CompositePodGroupSpec) -> list[FieldError]:
+def _disruption_priority_faults(spec: PodGroupSpec | CompositePodGroupSpec) -> list[FieldError]:
     found = disruption_faults("spec.disruptionMode", spec.disruption_mode)
     return found + priority_faults("spec", spec.priority_class_name, spec.priority, spec.preemption_policy)
 
 
-def _parent_faults(parent: str | None) -> list[FieldError]:
+def _parent_name_faults(parent: str | None) -> list[FieldError]:
     if parent is None:
         return []
     path = "spec.parentCompositePodGroupName"
-    return [faults.invalid(path, parent, text) for text in names.subdomain(parent)]
+    return [faults.invalid(path, parent, text) for text in names.subdomain_errors(parent)]
 
 
-def _reference_faults(path: str, reference: WorkloadReference) -> list[FieldError]:
+def _workload_ref_faults(path: str, reference: WorkloadReference) -> list[FieldError]:
     found: list[FieldError] = []
     workload = reference.workload_name
     if not workload:
         found.append(faults.required(f"{path}.workloadName"))
     else:
         found += [
-            faults.invalid(f"{path}.workloadName", workload, text) for text in names.subdomain(workload)
+            faults.invalid(f"{path}.workloadName", workload, text)
+            for text in names.subdomain_errors(workload)
         ]
     return found + name_faults(f"{path}.templateName", reference.template_name)
 
 
-def _union_faults(path: str, policy: Policy | None) -> list[FieldError]:
+def _basic_or_gang_faults(path: str, policy: Policy | None) -> list[FieldError]:
     basic, gang = (None, None) if policy is None else (policy.basic, policy.gang)
     given = [name for name, value in (("basic", basic), ("gang", gang)) if value is not None]
-    return faults.exactly_one(path, given, ("basic", "gang"))
+    return faults.exactly_one_faults(path, given, ("basic", "gang"))
 
 
-def _minimum_faults(path: str, gang: Any) -> list[FieldError]:
-    """The faults of a gang's minimum; zero is as missing, since the field is a plain integer."""
+def _min_count_faults(path: str, gang: Any) -> list[FieldError]:
+    """Validate a gang's minimum. Zero counts as missing, since the field is a plain integer."""
     (field,) = fields_of(type(gang)).values()
     minimum, at = getattr(gang, field.name), f"{path}.{field.alias}"
     if not minimum:
         return [faults.required(at)]
-    return [] if minimum >= 1 else [faults.not_at_least(at, minimum, 1)]
+    return [] if minimum >= 1 else [faults.below_minimum(at, minimum, 1)]

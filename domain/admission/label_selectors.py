@@ -11,7 +11,7 @@ import msgspec
 from ganger.domain.admission import names
 
 Labels = Mapping[str, str]
-Test = Callable[[str | None], bool]
+ValueTest = Callable[[str | None], bool]
 
 
 class SelectorRequirement(msgspec.Struct, frozen=True):
@@ -21,7 +21,7 @@ class SelectorRequirement(msgspec.Struct, frozen=True):
     """
 
     key: str
-    test: Test
+    test: ValueTest
     only: str | None = None
 
 
@@ -32,61 +32,62 @@ _COMPARISON = re.compile(r"(?P<key>[^\s!=<>,()]+)\s*(?P<operator>==|=|!=|>|<)\s*
 _EXISTENCE = re.compile(r"(?P<absent>!?)\s*(?P<key>[^\s!=<>,()]+)")
 
 
-def parse_labels(text: str) -> LabelSelector:
+def parse_label_selector(text: str) -> LabelSelector:
     """The label selector in `text`; an empty one selects everything. Raises ValueError."""
-    return tuple(_requirement(part.strip()) for part in _parts(text))
+    return tuple(_parse_requirement(part.strip()) for part in _split_requirements(text))
 
 
-def selects(selector: LabelSelector, labels: Labels) -> bool:
-    """Whether `labels` meet every requirement."""
+def matches_labels(selector: LabelSelector, labels: Labels) -> bool:
     return all(requirement.test(labels.get(requirement.key)) for requirement in selector)
 
 
-def membership(values: frozenset[str], wanted: bool) -> Test:
-    """`=`, `in`: one of `values`; `!=`, `notin`: none of them, which also holds without the label."""
+def membership_test(values: frozenset[str], wanted: bool) -> ValueTest:
+    """Return the test for `=` and `in` (`wanted`), or for `!=` and `notin`, which a missing label passes."""
     return lambda value: (value in values) == wanted
 
 
-def _parts(text: str) -> Iterator[str]:
+def _split_requirements(text: str) -> Iterator[str]:
     """The requirements of a label selector, split at commas outside of parentheses."""
     if text.strip():
         yield from re.split(r",(?![^(]*\))", text)
 
 
-def _requirement(part: str) -> SelectorRequirement:
+def _parse_requirement(part: str) -> SelectorRequirement:
     if match := _SET.fullmatch(part):
         values = [value.strip() for value in match["values"].split(",")]
-        _check(match["key"], values)
-        return SelectorRequirement(match["key"], membership(frozenset(values), match["operator"] == "in"))
+        _validate_key_and_values(match["key"], values)
+        return SelectorRequirement(
+            match["key"], membership_test(frozenset(values), match["operator"] == "in")
+        )
     if match := _COMPARISON.fullmatch(part):
         key, operator, value = match["key"], match["operator"], match["value"]
-        _check(key, [value])
+        _validate_key_and_values(key, [value])
         if operator in "<>":
-            return SelectorRequirement(key, _order(operator, value))
-        return SelectorRequirement(key, membership(frozenset([value]), operator != "!="))
+            return SelectorRequirement(key, _comparison_test(operator, value))
+        return SelectorRequirement(key, membership_test(frozenset([value]), operator != "!="))
     if match := _EXISTENCE.fullmatch(part):
-        _check(match["key"], [])
+        _validate_key_and_values(match["key"], [])
         absent = bool(match["absent"])
         return SelectorRequirement(match["key"], lambda value: (value is None) == absent)
     raise ValueError(f"unable to parse requirement {part!r}")
 
 
-def _check(key: str, values: list[str]) -> None:
-    for fault in names.qualified(key):
+def _validate_key_and_values(key: str, values: list[str]) -> None:
+    for fault in names.qualified_errors(key):
         raise ValueError(f"key {key!r}: {fault}")
     for value in values:
-        for fault in names.label_value(value):
+        for fault in names.label_value_errors(value):
             raise ValueError(f"value {value!r}: {fault}")
 
 
-def _order(operator: str, bound: str) -> Test:
+def _comparison_test(operator: str, bound: str) -> ValueTest:
     if not re.fullmatch(r"-?\d+", bound):
         raise ValueError("for 'Gt', 'Lt' operators, the value must be an integer")
     limit = int(bound)
 
-    def test(value: str | None) -> bool:
+    def compares_to_limit(value: str | None) -> bool:
         if value is None or not re.fullmatch(r"-?\d+", value):
             return False
         return int(value) > limit if operator == ">" else int(value) < limit
 
-    return test
+    return compares_to_limit

@@ -45,82 +45,82 @@ _MAX_LABEL = 63
 _MAX_SUBDOMAIN = 253
 _MAX_ANNOTATIONS = 256 * 1024
 
-_CACHED = 4096
+_CACHE_SIZE = 4096
 
 
-@lru_cache(maxsize=_CACHED)
-def subdomain(value: str) -> tuple[str, ...]:
-    """Names of most objects, which may have dots."""
-    return _check(value, _SUBDOMAIN, NOT_A_SUBDOMAIN, _MAX_SUBDOMAIN)
+@lru_cache(maxsize=_CACHE_SIZE)
+def subdomain_errors(value: str) -> tuple[str, ...]:
+    """Validate a DNS subdomain, as the names of most objects are."""
+    return _length_and_regex_errors(value, _SUBDOMAIN, NOT_A_SUBDOMAIN, _MAX_SUBDOMAIN)
 
 
-@lru_cache(maxsize=_CACHED)
-def label(value: str) -> tuple[str, ...]:
-    """Names of containers, templates and namespaces, without dots."""
-    return _check(value, _LABEL, NOT_A_LABEL, _MAX_LABEL)
+@lru_cache(maxsize=_CACHE_SIZE)
+def dns_label_errors(value: str) -> tuple[str, ...]:
+    """Validate a DNS label, as the names of containers, templates and namespaces are."""
+    return _length_and_regex_errors(value, _LABEL, NOT_A_LABEL, _MAX_LABEL)
 
 
-@lru_cache(maxsize=_CACHED)
-def label_value(value: str) -> tuple[str, ...]:
-    return _check(value, _VALUE, NOT_A_VALUE, _MAX_LABEL)
+@lru_cache(maxsize=_CACHE_SIZE)
+def label_value_errors(value: str) -> tuple[str, ...]:
+    return _length_and_regex_errors(value, _VALUE, NOT_A_VALUE, _MAX_LABEL)
 
 
-@lru_cache(maxsize=_CACHED)
-def qualified(value: str) -> tuple[str, ...]:
-    """Label keys, resources, taints, gates: a name, optionally after a domain and a slash."""
+@lru_cache(maxsize=_CACHE_SIZE)
+def qualified_errors(value: str) -> tuple[str, ...]:
+    """Validate a qualified name, such as a label key: a name, optionally after a domain and a slash."""
     prefix, slash, name = value.rpartition("/")
     if "/" in prefix:
         return (_NOT_QUALIFIED,)
     texts = []
     if slash:
-        wrong = subdomain(prefix) if prefix else ("must be non-empty",)
+        wrong = subdomain_errors(prefix) if prefix else ("must be non-empty",)
         texts += [f"prefix part {text}" for text in wrong]
     if not name:
         texts.append("name part must be non-empty")
     elif len(name) > _MAX_LABEL:
         texts.append(f"name part must be no more than {_MAX_LABEL} characters")
-    if not _matches(_QUALIFIED, name):
+    if not _matches_pattern(_QUALIFIED, name):
         texts.append(f"name part {_QUALIFIED_TEXT}")
     return tuple(texts)
 
 
-@lru_cache(maxsize=_CACHED)
-def path_segment(value: str) -> tuple[str, ...]:
-    """A name that can be part of a URL path."""
+@lru_cache(maxsize=_CACHE_SIZE)
+def path_segment_errors(value: str) -> tuple[str, ...]:
+    """Validate a name that must be usable as part of a URL path."""
     if value in (".", ".."):
         return (f"may not be '{value}'",)
     return tuple(f"may not contain '{mark}'" for mark in "/%" if mark in value)
 
 
-def labels(path: str, given: Mapping[str, str] | None) -> list[FieldError]:
+def labels_faults(path: str, given: Mapping[str, str] | None) -> list[FieldError]:
     """The errors in labels, or in a node selector, at `path`."""
     found = []
     for key, value in sorted((given or {}).items()):
-        found += [faults.invalid(path, key, text) for text in qualified(key)]
-        found += [faults.invalid(path, value, text) for text in label_value(value)]
+        found += [faults.invalid(path, key, text) for text in qualified_errors(key)]
+        found += [faults.invalid(path, value, text) for text in label_value_errors(value)]
     return found
 
 
-def annotations(path: str, given: Mapping[str, str] | None) -> list[FieldError]:
+def annotations_faults(path: str, given: Mapping[str, str] | None) -> list[FieldError]:
     """The errors in annotations. Keys are checked in lower case, and the total size is limited."""
     found = []
     size = 0
     for key, value in sorted((given or {}).items()):
-        found += [faults.invalid(path, key, text) for text in qualified(key.lower())]
+        found += [faults.invalid(path, key, text) for text in qualified_errors(key.lower())]
         size += len(key.encode()) + len(value.encode())
     if size > _MAX_ANNOTATIONS:
         found.append(faults.too_long(path, _MAX_ANNOTATIONS))
     return found
 
 
-def _check(value: str, pattern: str, text: str, longest: int) -> tuple[str, ...]:
+def _length_and_regex_errors(value: str, pattern: str, text: str, longest: int) -> tuple[str, ...]:
     wrong = []
     if len(value.encode()) > longest:
         wrong.append(f"must be no more than {longest} characters")
-    if not _matches(pattern, value):
+    if not _matches_pattern(pattern, value):
         wrong.append(text)
     return tuple(wrong)
 
 
-def _matches(pattern: str, value: str) -> bool:
+def _matches_pattern(pattern: str, value: str) -> bool:
     return re.fullmatch(pattern, value, re.ASCII) is not None

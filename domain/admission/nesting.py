@@ -1,19 +1,19 @@
-"""How deeply a manifest may be nested."""
+"""The limit on the nesting depth of a manifest."""
 
 from typing import Any, Final
 
-MOST_DEPTH: Final = 100
+MAX_DEPTH: Final = 100
 """The most lists and mappings within each other."""
 
 
 def is_too_deep(value: Any) -> bool:
     """Whether `value` is nested more deeply than a manifest may be."""
-    return _deeper_than(MOST_DEPTH, value)
+    return _is_deeper_than(MAX_DEPTH, value)
 
 
-def _deeper_than(levels: int, value: Any) -> bool:
+def _is_deeper_than(levels: int, value: Any) -> bool:
     if isinstance(value, dict):
         value = value.values()
     elif not isinstance(value, list):
         return False
-    return levels == 0 or any(_deeper_than(levels - 1, item) for item in value)
+    return levels == 0 or any(_is_deeper_than(levels - 1, item) for item in value)

@@ -12,7 +12,7 @@ from ganger.domain.kube.kinds import NAMESPACE, NODE
 
 
 def set_defaults(node: Node) -> None:
-    """The default of allocatable is the capacity."""
+    """Default `allocatable` to the capacity."""
     if node.status is None:
         node.status = NodeStatus()
     if node.status.allocatable is None:
@@ -20,29 +20,25 @@ def set_defaults(node: Node) -> None:
 
 
 def node_faults(node: Node) -> list[FieldError]:
-    """All errors in a new Node."""
-    return meta.meta_faults(NODE, node.meta) + _content_faults(node)
+    return meta.meta_faults(NODE, node.meta) + _taint_and_resource_faults(node)
 
 
 def node_update_faults(node: Node, old: Node) -> list[FieldError]:
-    """All errors in an update of the Node `old` to `node`."""
-    return meta.meta_update_faults(node.meta, old.meta) + _content_faults(node)
+    return meta.meta_update_faults(node.meta, old.meta) + _taint_and_resource_faults(node)
 
 
 def namespace_faults(namespace: Namespace) -> list[FieldError]:
-    """All errors in a new Namespace."""
-    return meta.meta_faults(NAMESPACE, namespace.meta, names.label)
+    return meta.meta_faults(NAMESPACE, namespace.meta, names.dns_label_errors)
 
 
 def namespace_update_faults(namespace: Namespace, old: Namespace) -> list[FieldError]:
-    """All errors in an update of the Namespace `old` to `namespace`."""
     return meta.meta_update_faults(namespace.meta, old.meta)
 
 
-def _content_faults(node: Node) -> list[FieldError]:
+def _taint_and_resource_faults(node: Node) -> list[FieldError]:
     # The API server reports taints below metadata, since they once were an annotation.
     found = taint_faults("metadata.taints", (node.spec.taints if node.spec else None) or ())
     if node.status is not None:
-        found += resources.node_faults("status.capacity", node.status.capacity)
-        found += resources.node_faults("status.allocatable", node.status.allocatable)
+        found += resources.node_amount_faults("status.capacity", node.status.capacity)
+        found += resources.node_amount_faults("status.allocatable", node.status.allocatable)
     return found

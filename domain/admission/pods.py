@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Any
 
 from ganger.domain.admission import faults, names, resources
-from ganger.domain.admission.affinity import affinity_faults, spread_faults
+from ganger.domain.admission.affinity import affinity_faults, topology_spread_faults
 from ganger.domain.admission.api_types import meta
 from ganger.domain.admission.api_types.core import (
     Container,
@@ -23,9 +23,15 @@ from ganger.domain.admission.api_types.core import (
     Toleration,
     VolumeSource,
 )
-from ganger.domain.admission.claims.checks import Faults, items_at, optional_name, required_name, unique
+from ganger.domain.admission.claims.checks import (
+    Faults,
+    duplicate_faults,
+    items_with_paths,
+    optional_name_faults,
+    required_name_faults,
+)
 from ganger.domain.admission.claims.volume_claims import claim_spec_faults
-from ganger.domain.admission.claims.volumes import source_faults, sources_in
+from ganger.domain.admission.claims.volumes import source_faults, volume_sources_of
 from ganger.domain.admission.taints import toleration_faults
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.alpha_groups import WorkloadRef
@@ -42,7 +48,7 @@ _RESTART_POLICIES = ("Always", "OnFailure", "Never")
 _PROTOCOLS = ("SCTP", "TCP", "UDP")
 _MAX_PORT = 65535
 
-FIXED = (
+IMMUTABLE_SPEC_MESSAGE = (
     "pod updates may not change fields other than `spec.containers[*].image`,"
     "`spec.initContainers[*].image`,`spec.activeDeadlineSeconds`,`spec.tolerations` (only additions to "
     "existing tolerations),`spec.terminationGracePeriodSeconds` (allow it to be set to 1 if it was "
@@ -62,7 +68,7 @@ def set_defaults(pod: Pod) -> None:
     if spec.termination_grace_period_seconds is None:
         spec.termination_grace_period_seconds = DEFAULT_GRACE_SECONDS
     for container in _all_containers(spec):
-        _default_requests(container.resources)
+        _default_requests_to_limits(container.resources)
         for port in container.ports or ():
             if not port.protocol:
                 port.protocol = "TCP"
@@ -101,139 +107,143 @@ def containers_with_paths(spec: PodSpec) -> list[tuple[str, Container]]:
     ]
 
 
-def _default_requests(required: ResourceRequirements | None) -> None:
-    """The default of a request is its limit."""
+def _default_requests_to_limits(required: ResourceRequirements | None) -> None:
     if required is not None and required.limits:
-        required.requests = {**_requestable(required.limits), **(required.requests or {})} or None
+        required.requests = {**_requestable_limits(required.limits), **(required.requests or {})} or None
 
 
-def _requestable(limits: dict[str, str]) -> dict[str, str]:
-    return {name: amount for name, amount in limits.items() if name not in resources.ONLY_LIMITS}
+def _requestable_limits(limits: dict[str, str]) -> dict[str, str]:
+    return {name: amount for name, amount in limits.items() if name not in resources.LIMIT_ONLY_RESOURCES}
 
 
 def _default_pod_requests(spec: PodSpec) -> None:
-    """The same for the whole Pod, except for resources that its containers request."""
+    """Default Pod-level requests to their limits, except for resources that containers request."""
     if spec.resources is None or not spec.resources.limits:
         return
-    asked = {
+    requested = {
         name
         for container in _all_containers(spec)
         if container.resources is not None
         for name in container.resources.requests or ()
     }
     defaults = {
-        name: amount for name, amount in _requestable(spec.resources.limits).items() if name not in asked
+        name: amount
+        for name, amount in _requestable_limits(spec.resources.limits).items()
+        if name not in requested
     }
     if defaults or spec.resources.requests:
         spec.resources.requests = {**defaults, **(spec.resources.requests or {})}
 
 
 def _spec_faults(spec: PodSpec) -> list[FieldError]:
-    found = [*_pod_volume_faults(spec), *_pod_claim_faults(spec), *_containers_faults(spec)]
+    errors = [*_pod_volume_faults(spec), *_pod_claim_faults(spec), *_containers_faults(spec)]
     if spec.resources is not None:
-        found += resources.pod_level_faults("spec.resources", spec.resources)
+        errors += resources.pod_level_faults("spec.resources", spec.resources)
     if spec.restart_policy not in _RESTART_POLICIES:
-        found.append(faults.not_supported("spec.restartPolicy", spec.restart_policy or "", _RESTART_POLICIES))
-    found += names.labels("spec.nodeSelector", spec.node_selector)
+        errors.append(
+            faults.not_supported("spec.restartPolicy", spec.restart_policy or "", _RESTART_POLICIES)
+        )
+    errors += names.labels_faults("spec.nodeSelector", spec.node_selector)
     if spec.affinity is not None:
-        found += affinity_faults("spec.affinity", spec.affinity)
-    found += _gate_faults(spec)
-    found += spread_faults("spec.topologySpreadConstraints", spec.topology_spread_constraints)
+        errors += affinity_faults("spec.affinity", spec.affinity)
+    errors += _scheduling_gate_faults(spec)
+    errors += topology_spread_faults("spec.topologySpreadConstraints", spec.topology_spread_constraints)
     if spec.node_name:
-        found += [
-            faults.invalid("spec.nodeName", spec.node_name, text) for text in names.subdomain(spec.node_name)
+        errors += [
+            faults.invalid("spec.nodeName", spec.node_name, text)
+            for text in names.subdomain_errors(spec.node_name)
         ]
     deadline = spec.active_deadline_seconds
     if deadline is not None and not 1 <= deadline <= MAX_INT32:
-        found.append(faults.not_between("spec.activeDeadlineSeconds", deadline, 1, MAX_INT32))
+        errors.append(faults.out_of_range("spec.activeDeadlineSeconds", deadline, 1, MAX_INT32))
     for index, toleration in enumerate(spec.tolerations or ()):
-        found += toleration_faults(f"spec.tolerations[{index}]", toleration)
+        errors += toleration_faults(f"spec.tolerations[{index}]", toleration)
     if spec.priority_class_name:
-        found += [
+        errors += [
             faults.invalid("spec.priorityClassName", spec.priority_class_name, text)
-            for text in names.subdomain(spec.priority_class_name)
+            for text in names.subdomain_errors(spec.priority_class_name)
         ]
     if spec.preemption_policy is not None and spec.preemption_policy not in PREEMPTION_POLICIES:
-        found.append(
+        errors.append(
             faults.not_supported("spec.preemptionPolicy", spec.preemption_policy, PREEMPTION_POLICIES)
         )
     if spec.overhead:
         overhead = ResourceRequirements(limits=spec.overhead)
-        found += resources.requirements_faults("spec.overhead", overhead)
-    return found
+        errors += resources.requirements_faults("spec.overhead", overhead)
+    return errors
 
 
 def _containers_faults(spec: PodSpec) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if not spec.containers:
-        found.append(faults.required("spec.containers"))
+        errors.append(faults.required("spec.containers"))
     taken: set[str] = set()
     host_ports: set[tuple[str, str, int]] = set()
     for path, container in containers_with_paths(spec):
-        found += _container_faults(path, container, taken)
+        errors += _container_faults(path, container, taken)
         if container.resources is not None and container.resources.claims:
-            found += _used_claim_faults(f"{path}.resources.claims", container.resources.claims, spec)
+            errors += _container_claim_faults(f"{path}.resources.claims", container.resources.claims, spec)
         for index, port in enumerate(container.ports or ()):
-            found += _port_faults(f"{path}.ports[{index}]", port, host_network=bool(spec.host_network))
+            errors += _port_faults(f"{path}.ports[{index}]", port, host_network=bool(spec.host_network))
             if port.host_port and path.startswith("spec.containers"):
                 key = (port.protocol or "", port.host_ip or "", port.host_port)
                 if key in host_ports:
                     shown = "/".join(str(part) for part in key)
-                    found.append(faults.duplicate(f"{path}.ports[{index}].hostPort", shown))
+                    errors.append(faults.duplicate(f"{path}.ports[{index}].hostPort", shown))
                 host_ports.add(key)
-    return found
+    return errors
 
 
 def _container_faults(path: str, container: Container, taken: set[str]) -> list[FieldError]:
     """The errors in one container. `taken` has the names of earlier ones; its name is added."""
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     name = container.name or ""
     if not name:
-        found.append(faults.required(f"{path}.name"))
+        errors.append(faults.required(f"{path}.name"))
     else:
-        found += [faults.invalid(f"{path}.name", name, text) for text in names.label(name)]
+        errors += [faults.invalid(f"{path}.name", name, text) for text in names.dns_label_errors(name)]
         if name in taken:
-            found.append(faults.duplicate(f"{path}.name", name))
+            errors.append(faults.duplicate(f"{path}.name", name))
         taken.add(name)
     image = container.image or ""
     if not image:
-        found.append(faults.required(f"{path}.image"))
+        errors.append(faults.required(f"{path}.image"))
     elif image != image.strip():
-        found.append(faults.invalid(f"{path}.image", image, "must not have leading or trailing whitespace"))
+        errors.append(faults.invalid(f"{path}.image", image, "must not have leading or trailing whitespace"))
     if container.resources is not None:
-        found += resources.requirements_faults(
-            f"{path}.resources", container.resources, resources.ONLY_LIMITS
+        errors += resources.requirements_faults(
+            f"{path}.resources", container.resources, resources.LIMIT_ONLY_RESOURCES
         )
-    return found
+    return errors
 
 
 def _port_faults(path: str, port: ContainerPort, *, host_network: bool) -> list[FieldError]:
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     container_port = port.container_port or 0
     if container_port == 0:
-        found.append(faults.required(f"{path}.containerPort"))
+        errors.append(faults.required(f"{path}.containerPort"))
     elif not 1 <= container_port <= _MAX_PORT:
-        found.append(faults.not_between(f"{path}.containerPort", container_port, 1, _MAX_PORT))
+        errors.append(faults.out_of_range(f"{path}.containerPort", container_port, 1, _MAX_PORT))
     host_port = port.host_port or 0
     if host_port and not 1 <= host_port <= _MAX_PORT:
-        found.append(faults.not_between(f"{path}.hostPort", host_port, 1, _MAX_PORT))
+        errors.append(faults.out_of_range(f"{path}.hostPort", host_port, 1, _MAX_PORT))
     if host_network and host_port != container_port:
-        found.append(
+        errors.append(
             faults.invalid(
                 f"{path}.hostPort", host_port, "must match `containerPort` when `hostNetwork` is true"
             )
         )
     if port.protocol not in _PROTOCOLS:
-        found.append(faults.not_supported(f"{path}.protocol", port.protocol or "", _PROTOCOLS))
-    return found
+        errors.append(faults.not_supported(f"{path}.protocol", port.protocol or "", _PROTOCOLS))
+    return errors
 
 
-def _gate_faults(spec: PodSpec) -> list[FieldError]:
+def _scheduling_gate_faults(spec: PodSpec) -> list[FieldError]:
     found: list[FieldError] = []
     seen: set[str] = set()
     for index, gate in enumerate(spec.scheduling_gates or ()):
         path, name = f"spec.schedulingGates[{index}]", gate.name or ""
-        found += [faults.invalid(path, name, text) for text in names.qualified(name)]
+        found += [faults.invalid(path, name, text) for text in names.qualified_errors(name)]
         if name in seen:
             found.append(faults.duplicate(path, name))
         seen.add(name)
@@ -243,9 +253,12 @@ def _gate_faults(spec: PodSpec) -> list[FieldError]:
 def _workload_ref_faults(spec: PodSpec) -> list[FieldError]:
     if (named := spec.workload_ref) is None:
         return []
-    checks = [("name", named.name or "", names.subdomain), ("podGroup", named.pod_group or "", names.label)]
+    checks = [
+        ("name", named.name or "", names.subdomain_errors),
+        ("podGroup", named.pod_group or "", names.dns_label_errors),
+    ]
     if named.pod_group_replica_key:
-        checks.append(("podGroupReplicaKey", named.pod_group_replica_key, names.label))
+        checks.append(("podGroupReplicaKey", named.pod_group_replica_key, names.dns_label_errors))
     return [
         faults.invalid(f"spec.workloadRef.{field}", value, text)
         for field, value, check in checks
@@ -259,7 +272,7 @@ def _scheduling_group_faults(spec: PodSpec) -> list[FieldError]:
     path, name = "spec.schedulingGroup.podGroupName", spec.scheduling_group.pod_group_name
     if name is None:
         return [faults.invalid(path, None, "must specify one of: `podGroupName`")]
-    return [faults.invalid(path, name, text) for text in names.subdomain(name)]
+    return [faults.invalid(path, name, text) for text in names.subdomain_errors(name)]
 
 
 # Which fields of a Pod an update may change: images, a deadline, more tolerations, fewer gates.
@@ -270,25 +283,25 @@ def _scheduling_group_faults(spec: PodSpec) -> list[FieldError]:
 def pod_update_faults(pod: Pod, old: Pod) -> list[FieldError]:
     """All errors in an update of the Pod `old` to `pod`, which is complete."""
     new, before = pod.asked, old.asked
-    found = meta.meta_update_faults(pod.meta, old.meta)
-    found += _added_gates(new, before)
+    errors = meta.meta_update_faults(pod.meta, old.meta)
+    errors += _added_gate_faults(new, before)
     for field in ("containers", "init_containers"):
         if len(getattr(new, field) or ()) != len(getattr(before, field) or ()):
             path = "spec.containers" if field == "containers" else "spec.initContainers"
-            found.append(faults.forbidden(path, "pod updates may not add or remove containers"))
-            return found
+            errors.append(faults.forbidden(path, "pod updates may not add or remove containers"))
+            return errors
     for path, container in containers_with_paths(new):
         if not container.image:
-            found.append(faults.required(f"{path}.image"))
-    found += _deadline_update_faults(new.active_deadline_seconds, before.active_deadline_seconds)
-    found += _toleration_update_faults(new.tolerations or [], before.tolerations or [])
-    found += _node_selector_update_faults(new, before)
-    if _fixed(new, before) != _fixed(before, before):
-        found.append(faults.forbidden("spec", FIXED))
-    return found
+            errors.append(faults.required(f"{path}.image"))
+    errors += _deadline_update_faults(new.active_deadline_seconds, before.active_deadline_seconds)
+    errors += _toleration_update_faults(new.tolerations or [], before.tolerations or [])
+    errors += _node_selector_update_faults(new, before)
+    if _immutable_fields(new, before) != _immutable_fields(before, before):
+        errors.append(faults.forbidden("spec", IMMUTABLE_SPEC_MESSAGE))
+    return errors
 
 
-def _added_gates(new: PodSpec, old: PodSpec) -> list[FieldError]:
+def _added_gate_faults(new: PodSpec, old: PodSpec) -> list[FieldError]:
     known = {gate.name for gate in old.scheduling_gates or ()}
     return [
         faults.forbidden(
@@ -307,17 +320,17 @@ def _deadline_update_faults(new: int | None, old: int | None) -> list[FieldError
             return []
         return [faults.invalid(path, None, "must not update from a positive integer to nil value")]
     if not 0 <= new <= MAX_INT32:
-        return [faults.not_between(path, new, 0, MAX_INT32)]
+        return [faults.out_of_range(path, new, 0, MAX_INT32)]
     if old is not None and new > old:
         return [faults.invalid(path, new, "must be less than or equal to previous value")]
     return []
 
 
 def _toleration_update_faults(new: Sequence[Toleration], old: Sequence[Toleration]) -> list[FieldError]:
-    """Tolerations may be added, and the seconds of existing ones may change."""
+    """Check that tolerations are only added, or changed in their seconds."""
     found: list[FieldError] = []
-    kept = [_without_seconds(toleration) for toleration in new]
-    if any(_without_seconds(toleration) not in kept for toleration in old):
+    kept = [_toleration_identity(toleration) for toleration in new]
+    if any(_toleration_identity(toleration) not in kept for toleration in old):
         found.append(
             faults.forbidden(
                 "spec.tolerations", "existing toleration can not be modified except its tolerationSeconds"
@@ -328,7 +341,7 @@ def _toleration_update_faults(new: Sequence[Toleration], old: Sequence[Toleratio
     return found
 
 
-def _without_seconds(toleration: Toleration) -> tuple[str, str, str, str]:
+def _toleration_identity(toleration: Toleration) -> tuple[str, str, str, str]:
     return (
         toleration.key or "",
         toleration.operator or "Equal",
@@ -338,17 +351,17 @@ def _without_seconds(toleration: Toleration) -> tuple[str, str, str, str]:
 
 
 def _node_selector_update_faults(new: PodSpec, old: PodSpec) -> list[FieldError]:
-    """The node selector of a gated Pod may only get more labels."""
+    """Check that the node selector of a gated Pod only gets more labels."""
     if not old.scheduling_gates or new.node_selector == old.node_selector:
         return []
     added = new.node_selector or {}
     if all(added.get(key) == value for key, value in (old.node_selector or {}).items()):
-        return names.labels("spec.nodeSelector", added)
+        return names.labels_faults("spec.nodeSelector", added)
     text = "only additions to spec.nodeSelector are allowed (no mutations or deletions)"
     return [faults.invalid("spec.nodeSelector", added, text)]
 
 
-def _fixed(spec: PodSpec, old: PodSpec) -> dict[str, Any]:
+def _immutable_fields(spec: PodSpec, old: PodSpec) -> dict[str, Any]:
     """The part of `spec` that no update of `old` may change, as plain data."""
     fixed = spec.dump(unknown=False)
     for name in ("activeDeadlineSeconds", "tolerations", "schedulingGates"):
@@ -377,39 +390,43 @@ def _drop_node_affinity(fixed: dict[str, Any]) -> None:
 def _pod_volume_faults(spec: PodSpec) -> Faults:
     if not spec.volumes:
         return
-    for at, volume in items_at("spec.volumes", spec.volumes):
-        yield from source_faults(at, sources_in(volume, VolumeSource))
+    for at, volume in items_with_paths("spec.volumes", spec.volumes):
+        yield from source_faults(at, volume_sources_of(volume, VolumeSource))
         if volume.ephemeral is not None and (template := volume.ephemeral.volume_claim_template) is not None:
             claim = template.spec or PersistentVolumeClaimSpec()
             yield from claim_spec_faults(f"{at}.ephemeral.volumeClaimTemplate.spec", claim)
-        yield from required_name(f"{at}.name", volume.name, names.label)
-    yield from unique("spec.volumes", [volume.name for volume in spec.volumes], ".name")
+        yield from required_name_faults(f"{at}.name", volume.name, names.dns_label_errors)
+    yield from duplicate_faults("spec.volumes", [volume.name for volume in spec.volumes], ".name")
 
 
 def _pod_claim_faults(spec: PodSpec) -> Faults:
     if not spec.resource_claims:
         return
-    for at, claim in items_at("spec.resourceClaims", spec.resource_claims):
-        yield from required_name(f"{at}.name", claim.name, names.label)
-        yield from _reference_faults(at, claim)
-    yield from unique("spec.resourceClaims", [claim.name for claim in spec.resource_claims], ".name")
+    for at, claim in items_with_paths("spec.resourceClaims", spec.resource_claims):
+        yield from required_name_faults(f"{at}.name", claim.name, names.dns_label_errors)
+        yield from _claim_source_faults(at, claim)
+    yield from duplicate_faults(
+        "spec.resourceClaims", [claim.name for claim in spec.resource_claims], ".name"
+    )
 
 
-def _used_claim_faults(path: str, used: Sequence[ResourceClaim], spec: PodSpec) -> Faults:
+def _container_claim_faults(path: str, used: Sequence[ResourceClaim], spec: PodSpec) -> Faults:
     """The errors in the claims that a container uses: they must be claims of its Pod."""
-    known = sorted({claim.name for claim in spec.resource_claims or () if claim.name})
-    for at, claim in items_at(path, used):
+    pod_claims = sorted({claim.name for claim in spec.resource_claims or () if claim.name})
+    for at, claim in items_with_paths(path, used):
         if not claim.name:
             yield faults.required(at)
-        elif claim.name not in known:
-            listed = f": {', '.join(known)}" if known else " which is empty"
+        elif claim.name not in pod_claims:
+            listed = f": {', '.join(pod_claims)}" if pod_claims else " which is empty"
             yield faults.not_found(
                 at, claim.name, f"must be one of the names in pod.spec.resourceClaims{listed}"
             )
-    yield from unique(path, [f"{each.name}/{each.request}" if each.request else each.name for each in used])
+    yield from duplicate_faults(
+        path, [f"{each.name}/{each.request}" if each.request else each.name for each in used]
+    )
 
 
-def _reference_faults(path: str, claim: PodResourceClaim) -> Faults:
+def _claim_source_faults(path: str, claim: PodResourceClaim) -> Faults:
     name, template = claim.resource_claim_name, claim.resource_claim_template_name
     shown = {"Name": claim.name or "", "ResourceClaimName": name, "ResourceClaimTemplateName": template}
     if name is None and template is None:
@@ -419,5 +436,5 @@ def _reference_faults(path: str, claim: PodResourceClaim) -> Faults:
     if name is not None and template is not None:
         text = "at most one of `resourceClaimName` or `resourceClaimTemplateName` may be specified"
         yield faults.invalid(path, shown, text)
-    yield from optional_name(f"{path}.resourceClaimName", name, names.subdomain)
-    yield from optional_name(f"{path}.resourceClaimTemplateName", template, names.subdomain)
+    yield from optional_name_faults(f"{path}.resourceClaimName", name, names.subdomain_errors)
+    yield from optional_name_faults(f"{path}.resourceClaimTemplateName", template, names.subdomain_errors)

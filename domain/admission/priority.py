@@ -6,7 +6,7 @@ Source: Kubernetes 1.37, plugin/pkg/admission/priority.
 from collections.abc import Mapping
 from typing import Protocol
 
-from ganger.domain.admission.faults import not_admitted
+from ganger.domain.admission.faults import forbidden_error
 from ganger.domain.kube.kinds import POD, Kind
 from ganger.domain.state.objects import PREEMPT_LOWER, PriorityClassFacts
 
@@ -31,7 +31,7 @@ NO_CLASS = PriorityClassFacts(0, False, PREEMPT_LOWER)
 Classes = Mapping[str, PriorityClassFacts]
 
 
-class Prioritised(Protocol):
+class PriorityFields(Protocol):
     """The priority fields of the spec of a Pod or group."""
 
     priority_class_name: str | None
@@ -39,30 +39,30 @@ class Prioritised(Protocol):
     preemption_policy: str | None
 
 
-def resolve(kind: Kind, name: str, spec: Prioritised, classes: Classes) -> None:
+def resolve_priority(kind: Kind, name: str, spec: PriorityFields, classes: Classes) -> None:
     """Set class, priority and policy of a new object. Raises Forbidden if it has other values.
 
     Unlike in Kubernetes 1.37, a group need not repeat the policy `Never` of its class.
     """
     if not spec.priority_class_name:
-        spec.priority_class_name = default_class(classes)
+        spec.priority_class_name = default_priority_class(classes)
     facts = NO_CLASS
     if spec.priority_class_name is not None:
         known = classes.get(spec.priority_class_name) or SYSTEM_CLASSES.get(spec.priority_class_name)
         if known is None:
             text = f"no PriorityClass with name {spec.priority_class_name} was found"
-            raise not_admitted(kind, name, text)
+            raise forbidden_error(kind, name, text)
         facts = known
     if spec.priority is not None and spec.priority != facts.value:
-        raise not_admitted(kind, name, _other_priority(kind, spec.priority, facts.value))
+        raise forbidden_error(kind, name, _priority_mismatch_text(kind, spec.priority, facts.value))
     if spec.preemption_policy and spec.preemption_policy != facts.preemption_policy:
-        text = _other_policy(kind, spec.preemption_policy, facts.preemption_policy)
-        raise not_admitted(kind, name, text)
+        text = _policy_mismatch_text(kind, spec.preemption_policy, facts.preemption_policy)
+        raise forbidden_error(kind, name, text)
     spec.priority, spec.preemption_policy = facts.value, facts.preemption_policy
 
 
-def keep(spec: Prioritised, old: Prioritised, classes: Classes) -> None:
-    """Keep the values that admission has set, if an update leaves them out.
+def preserve_priority(spec: PriorityFields, old: PriorityFields, classes: Classes) -> None:
+    """Copy the priority fields that admission has set from `old`, if an update leaves them out.
 
     Leaving out a class that the user has set is a change, unless it is the global default or no longer
     exists.
@@ -79,13 +79,13 @@ def keep(spec: Prioritised, old: Prioritised, classes: Classes) -> None:
         spec.preemption_policy = old.preemption_policy
 
 
-def default_class(classes: Classes) -> str | None:
+def default_priority_class(classes: Classes) -> str | None:
     """The global default class, None if there is none. Of several, the one with the lowest priority."""
     defaults = [(facts.value, name) for name, facts in classes.items() if facts.global_default]
     return min(defaults)[1] if defaults else None
 
 
-def _other_priority(kind: Kind, given: int, computed: int) -> str:
+def _priority_mismatch_text(kind: Kind, given: int, computed: int) -> str:
     if kind is POD:
         return (
             f"the integer value of priority ({given}) must not be provided in pod spec; "
@@ -97,7 +97,7 @@ def _other_priority(kind: Kind, given: int, computed: int) -> str:
     )
 
 
-def _other_policy(kind: Kind, given: str, computed: str) -> str:
+def _policy_mismatch_text(kind: Kind, given: str, computed: str) -> str:
     spec = "pod spec" if kind is POD else "pod group spec"
     return (
         f"the string value of PreemptionPolicy ({given}) must not be provided in {spec}; "

@@ -7,7 +7,12 @@ from ganger.domain.admission import faults
 from ganger.domain.admission.api_types import meta
 from ganger.domain.admission.api_types.scheduling import PriorityClass
 from ganger.domain.admission.pods import PREEMPTION_POLICIES
-from ganger.domain.admission.priority import HIGHEST_USER_DEFINABLE, SYSTEM_CLASSES, Classes, default_class
+from ganger.domain.admission.priority import (
+    HIGHEST_USER_DEFINABLE,
+    SYSTEM_CLASSES,
+    Classes,
+    default_priority_class,
+)
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import PRIORITY_CLASS
 from ganger.domain.state.objects import PREEMPT_LOWER
@@ -21,30 +26,30 @@ def set_defaults(priority_class: PriorityClass) -> None:
     priority_class.preemption_policy = priority_class.preemption_policy or PREEMPT_LOWER
 
 
-def check_default(name: str, priority_class: PriorityClass, classes: Classes) -> None:
+def check_single_default(name: str, priority_class: PriorityClass, classes: Classes) -> None:
     """Raises Forbidden if this would be a second global default."""
-    default = default_class(classes)
+    default = default_priority_class(classes)
     if priority_class.global_default and default is not None and default != name:
         text = f"PriorityClass {default} is already marked as default. Only one default can exist"
-        raise faults.not_admitted(PRIORITY_CLASS, name, text)
+        raise faults.forbidden_error(PRIORITY_CLASS, name, text)
 
 
 def class_faults(priority_class: PriorityClass) -> list[FieldError]:
     """All errors in a new PriorityClass."""
-    found = meta.meta_faults(PRIORITY_CLASS, priority_class.meta)
+    errors = meta.meta_faults(PRIORITY_CLASS, priority_class.meta)
     name, value = priority_class.meta.name or "", priority_class.value or 0
     if name.startswith(_SYSTEM_PREFIX):
-        wrong = _unlike_system_class(name, priority_class)
+        wrong = _system_class_mismatch(name, priority_class)
         if wrong:
             reserved = "priority class names with 'system-' prefix are reserved for system use only. error"
-            found.append(faults.forbidden("metadata.name", f"{reserved}: {wrong}"))
+            errors.append(faults.forbidden("metadata.name", f"{reserved}: {wrong}"))
     elif value > HIGHEST_USER_DEFINABLE:
         text = f"maximum allowed value of a user defined priority is {HIGHEST_USER_DEFINABLE}"
-        found.append(faults.forbidden("value", text))
+        errors.append(faults.forbidden("value", text))
     policy = priority_class.preemption_policy
     if policy not in PREEMPTION_POLICIES:
-        found.append(faults.not_supported("preemptionPolicy", policy or "", PREEMPTION_POLICIES))
-    return found
+        errors.append(faults.not_supported("preemptionPolicy", policy or "", PREEMPTION_POLICIES))
+    return errors
 
 
 def class_update_faults(priority_class: PriorityClass, old: PriorityClass) -> list[FieldError]:
@@ -58,7 +63,7 @@ def class_update_faults(priority_class: PriorityClass, old: PriorityClass) -> li
     return found
 
 
-def _unlike_system_class(name: str, priority_class: PriorityClass) -> str | None:
+def _system_class_mismatch(name: str, priority_class: PriorityClass) -> str | None:
     """The difference to the system class with this name, None if there is none."""
     known = SYSTEM_CLASSES.get(name)
     if known is None:

@@ -11,10 +11,10 @@ from ganger.domain.admission.api_types.core import ResourceRequirements
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.quantities import parse_quantity
 
-ONLY_LIMITS = ("pids", "swap")
+LIMIT_ONLY_RESOURCES = ("pids", "swap")
 """Resources of Kubernetes 1.38 that have a limit and no request."""
 
-_CACHED = 4096
+_CACHE_SIZE = 4096
 
 _HUGE_PAGES = "hugepages-"
 _CONTAINER_RESOURCES = ("cpu", "memory", "ephemeral-storage")
@@ -46,37 +46,37 @@ def requirements_faults(
 ) -> list[FieldError]:
     """The errors in a container's limits and requests at `path`, both in the order of names."""
     limits, requests = required.limits or {}, required.requests or {}
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for name in sorted(limits):
         at = f"{path}.limits[{name}]"
-        found += [] if name in also_limits else _container_name_faults(at, name)
-        found += _amount_faults(at, name, limits[name])
+        errors += [] if name in also_limits else _resource_name_faults(at, name)
+        errors += _amount_faults(at, name, limits[name])
     for name in sorted(requests):
         at = f"{path}.requests[{name}]"
-        found += _container_name_faults(at, name) + _amount_faults(at, name, requests[name])
-        found += _over_limit(path, name, requests[name], limits.get(name))
-    if _asks_for_huge_pages_alone({*limits, *requests}):
-        found.append(faults.forbidden(path, "HugePages require cpu or memory"))
-    return found
+        errors += _resource_name_faults(at, name) + _amount_faults(at, name, requests[name])
+        errors += _over_limit_faults(path, name, requests[name], limits.get(name))
+    if _requests_huge_pages_alone({*limits, *requests}):
+        errors.append(faults.forbidden(path, "HugePages require cpu or memory"))
+    return errors
 
 
 def pod_level_faults(path: str, required: ResourceRequirements) -> list[FieldError]:
     """The errors in the resources of a whole Pod, at `path`."""
     limits, requests = required.limits or {}, required.requests or {}
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     for field, amounts in (("limits", limits), ("requests", requests)):
         for name in sorted(amounts):
             at = f"{path}.{field}[{name}]"
-            is_known = name in _POD_LEVEL_RESOURCES or (field == "limits" and name in ONLY_LIMITS)
+            is_known = name in _POD_LEVEL_RESOURCES or (field == "limits" and name in LIMIT_ONLY_RESOURCES)
             if not is_known and not name.startswith(_HUGE_PAGES):
-                found.append(faults.not_supported(at, name, _POD_LEVEL_RESOURCES))
-            found += _amount_faults(at, name, amounts[name])
+                errors.append(faults.not_supported(at, name, _POD_LEVEL_RESOURCES))
+            errors += _amount_faults(at, name, amounts[name])
             if field == "requests" and name in limits:
-                found += _over_limit(path, name, amounts[name], limits[name])
-    return found
+                errors += _over_limit_faults(path, name, amounts[name], limits[name])
+    return errors
 
 
-def node_faults(path: str, amounts: Mapping[str, str] | None) -> list[FieldError]:
+def node_amount_faults(path: str, amounts: Mapping[str, str] | None) -> list[FieldError]:
     """The errors in a node's capacity or allocatable, at `path`."""
     found: list[FieldError] = []
     for name in sorted(amounts or {}):
@@ -84,40 +84,40 @@ def node_faults(path: str, amounts: Mapping[str, str] | None) -> list[FieldError
     return found
 
 
-def _container_name_faults(path: str, name: str) -> list[FieldError]:
-    return [faults.invalid(path, name, text) for text in _wrong_for_containers(name)]
+def _resource_name_faults(path: str, name: str) -> list[FieldError]:
+    return [faults.invalid(path, name, text) for text in _resource_name_messages(name)]
 
 
-@lru_cache(maxsize=_CACHED)
-def _wrong_for_containers(name: str) -> tuple[str, ...]:
-    wrong = list(names.qualified(name))
+@lru_cache(maxsize=_CACHE_SIZE)
+def _resource_name_messages(name: str) -> tuple[str, ...]:
+    wrong = list(names.qualified_errors(name))
     if "/" not in name:
         if not wrong and name not in _STANDARD_RESOURCES and not name.startswith(_HUGE_PAGES):
             wrong.append("must be a standard resource type or fully qualified")
         if name not in _CONTAINER_RESOURCES and not name.startswith(_HUGE_PAGES):
             wrong.append("must be a standard resource for containers")
-    elif not is_native(name) and not _is_extended(name):
+    elif not is_native_resource(name) and not _is_extended_resource(name):
         wrong.append("doesn't follow extended resource name standard")
     return tuple(wrong)
 
 
 def _amount_faults(path: str, name: str, amount: str) -> list[FieldError]:
-    return [faults.invalid(path, amount, text) for text in _wrong_amount(name, amount)]
+    return [faults.invalid(path, amount, text) for text in _amount_messages(name, amount)]
 
 
-@lru_cache(maxsize=_CACHED)
-def _wrong_amount(name: str, amount: str) -> tuple[str, ...]:
+@lru_cache(maxsize=_CACHE_SIZE)
+def _amount_messages(name: str, amount: str) -> tuple[str, ...]:
     exact = parse_quantity(amount)
     wrong = []
     if exact < 0:
         wrong.append("must be greater than or equal to 0")
-    if exact.denominator != 1 and (name in _OBJECT_COUNTS or _is_extended(name)):
+    if exact.denominator != 1 and (name in _OBJECT_COUNTS or _is_extended_resource(name)):
         wrong.append("must be an integer")
     return tuple(wrong)
 
 
-def _over_limit(path: str, name: str, request: str, limit: str | None) -> list[FieldError]:
-    overcommitted = is_native(name) and not name.startswith(_HUGE_PAGES)
+def _over_limit_faults(path: str, name: str, request: str, limit: str | None) -> list[FieldError]:
+    overcommitted = is_native_resource(name) and not name.startswith(_HUGE_PAGES)
     if limit is None:
         if overcommitted:
             return []
@@ -132,15 +132,15 @@ def _over_limit(path: str, name: str, request: str, limit: str | None) -> list[F
     return []
 
 
-def _asks_for_huge_pages_alone(asked: set[str]) -> bool:
+def _requests_huge_pages_alone(asked: set[str]) -> bool:
     return not asked & {"cpu", "memory"} and any(name.startswith(_HUGE_PAGES) for name in asked)
 
 
-def is_native(name: str) -> bool:
+def is_native_resource(name: str) -> bool:
     return "/" not in name or "kubernetes.io/" in name
 
 
-def _is_extended(name: str) -> bool:
-    if is_native(name) or name.startswith("requests."):
+def _is_extended_resource(name: str) -> bool:
+    if is_native_resource(name) or name.startswith("requests."):
         return False
-    return not names.qualified(f"requests.{name}")
+    return not names.qualified_errors(f"requests.{name}")

@@ -1,4 +1,4 @@
-"""How objects of each kind are decoded, completed, admitted, validated and updated."""
+"""The rules of each kind for decoding, defaulting, admission, validation and updates."""
 
 from collections.abc import Callable, Mapping
 from typing import Any, Generic, TypeVar
@@ -24,7 +24,7 @@ from ganger.domain.admission.claims import (
 )
 from ganger.domain.admission.claims import slices as device_taints
 from ganger.domain.admission.claims.checks import Faults
-from ganger.domain.admission.claims.other_writers import OtherObjects, keep_of_controllers
+from ganger.domain.admission.claims.other_writers import OtherObjects, preserve_controller_metadata
 from ganger.domain.admission.priority import Classes
 from ganger.domain.errors import FieldError
 from ganger.domain.kube import kinds
@@ -34,77 +34,77 @@ M = TypeVar("M", bound=Object)
 _Group = PodGroup | CompositePodGroup
 
 
-def _nothing_to_admit(known: Classes, made: Object) -> None:
-    """For kinds without priority admission."""
+def _no_admission(known: Classes, made: Object) -> None:
+    """Do nothing, for kinds without priority admission."""
 
 
-def _nothing_to_keep(known: Classes, made: Object, old: Object) -> None:
-    """For kinds without fields that admission sets."""
+def _preserve_nothing(known: Classes, made: Object, old: Object) -> None:
+    """Do nothing, for kinds without fields that admission sets."""
 
 
 def _no_defaults(made: Object) -> None:
-    """For kinds without defaults."""
+    """Do nothing, for kinds without defaults."""
 
 
 class Rules(msgspec.Struct, Generic[M], frozen=True):
-    """How objects of one kind are admitted.
+    """The admission hooks of one kind.
 
-    `admit` is admission on creation. `keep` lets an update keep the fields that admission has set.
-    `admit_among` is admission on creation that reads other objects. `keep_on_apply` keeps what controllers
-    wrote when a file is applied again; a patch can still remove that.
-    `observed`: manifests may set the status, which is observed in a cluster.
+    `admit` is admission on creation. `keep` lets an update preserve the fields that admission has set.
+    `admit_among` is admission on creation that reads other objects. `keep_on_apply` preserves what
+    controllers wrote when a file is applied again; a patch can still remove that. `observed`: manifests may
+    set the status, which is observed in a cluster.
     """
 
     model: type[M]
     faults: Callable[[M], list[FieldError]]
     update_faults: Callable[[M, M], list[FieldError]]
     set_defaults: Callable[[M], None] = _no_defaults
-    admit: Callable[[Classes, M], None] = _nothing_to_admit
-    keep: Callable[[Classes, M, M], None] = _nothing_to_keep
+    admit: Callable[[Classes, M], None] = _no_admission
+    keep: Callable[[Classes, M, M], None] = _preserve_nothing
     admit_among: Callable[[OtherObjects, M], Faults] = lambda others, made: ()
     keep_on_apply: Callable[[M, M], None] = lambda made, old: None
     observed: bool = False
 
-    def read(self, stored: Mapping[str, Any]) -> M:
-        """A stored object, which is well formed."""
+    def read_stored(self, stored: Mapping[str, Any]) -> M:
+        """Decode a stored object, without its resourceVersion."""
         made = self.model.read(stored)
         made.meta.resource_version = None
         return made
 
 
-def _admit_pod(known: Classes, pod: Pod) -> None:
-    priority.resolve(kinds.POD, pod.meta.name or "", pod.asked, known)
+def _admit_pod(priority_classes: Classes, pod: Pod) -> None:
+    priority.resolve_priority(kinds.POD, pod.meta.name or "", pod.asked, priority_classes)
 
 
-def _keep_pod(known: Classes, pod: Pod, old: Pod) -> None:
-    priority.keep(pod.asked, old.asked, known)
+def _preserve_priority_and_node(priority_classes: Classes, pod: Pod, old: Pod) -> None:
+    priority.preserve_priority(pod.asked, old.asked, priority_classes)
     pod.asked.node_name = pod.asked.node_name or old.asked.node_name
 
 
-def _admit_group(known: Classes, group: PodGroup) -> None:
+def _admit_group(priority_classes: Classes, group: PodGroup) -> None:
     spec, is_alpha = group.asked, alpha_version_of(group.meta.annotations) is not None
     if not is_alpha or spec.priority_class_name or spec.priority is not None:  # else its Pods have one
-        priority.resolve(kinds.POD_GROUP, group.meta.name or "", spec, known)
-    groups.protect(group)
+        priority.resolve_priority(kinds.POD_GROUP, group.meta.name or "", spec, priority_classes)
+    groups.add_protection_finalizer(group)
 
 
-def _keep_group(known: Classes, group: _Group, old: _Group) -> None:
-    priority.keep(group.asked, old.asked, known)
+def _preserve_group_priority(priority_classes: Classes, group: _Group, old: _Group) -> None:
+    priority.preserve_priority(group.asked, old.asked, priority_classes)
 
 
 def _admit_composite(known: Classes, group: CompositePodGroup) -> None:
-    priority.resolve(kinds.COMPOSITE_POD_GROUP, group.meta.name or "", group.asked, known)
+    priority.resolve_priority(kinds.COMPOSITE_POD_GROUP, group.meta.name or "", group.asked, known)
 
 
-def _admit_class(known: Classes, priority_class: PriorityClass) -> None:
-    classes.check_default(priority_class.meta.name or "", priority_class, known)
+def _admit_priority_class(known: Classes, priority_class: PriorityClass) -> None:
+    classes.check_single_default(priority_class.meta.name or "", priority_class, known)
 
 
-def _keep_class(known: Classes, priority_class: PriorityClass, old: PriorityClass) -> None:
-    _admit_class(known, priority_class)
+def _admit_priority_class_update(known: Classes, priority_class: PriorityClass, old: PriorityClass) -> None:
+    _admit_priority_class(known, priority_class)
 
 
-def _rules_of(
+def _build_rules(
     kind: kinds.Kind,
     model: type[M],
     content: Callable[[M], Faults],
@@ -143,7 +143,7 @@ RULES: Mapping[str, Rules[Any]] = {
         update_faults=pod_updates.pod_update_faults,
         set_defaults=pods.set_defaults,
         admit=_admit_pod,
-        keep=_keep_pod,
+        keep=_preserve_priority_and_node,
         observed=True,
     ),
     kinds.POD_GROUP.name: Rules(
@@ -152,7 +152,7 @@ RULES: Mapping[str, Rules[Any]] = {
         update_faults=groups.group_update_faults,
         set_defaults=groups.set_defaults,
         admit=_admit_group,
-        keep=_keep_group,
+        keep=_preserve_group_priority,
     ),
     kinds.COMPOSITE_POD_GROUP.name: Rules(
         model=CompositePodGroup,
@@ -160,7 +160,7 @@ RULES: Mapping[str, Rules[Any]] = {
         update_faults=groups.composite_update_faults,
         set_defaults=groups.set_defaults,
         admit=_admit_composite,
-        keep=_keep_group,
+        keep=_preserve_group_priority,
     ),
     kinds.WORKLOAD.name: Rules(
         model=Workload, faults=workloads.workload_faults, update_faults=workloads.workload_update_faults
@@ -170,8 +170,8 @@ RULES: Mapping[str, Rules[Any]] = {
         faults=classes.class_faults,
         update_faults=classes.class_update_faults,
         set_defaults=classes.set_defaults,
-        admit=_admit_class,
-        keep=_keep_class,
+        admit=_admit_priority_class,
+        keep=_admit_priority_class_update,
     ),
     kinds.POD_DISRUPTION_BUDGET.name: Rules(
         model=PodDisruptionBudget,
@@ -179,64 +179,64 @@ RULES: Mapping[str, Rules[Any]] = {
         update_faults=budgets.budget_update_faults,
         observed=True,
     ),
-    **_rules_of(
+    **_build_rules(
         kinds.PERSISTENT_VOLUME,
         storage.PersistentVolume,
         volumes.volume_faults,
-        volumes.change_faults,
+        volumes.update_faults,
         set_defaults=volumes.set_defaults,
-        keep_on_apply=volumes.keep_binding,
+        keep_on_apply=volumes.preserve_binding,
     ),
-    **_rules_of(
+    **_build_rules(
         kinds.PERSISTENT_VOLUME_CLAIM,
         storage.PersistentVolumeClaim,
         volume_claims.claim_faults,
-        volume_claims.change_faults,
+        volume_claims.update_faults,
         set_defaults=volume_claims.set_defaults,
         admit_among=volume_claims.set_default_class,
-        keep_on_apply=volume_claims.keep_binding,
+        keep_on_apply=volume_claims.preserve_binding,
     ),
-    **_rules_of(
+    **_build_rules(
         kinds.STORAGE_CLASS,
         storage.StorageClass,
         storage_classes.storage_class_faults,
-        storage_classes.change_faults,
+        storage_classes.update_faults,
         set_defaults=storage_classes.set_defaults,
     ),
-    **_rules_of(kinds.CSI_NODE, storage.CSINode, csi.csi_node_faults, csi.csi_node_change_faults),
-    **_rules_of(
+    **_build_rules(kinds.CSI_NODE, storage.CSINode, csi.csi_node_faults, csi.csi_node_update_faults),
+    **_build_rules(
         kinds.CSI_DRIVER,
         storage.CSIDriver,
         csi.driver_faults,
-        csi.driver_change_faults,
+        csi.driver_update_faults,
         set_defaults=csi.set_driver_defaults,
     ),
-    **_rules_of(
+    **_build_rules(
         kinds.CSI_STORAGE_CAPACITY,
         storage.CSIStorageCapacity,
         csi.capacity_faults,
-        csi.capacity_change_faults,
+        csi.capacity_update_faults,
     ),
-    **_rules_of(
-        kinds.VOLUME_ATTACHMENT, storage.VolumeAttachment, csi.attachment_faults, csi.attachment_change_faults
+    **_build_rules(
+        kinds.VOLUME_ATTACHMENT, storage.VolumeAttachment, csi.attachment_faults, csi.attachment_update_faults
     ),
-    **_rules_of(kinds.DEVICE_CLASS, resource.DeviceClass, device_classes.device_class_faults),
-    **_rules_of(kinds.RESOURCE_SLICE, resource.ResourceSlice, slices.slice_faults, slices.change_faults),
-    **_rules_of(kinds.DEVICE_TAINT_RULE, resource.DeviceTaintRule, device_taints.rule_faults),
-    **_rules_of(
+    **_build_rules(kinds.DEVICE_CLASS, resource.DeviceClass, device_classes.device_class_faults),
+    **_build_rules(kinds.RESOURCE_SLICE, resource.ResourceSlice, slices.slice_faults, slices.update_faults),
+    **_build_rules(kinds.DEVICE_TAINT_RULE, resource.DeviceTaintRule, device_taints.taint_rule_faults),
+    **_build_rules(
         kinds.RESOURCE_CLAIM,
         resource.ResourceClaim,
         device_claims.claim_faults,
-        device_claims.change_faults,
+        device_claims.update_faults,
         set_defaults=device_claims.set_defaults,
         admit_among=device_claims.admin_access_faults,
-        keep_on_apply=keep_of_controllers,
+        keep_on_apply=preserve_controller_metadata,
     ),
-    **_rules_of(
+    **_build_rules(
         kinds.RESOURCE_CLAIM_TEMPLATE,
         resource.ResourceClaimTemplate,
         device_claims.template_faults,
-        device_claims.change_faults,
+        device_claims.update_faults,
         set_defaults=device_claims.set_defaults,
         admit_among=device_claims.admin_access_faults,
     ),

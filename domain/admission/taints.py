@@ -8,57 +8,58 @@ from collections.abc import Sequence
 from ganger.domain.admission import faults, names
 from ganger.domain.admission.api_types.core import Taint, Toleration
 from ganger.domain.errors import FieldError
-from ganger.domain.kube.taints import COMPARISONS, number_in
+from ganger.domain.kube.taints import COMPARISONS, parse_int64
 
 EFFECTS = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 
 
 def taint_faults(path: str, taints: Sequence[Taint]) -> list[FieldError]:
     """The errors in `taints` at `path`. Two taints with the same key and effect are an error."""
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     seen: set[tuple[str, str]] = set()
     for index, taint in enumerate(taints):
         key, effect = taint.key or "", taint.effect or ""
         at = f"{path}[{index}]"
-        found += [faults.invalid(f"{at}.key", key, text) for text in names.qualified(key)]
-        found += [
+        errors += [faults.invalid(f"{at}.key", key, text) for text in names.qualified_errors(key)]
+        errors += [
             faults.invalid(f"{at}.value", taint.value or "", text)
-            for text in names.label_value(taint.value or "")
+            for text in names.label_value_errors(taint.value or "")
         ]
         if not effect:
-            found.append(faults.required(f"{at}.effect"))
+            errors.append(faults.required(f"{at}.effect"))
         elif effect not in EFFECTS:
-            found.append(faults.not_supported(f"{at}.effect", effect, EFFECTS))
+            errors.append(faults.not_supported(f"{at}.effect", effect, EFFECTS))
         if (key, effect) in seen:
-            found.append(faults.duplicate(at, taint.dump()))
+            errors.append(faults.duplicate(at, taint.dump()))
         seen.add((key, effect))
-    return found
+    return errors
 
 
 def toleration_faults(path: str, toleration: Toleration) -> list[FieldError]:
-    """The errors in one toleration at `path`."""
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     key, operator, value = toleration.key or "", toleration.operator or "", toleration.value or ""
     if key:
-        found += [faults.invalid(f"{path}.key", key, text) for text in names.qualified(key)]
+        errors += [faults.invalid(f"{path}.key", key, text) for text in names.qualified_errors(key)]
     elif operator != "Exists":
         text = 'operator must be Exists when `key` is empty, which means "match all values and all keys"'
-        found.append(faults.invalid(f"{path}.operator", operator, text))
+        errors.append(faults.invalid(f"{path}.operator", operator, text))
     if toleration.toleration_seconds is not None and toleration.effect != "NoExecute":
         text = "effect must be 'NoExecute' when `tolerationSeconds` is set"
-        found.append(faults.invalid(f"{path}.effect", toleration.effect or "", text))
+        errors.append(faults.invalid(f"{path}.effect", toleration.effect or "", text))
     if operator in ("Equal", ""):
-        found += [faults.invalid(f"{path}.operator", value, text) for text in names.label_value(value)]
+        errors += [
+            faults.invalid(f"{path}.operator", value, text) for text in names.label_value_errors(value)
+        ]
     elif operator == "Exists":
         if value:
             text = "value must be empty when `operator` is 'Exists'"
-            found.append(faults.invalid(f"{path}.operator", toleration.dump(), text))
+            errors.append(faults.invalid(f"{path}.operator", toleration.dump(), text))
     elif operator in COMPARISONS:
-        if number_in(value) is None:
+        if parse_int64(value) is None:
             text = "must be a decimal integer of 64 bits without leading zeros"
-            found.append(faults.invalid(f"{path}.value", value, text))
+            errors.append(faults.invalid(f"{path}.value", value, text))
     else:
-        found.append(faults.not_supported(f"{path}.operator", operator, ("Equal", "Exists")))
+        errors.append(faults.not_supported(f"{path}.operator", operator, ("Equal", "Exists")))
     if toleration.effect and toleration.effect not in EFFECTS:
-        found.append(faults.not_supported(f"{path}.effect", toleration.effect, EFFECTS))
-    return found
+        errors.append(faults.not_supported(f"{path}.effect", toleration.effect, EFFECTS))
+    return errors

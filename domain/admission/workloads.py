@@ -15,15 +15,15 @@ from ganger.domain.admission.api_types.scheduling import (
     WorkloadSpec,
 )
 from ganger.domain.admission.groups import (
-    changed,
-    claims_faults,
     constraints_faults,
     disruption_faults,
+    duplicate_name_faults,
+    immutable_faults,
     name_faults,
     policy_faults,
     policy_update_faults,
     priority_faults,
-    repeated_items,
+    resource_claim_faults,
 )
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.kinds import WORKLOAD
@@ -50,60 +50,60 @@ def workload_faults(workload: Workload) -> list[FieldError]:
     """All errors in a new Workload."""
     spec = workload.asked
     found = meta.meta_faults(WORKLOAD, workload.meta) + _tree_faults(spec)
-    found += _exactly_one_list(spec)
+    found += _exactly_one_list_faults(spec)
     if spec.controller_ref is not None:
-        found += _controller_faults("spec.controllerRef", spec.controller_ref)
-    return found + _lists_faults("spec", spec)
+        found += _controller_ref_faults("spec.controllerRef", spec.controller_ref)
+    return found + _template_lists_faults("spec", spec)
 
 
 def workload_update_faults(workload: Workload, old: Workload) -> list[FieldError]:
     """All errors in an update: the templates must stay the same, except for `minCount`."""
     spec, before = workload.asked, old.asked
     found = meta.meta_update_faults(workload.meta, old.meta) + _tree_faults(spec)
-    found += _exactly_one_list(spec)
-    found += changed("spec", spec, before, ("controller_ref",))
+    found += _exactly_one_list_faults(spec)
+    found += immutable_faults("spec", spec, before, ("controller_ref",))
     return found + _lists_update_faults("spec", spec, before)
 
 
 def _tree_faults(spec: WorkloadSpec) -> list[FieldError]:
     """The errors that concern several templates."""
-    found = _repeated_names(spec)
+    found = _cross_list_duplicates(spec)
     found += _depth_faults(spec)
-    found += _priority_differences(spec)
-    for path, template in _composites("spec", spec):
+    found += _mixed_priority_faults(spec)
+    for path, template in _composite_templates("spec", spec):
         if not template.pod_group_templates and not template.composite_pod_group_templates:
             text = "must have at least one child PodGroupTemplate or CompositePodGroupTemplate"
             found.append(faults.invalid(path, template.name or "", text))
-    return found + _disruption_nesting(spec)
+    return found + _disruption_nesting_faults(spec)
 
 
-def _composites(path: str, parent: Parent) -> Iterator[tuple[str, CompositePodGroupTemplate]]:
+def _composite_templates(path: str, parent: Parent) -> Iterator[tuple[str, CompositePodGroupTemplate]]:
     """The composite templates below `parent` with their paths, parents first."""
     for index, template in enumerate(parent.composite_pod_group_templates or ()):
         at = f"{path}.compositePodGroupTemplates[{index}]"
         yield at, template
-        yield from _composites(at, template)
+        yield from _composite_templates(at, template)
 
 
-def _repeated_names(spec: WorkloadSpec) -> list[FieldError]:
-    """Names that are also in another list. Declarative validation finds duplicates within a list."""
+def _cross_list_duplicates(spec: WorkloadSpec) -> list[FieldError]:
+    """Return errors for template names that another list has too. Each list is checked elsewhere."""
     taken = {template.name for template in spec.pod_group_templates or ()}
-    return _repeated_beneath("spec", spec, taken)
+    return _duplicate_names_below("spec", spec, taken)
 
 
-def _repeated_beneath(path: str, parent: Parent, taken: set[str | None]) -> list[FieldError]:
+def _duplicate_names_below(path: str, parent: Parent, taken: set[str | None]) -> list[FieldError]:
     found: list[FieldError] = []
     if isinstance(parent, CompositePodGroupTemplate):
-        found += _taken(f"{path}.podGroupTemplates", parent.pod_group_templates or (), taken)
+        found += _taken_name_faults(f"{path}.podGroupTemplates", parent.pod_group_templates or (), taken)
     composites = parent.composite_pod_group_templates or ()
-    found += _taken(f"{path}.compositePodGroupTemplates", composites, taken)
+    found += _taken_name_faults(f"{path}.compositePodGroupTemplates", composites, taken)
     for index, template in enumerate(composites):
-        found += _repeated_beneath(f"{path}.compositePodGroupTemplates[{index}]", template, taken)
+        found += _duplicate_names_below(f"{path}.compositePodGroupTemplates[{index}]", template, taken)
     return found
 
 
-def _taken(path: str, templates: Sequence[Template], taken: set[str | None]) -> list[FieldError]:
-    """The names in one list that are in `taken`. Then all names of the list are added to `taken`."""
+def _taken_name_faults(path: str, templates: Sequence[Template], taken: set[str | None]) -> list[FieldError]:
+    """Return errors for the names that are in `taken`, and then add all names of the list to it."""
     found = [
         faults.duplicate(f"{path}[{index}].name", template.name)
         for index, template in enumerate(templates)
@@ -130,13 +130,13 @@ def _composite_levels(template: CompositePodGroupTemplate) -> int:
     return 1 + max(levels, default=0)
 
 
-def _priority_differences(spec: WorkloadSpec) -> list[FieldError]:
-    """All templates must have the same priority and class. Kubernetes has two messages for this."""
+def _mixed_priority_faults(spec: WorkloadSpec) -> list[FieldError]:
+    """Check that all templates have one priority and class. Kubernetes has two messages for this."""
     flat = {_priority_of(template) for template in spec.pod_group_templates or ()}
     if len(flat) > 1:
         return [faults.invalid("spec", None, "detected multiple priority configurations")]
     tree = set(flat)
-    for _, template in _composites("spec", spec):
+    for _, template in _composite_templates("spec", spec):
         tree.add(_priority_of(template))
         tree.update(_priority_of(child) for child in template.pod_group_templates or ())
     if len(tree) > 1:
@@ -149,62 +149,64 @@ def _priority_of(template: Template) -> tuple[str, int | None]:
     return template.priority_class_name or "", template.priority
 
 
-def _disruption_nesting(spec: WorkloadSpec) -> list[FieldError]:
-    """If a template can only be disrupted as a whole, the templates below it must be, too (KEP-6012)."""
+def _disruption_nesting_faults(spec: WorkloadSpec) -> list[FieldError]:
+    """Check that the children of a template with disruption mode `all` have it, too (KEP-6012)."""
     found: list[FieldError] = []
-    for path, template in _composites("spec", spec):
-        if not _is_all(template):
+    for path, template in _composite_templates("spec", spec):
+        if not _has_disruption_mode_all(template):
             continue
-        for field, children in _lists_of(template):
+        for field, children in _template_lists(template):
             for index, child in enumerate(children):
-                if not _is_all(child):
+                if not _has_disruption_mode_all(child):
                     at = f"{path}.{field}[{index}].disruptionMode"
                     text = "must be `all` when the disruptionMode of the parent template is `all`"
                     found.append(faults.invalid(at, "single", text))
     return found
 
 
-def _is_all(template: Template) -> bool:
+def _has_disruption_mode_all(template: Template) -> bool:
     mode = template.disruption_mode
     return mode is not None and mode.all_ is not None
 
 
-def _exactly_one_list(spec: WorkloadSpec) -> list[FieldError]:
+def _exactly_one_list_faults(spec: WorkloadSpec) -> list[FieldError]:
     lists = (spec.pod_group_templates, spec.composite_pod_group_templates)
     given = [name for name, templates in zip(_LISTS, lists, strict=True) if templates]
-    return faults.exactly_one("spec", given, _LISTS)
+    return faults.exactly_one_faults("spec", given, _LISTS)
 
 
-def _controller_faults(path: str, reference: TypedLocalObjectReference) -> list[FieldError]:
+def _controller_ref_faults(path: str, reference: TypedLocalObjectReference) -> list[FieldError]:
     found: list[FieldError] = []
     if reference.api_group:
         found += [
             faults.invalid(f"{path}.apiGroup", reference.api_group, text)
-            for text in names.subdomain(reference.api_group)
+            for text in names.subdomain_errors(reference.api_group)
         ]
     for field, value in (("kind", reference.kind), ("name", reference.name)):
         if not value:
             found.append(faults.required(f"{path}.{field}"))
         else:
-            found += [faults.invalid(f"{path}.{field}", value, text) for text in names.path_segment(value)]
+            found += [
+                faults.invalid(f"{path}.{field}", value, text) for text in names.path_segment_errors(value)
+            ]
     return found
 
 
-def _lists_faults(path: str, parent: Parent) -> list[FieldError]:
+def _template_lists_faults(path: str, parent: Parent) -> list[FieldError]:
     """The errors in the template lists of `parent`, and in all templates below."""
     found: list[FieldError] = []
-    for field, templates in _lists_of(parent):
+    for field, templates in _template_lists(parent):
         at = f"{path}.{field}"
         if len(templates) > MAX_TEMPLATES:
             found.append(faults.too_many(at, len(templates), MAX_TEMPLATES))
             continue
-        found += repeated_items(at, templates)
+        found += duplicate_name_faults(at, templates)
         for index, template in enumerate(templates):
             found += _template_faults(f"{at}[{index}]", template)
     return found
 
 
-def _lists_of(parent: Parent) -> list[tuple[str, Sequence[Template]]]:
+def _template_lists(parent: Parent) -> list[tuple[str, Sequence[Template]]]:
     return [
         ("podGroupTemplates", parent.pod_group_templates or ()),
         ("compositePodGroupTemplates", parent.composite_pod_group_templates or ()),
@@ -212,40 +214,40 @@ def _lists_of(parent: Parent) -> list[tuple[str, Sequence[Template]]]:
 
 
 def _template_faults(path: str, template: Template) -> list[FieldError]:
-    found = name_faults(f"{path}.name", template.name)
-    found += policy_faults(f"{path}.schedulingPolicy", template.scheduling_policy)
-    found += constraints_faults(f"{path}.schedulingConstraints", template.scheduling_constraints)
+    errors = name_faults(f"{path}.name", template.name)
+    errors += policy_faults(f"{path}.schedulingPolicy", template.scheduling_policy)
+    errors += constraints_faults(f"{path}.schedulingConstraints", template.scheduling_constraints)
     if isinstance(template, PodGroupTemplate):
-        found += claims_faults(f"{path}.resourceClaims", template.resource_claims)
-    found += disruption_faults(f"{path}.disruptionMode", template.disruption_mode)
-    found += priority_faults(
+        errors += resource_claim_faults(f"{path}.resourceClaims", template.resource_claims)
+    errors += disruption_faults(f"{path}.disruptionMode", template.disruption_mode)
+    errors += priority_faults(
         path, template.priority_class_name, template.priority, template.preemption_policy
     )
     if isinstance(template, CompositePodGroupTemplate):
-        found += _lists_faults(path, template)
-    return found
+        errors += _template_lists_faults(path, template)
+    return errors
 
 
 def _lists_update_faults(path: str, parent: Parent, old: Parent) -> list[FieldError]:
-    found: list[FieldError] = []
-    for (field, templates), (_, before) in zip(_lists_of(parent), _lists_of(old), strict=True):
+    errors: list[FieldError] = []
+    for (field, templates), (_, before) in zip(_template_lists(parent), _template_lists(old), strict=True):
         at = f"{path}.{field}"
         if len(templates) > MAX_TEMPLATES:
-            found.append(faults.too_many(at, len(templates), MAX_TEMPLATES))
-        known = {template.name: template for template in before}
+            errors.append(faults.too_many(at, len(templates), MAX_TEMPLATES))
+        old_by_name = {template.name: template for template in before}
         moved = [
             faults.forbidden(f"{at}[{index}]", "item may not be added")
             for index, template in enumerate(templates)
-            if template.name not in known
+            if template.name not in old_by_name
         ]
-        if not {template.name for template in templates} >= set(known):
+        if not {template.name for template in templates} >= set(old_by_name):
             moved.append(faults.forbidden(at, "item may not be removed"))
-        found += moved
+        errors += moved
         if not moved:
-            found += repeated_items(at, templates)
+            errors += duplicate_name_faults(at, templates)
             for index, template in enumerate(templates):
-                found += _template_update_faults(f"{at}[{index}]", template, known[template.name])
-    return found
+                errors += _template_update_faults(f"{at}[{index}]", template, old_by_name[template.name])
+    return errors
 
 
 def _template_update_faults(path: str, template: Template, old: Template) -> list[FieldError]:
@@ -254,7 +256,7 @@ def _template_update_faults(path: str, template: Template, old: Template) -> lis
         found = policy_update_faults(
             f"{path}.schedulingPolicy", template.scheduling_policy, old.scheduling_policy
         )
-        return found + changed(path, template, old, _IMMUTABLE)
+        return found + immutable_faults(path, template, old, _IMMUTABLE)
     assert isinstance(old, CompositePodGroupTemplate)
-    found = changed(path, template, old, ("scheduling_policy", *_IMMUTABLE))
+    found = immutable_faults(path, template, old, ("scheduling_policy", *_IMMUTABLE))
     return found + _lists_update_faults(path, template, old)

@@ -1,4 +1,4 @@
-"""What the API server does with a new Pod: the rules of its admission plugins, on plain manifests.
+"""The API server's admission plugins for a new Pod, applied to plain manifests.
 
 Start with `defaults.py`.
 """

@@ -3,10 +3,18 @@
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from ganger.domain.creation.containers import SIDES, Json, Side, amount_of, containers_of, stated, total_of
-from ganger.domain.creation.defaults import items_of
-from ganger.domain.kube.quantities import milli
-from ganger.domain.kube.resources import amounts_of
+from ganger.domain.creation.containers import (
+    SIDES,
+    Json,
+    Side,
+    containers_of,
+    pod_total,
+    stated_resources,
+    to_base_units,
+)
+from ganger.domain.creation.defaults import limit_range_items
+from ganger.domain.kube.quantities import to_milli
+from ganger.domain.kube.resources import parse_amounts
 
 
 class BrokenBound(NamedTuple):
@@ -26,40 +34,44 @@ class BrokenBound(NamedTuple):
 
 
 def broken_bounds(spec: Json, limit_range: Json) -> Iterator[BrokenBound]:
-    """`spec` has its defaults. Init containers are held to the same bounds; overhead does not count."""
-    for index, item in items_of(limit_range, "Container"):
+    """Yield the bounds that a defaulted `spec` violates, also in init containers. Ignores overhead."""
+    for index, item in limit_range_items(limit_range, "Container"):
         for each in containers_of(spec):
-            amounts = {side: amounts_of(stated(each, side)) for side in SIDES}
-            yield from _broken(index, item, each.get("name") or "", amounts)
-    for index, item in items_of(limit_range, "Pod"):
-        yield from _broken(
-            index, item, None, {side: total_of({**spec, "overhead": None}, side) for side in SIDES}
+            amounts = {side: parse_amounts(stated_resources(each, side)) for side in SIDES}
+            yield from _broken_bounds_of_item(index, item, each.get("name") or "", amounts)
+    for index, item in limit_range_items(limit_range, "Pod"):
+        yield from _broken_bounds_of_item(
+            index, item, None, {side: pod_total({**spec, "overhead": None}, side) for side in SIDES}
         )
 
 
-def _broken(
+def _broken_bounds_of_item(
     index: int, item: Json, container: str | None, amounts: Mapping[Side, Mapping[str, int]]
 ) -> Iterator[BrokenBound]:
-    for rule, judge in (("min", _below), ("max", _above), ("maxLimitRequestRatio", _too_far_apart)):
+    for rule, judge in (
+        ("min", _min_violation),
+        ("max", _max_violation),
+        ("maxLimitRequestRatio", _ratio_violation),
+    ):
         for resource, bound in sorted((item.get(rule) or {}).items()):
-            size = milli(bound) if judge is _too_far_apart else amount_of(resource, bound)
+            size = to_milli(bound) if judge is _ratio_violation else to_base_units(resource, bound)
             if fault := judge(amounts["requests"].get(resource), amounts["limits"].get(resource), size):
                 yield BrokenBound(index, rule, resource, bound, container, *fault)
 
 
-def _below(request: int | None, limit: int | None, least: int) -> tuple[Side, int | None] | None:
+def _min_violation(request: int | None, limit: int | None, least: int) -> tuple[Side, int | None] | None:
     if request is None or request < least:
         return "requests", request
     return ("limits", limit) if limit is not None and limit < least else None
 
 
-def _above(request: int | None, limit: int | None, most: int) -> tuple[Side, int | None] | None:
+def _max_violation(request: int | None, limit: int | None, most: int) -> tuple[Side, int | None] | None:
     if limit is None or limit > most:
         return "limits", limit
     return ("requests", request) if request is not None and request > most else None
 
 
-def _too_far_apart(request: int | None, limit: int | None, most: int) -> tuple[Side, int | None] | None:
+def _ratio_violation(request: int | None, limit: int | None, most: int) -> tuple[Side, int | None] | None:
     if not request or not limit:
         return "limits" if request else "requests", None
     return ("limits", -(-limit * 1000 // request)) if limit * 1000 > most * request else None

@@ -1,6 +1,6 @@
 """The Pod Security Standards, as of Kubernetes 1.34. Source: k8s.io/pod-security-admission, package policy.
 
-AppArmor annotations and the hosts of probes are not judged, since a log does not keep them.
+AppArmor annotations and the hosts of probes are not judged, since a log does not store them.
 """
 
 from collections.abc import Iterator
@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from ganger.domain.creation.containers import Json, containers_of
 
-ENFORCE: Final = "pod-security.kubernetes.io/enforce"
+ENFORCE_LABEL: Final = "pod-security.kubernetes.io/enforce"
 """The label of a namespace with its level."""
 
 _CAPABILITIES: Final = frozenset(
@@ -32,66 +32,74 @@ _VOLUME_FIELDS: Final = frozenset(
 
 
 def violations(spec: Json, level: str) -> list[str]:
-    """What `level` forbids of a Pod, in the names of its fields. An unknown level counts as restricted."""
+    """List the fields of a Pod that `level` forbids. An unknown level counts as restricted."""
     if level == "privileged":
         return []
-    return list(dict.fromkeys([*_of_baseline(spec), *(() if level == "baseline" else _of_restricted(spec))]))
+    return list(
+        dict.fromkeys(
+            [*_baseline_violations(spec), *(() if level == "baseline" else _restricted_violations(spec))]
+        )
+    )
 
 
-def _of_baseline(spec: Json) -> Iterator[str]:
+def _baseline_violations(spec: Json) -> Iterator[str]:
     yield from (field for field in ("hostNetwork", "hostPID", "hostIPC") if spec.get(field))
     if any("hostPath" in volume for volume in spec.get("volumes") or ()):
         yield "hostPath volumes"
     if any(port.get("hostPort") for each in containers_of(spec) for port in each.get("ports") or ()):
         yield "hostPort"
-    for context in map(_context, (spec, *containers_of(spec))):
+    for context in map(_security_context, (spec, *containers_of(spec))):
         if context.get("privileged"):
             yield "privileged containers"
         yield from (
             f"capability {each}"
-            for each in _within(context, "capabilities", "add")
+            for each in _nested_field(context, "capabilities", "add")
             if each not in _CAPABILITIES
         )
         yield from (
             f"sysctl {s.get('name')}" for s in context.get("sysctls") or () if s.get("name") not in _SYSCTLS
         )
         for profile in ("seccompProfile", "appArmorProfile"):
-            if _within(context, profile, "type") == "Unconfined":
+            if _nested_field(context, profile, "type") == "Unconfined":
                 yield f"{profile} Unconfined"
         if context.get("procMount") not in (None, "Default"):
             yield "procMount"
-        kind, user, role = (_within(context, "seLinuxOptions", field) for field in ("type", "user", "role"))
+        kind, user, role = (
+            _nested_field(context, "seLinuxOptions", field) for field in ("type", "user", "role")
+        )
         if user or role or kind not in _SELINUX_TYPES:
             yield "seLinuxOptions"
-        if _within(context, "windowsOptions", "hostProcess"):
+        if _nested_field(context, "windowsOptions", "hostProcess"):
             yield "hostProcess"
 
 
-def _of_restricted(spec: Json) -> Iterator[str]:
+def _restricted_violations(spec: Json) -> Iterator[str]:
     for volume in spec.get("volumes") or ():
         yield from (f"{kind} volumes" for kind in volume if kind not in _VOLUME_FIELDS)
-    of_pod = _context(spec)
-    for own in map(_context, containers_of(spec)):
-        if of_pod.get("runAsNonRoot") is False or not (of_pod | own).get("runAsNonRoot"):
+    of_pod = _security_context(spec)
+    for context in map(_security_context, containers_of(spec)):
+        if of_pod.get("runAsNonRoot") is False or not (of_pod | context).get("runAsNonRoot"):
             yield "containers without runAsNonRoot"
-        if 0 in (of_pod.get("runAsUser"), own.get("runAsUser")):
+        if 0 in (of_pod.get("runAsUser"), context.get("runAsUser")):
             yield "runAsUser 0"
-        if _within(spec, "os", "name") == "windows":
+        if _nested_field(spec, "os", "name") == "windows":
             continue
-        if own.get("allowPrivilegeEscalation") is not False:
+        if context.get("allowPrivilegeEscalation") is not False:
             yield "allowPrivilegeEscalation"
-        if "ALL" not in _within(own, "capabilities", "drop"):
+        if "ALL" not in _nested_field(context, "capabilities", "drop"):
             yield "capabilities without drop ALL"
         yield from (
-            f"capability {each}" for each in _within(own, "capabilities", "add") if each != "NET_BIND_SERVICE"
+            f"capability {each}"
+            for each in _nested_field(context, "capabilities", "add")
+            if each != "NET_BIND_SERVICE"
         )
-        if not _within(of_pod | own, "seccompProfile", "type"):
+        if not _nested_field(of_pod | context, "seccompProfile", "type"):
             yield "containers without seccompProfile"
 
 
-def _context(holder: Json) -> dict[str, Any]:
+def _security_context(holder: Json) -> dict[str, Any]:
     return dict(holder.get("securityContext") or {})
 
 
-def _within(holder: Json, outer: str, inner: str) -> Any:
+def _nested_field(holder: Json, outer: str, inner: str) -> Any:
     return (holder.get(outer) or {}).get(inner) or ""

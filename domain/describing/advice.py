@@ -1,16 +1,16 @@
-"""Advice: what ganger finds on a State of a cluster that another scheduler runs.
+"""Advice: ganger's own decisions on the State of a cluster that another scheduler runs.
 
 It follows from the State and the time alone, so a replay can make it again. The State stays as it is.
 """
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.next_try import missing_below
+from ganger.domain.describing.next_try import describe_shortfall
 from ganger.domain.kube.resources import PODS
 from ganger.domain.log import events as ev
 from ganger.domain.log.scheduler_version import SCHEDULER
-from ganger.domain.nodes.eligibility import could_have
-from ganger.domain.nodes.filter import evaluate, fits
+from ganger.domain.nodes.eligibility import fits_if_empty
+from ganger.domain.nodes.filter import fits_on_node, run_filters
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.scheduling.pod_rules import pod_rules_apply, pods_with_shapes
 from ganger.domain.state.objects import Pod
@@ -18,20 +18,20 @@ from ganger.domain.state.queue import Entity, Lane
 from ganger.domain.state.state import State
 
 
-def advice_on(state: State, entity: Entity, now: int) -> ev.Advised | None:
-    """What ganger finds for `entity`, which its scheduler does not start.
+def advice_on_entity(state: State, entity: Entity, now: int) -> ev.Advised | None:
+    """Return what ganger would decide for `entity`, which its own scheduler does not start.
 
     None if it lacks nothing and still is not tried: it has scheduling gates, or it is being deleted.
     """
     if entity.gate is not None:
-        missing = _missing(state, entity)
-        advice = _advice(state, entity.name, entity.uid, ev.INCOMPLETE, now)
+        missing = _describe_missing_members(state, entity)
+        advice = _base_advice(state, entity.name, entity.uid, ev.INCOMPLETE, now)
         return replace(advice, message=missing) if missing else None
     decision = decide_for(state, entity, now)
     attempt = decision.attempt
     outcome = ev.WOULD_START if attempt.outcome == "scheduled" else attempt.outcome
     return replace(
-        _advice(state, entity.name, entity.uid, outcome, now),
+        _base_advice(state, entity.name, entity.uid, outcome, now),
         agreement=ev.DIFFERS if decision.binds_all else ev.AGREES,
         fault=attempt.fault,
         groups=attempt.groups,
@@ -44,64 +44,64 @@ def advice_on(state: State, entity: Entity, now: int) -> ev.Advised | None:
 
 
 def advice_on_binding(state: State, pod: Pod, node: str, now: int) -> ev.Advised | None:
-    """Why ganger's filters refuse `node` for `pod`; None if they do not, or if the node is not known.
+    """Return advice if ganger's filters refuse `node` for `pod`; None if not, or for an unknown node.
 
     Nominated Pods reserve nothing here: the other scheduler may have dropped their nominations.
     """
-    if node not in state.nodes or _plainly_fits(state, pod, node):
+    if node not in state.nodes or _fits_by_quick_check(state, pod, node):
         return None
-    usage = state.nodes.for_cycle(state.profile_for([pod]))
+    usage = state.nodes.usage_for_cycle(state.profile_for([pod]))
     row = usage.columns.row[node]
     ((_, shape),) = pods_with_shapes(state, [pod])
-    if fits(usage, shape, row):
+    if fits_on_node(usage, shape, row):
         return None
-    found = evaluate(usage, shape)
+    found = run_filters(usage, shape)
     reasons = (text for verdict in found.verdicts for text, nodes in verdict.reasons.items() if nodes[row])
     return replace(
-        _advice(state, pod.subject, pod.uid, ev.WOULD_NOT_BIND, now),
+        _base_advice(state, pod.subject, pod.uid, ev.WOULD_NOT_BIND, now),
         agreement=ev.DIFFERS,
         binding=ev.PodAndNode(node=node, pod=pod.key),
         message=found.prefilter or ", ".join(sorted(reasons)),
     )
 
 
-def _plainly_fits(state: State, pod: Pod, node: str) -> bool:
+def _fits_by_quick_check(state: State, pod: Pod, node: str) -> bool:
     """Whether `pod` fits by a look at `node` alone. That spares most bindings the columns of all nodes."""
     shape, pods = pod.spec.shape, (pod,)
     reads_more = shape.host_ports or pod_rules_apply(state, pods) or state.has_claims(pods)
     if reads_more or state.config.added_plugins:
         return False
     facts, used = state.nodes.facts(node), state.nodes.used(node)
-    return could_have(facts, shape) and all(
+    return fits_if_empty(facts, shape) and all(
         used.get(resource, 0) + int(amount) <= int(facts.allocatable.get(resource, 0))
         for resource, amount in ((PODS, 1), *shape.requests)
     )
 
 
-def advice_again(state: State, advice: ev.Advised) -> ev.Advised | None:
-    """What ganger finds on `state` for the question that `advice` answers; None if there is no such question.
+def recompute_advice(state: State, advice: ev.Advised) -> ev.Advised | None:
+    """Compute `advice` again on `state`; None if its Pod or entity is gone, or needs no advice.
 
     What does not follow from a State is taken from `advice`: the version, `listed`, and what is not judged.
     """
     if advice.binding is None:
         entity = state.queue.entities.get(advice.entity)
-        found = None if entity is None else advice_on(state, entity, advice.at)
+        fresh = None if entity is None else advice_on_entity(state, entity, advice.at)
     else:
         pod = state.pods.get(advice.binding.pod)
-        found = None if pod is None else advice_on_binding(state, pod, advice.binding.node, advice.at)
-    if found is None:
+        fresh = None if pod is None else advice_on_binding(state, pod, advice.binding.node, advice.at)
+    if fresh is None:
         return None
     return with_not_judged(
-        replace(found, listed=advice.listed, scheduler=advice.scheduler), advice.not_judged
+        replace(fresh, listed=advice.listed, scheduler=advice.scheduler), advice.not_judged
     )
 
 
 def with_not_judged(advice: ev.Advised, not_judged: tuple[str, ...]) -> ev.Advised:
-    """`advice` with what ganger does not model. If there is any, it neither agrees nor differs."""
+    """Add the rules that ganger does not model. If there are any, `advice` neither agrees nor differs."""
     return replace(advice, agreement=ev.NOT_JUDGED, not_judged=not_judged) if not_judged else advice
 
 
-def _advice(state: State, entity: str, uid: str, outcome: str, now: int) -> ev.Advised:
+def _base_advice(state: State, entity: str, uid: str, outcome: str, now: int) -> ev.Advised:
     return ev.Advised(
         agreement=ev.AGREES,
         at=now,
@@ -113,11 +113,11 @@ def _advice(state: State, entity: str, uid: str, outcome: str, now: int) -> ev.A
     )
 
 
-def _missing(state: State, entity: Entity) -> str:
+def _describe_missing_members(state: State, entity: Entity) -> str:
     """The members or groups that `entity` lacks; empty if there are none."""
     if entity.gate is not None and entity.gate.lane is Lane.INCOMPLETE:
         return entity.gate.text
     root = None if entity.is_pod else state.group_of(entity.name)
-    if root is None or not (missing := missing_below(state, root)):
+    if root is None or not (missing := describe_shortfall(state, root)):
         return ""
     return f"it lacks {', '.join(missing)} for its minimum of {root.min_count}"

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Mapping, Sequence
 
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log.events import BINDING_REFUSED
-from ganger.domain.nodes.eligibility import could_have
+from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.avoided_nodes import (
     closed_nodes,
@@ -34,22 +34,22 @@ def avoided_nodes(
         return {}
     alike = list({pod.spec.shape: pod for pod in pods}.values())
     with_devices = [pod for pod in alike if pod.spec.extended]
-    found: dict[str, NodeRefusal | DeviceErrors] = {
+    avoided: dict[str, NodeRefusal | DeviceErrors] = {
         each.node: each
         for each in refusals_to_skip(state, entity, now)
-        if _could_have_any(state, each.node, alike)
+        if _could_host_any(state, each.node, alike)
     }
     for node in closed_nodes(state, entity.namespace, now):
-        if _could_have_any(state, node, with_devices):
-            found[node] = setbacks.device_errors[node]
-    return dict(sorted(found.items()))
+        if _could_host_any(state, node, with_devices):
+            avoided[node] = setbacks.device_errors[node]
+    return dict(sorted(avoided.items()))
 
 
-def _could_have_any(state: State, node: str, pods: Sequence[Pod]) -> bool:
-    return any(could_have(state.nodes.facts(node), pod.spec.shape) for pod in pods)
+def _could_host_any(state: State, node: str, pods: Sequence[Pod]) -> bool:
+    return any(fits_if_empty(state.nodes.facts(node), pod.spec.shape) for pod in pods)
 
 
-def leave_out_avoided(usage: NodeUsage, avoided: Mapping[str, NodeRefusal | DeviceErrors]) -> None:
+def exclude_avoided_nodes(usage: NodeUsage, avoided: Mapping[str, NodeRefusal | DeviceErrors]) -> None:
     """Count the `avoided` nodes as full, as an attempt does."""
     exclude_nodes(usage, (node for node, record in avoided.items() if isinstance(record, NodeRefusal)))
     exclude_node_devices(
@@ -57,19 +57,19 @@ def leave_out_avoided(usage: NodeUsage, avoided: Mapping[str, NodeRefusal | Devi
     )
 
 
-def why_avoided(node: str, record: NodeRefusal | DeviceErrors, now: int) -> str:
-    """Until when `node` is avoided, and why. It names no other job."""
+def describe_avoided_node(node: str, record: NodeRefusal | DeviceErrors, now: int) -> str:
+    """Describe until when `node` is avoided, and why, without naming other jobs."""
     if isinstance(record, NodeRefusal):
         when = (
             f"until {rfc3339(record.until_us)}" if now < record.until_us else "while it reserves other nodes"
         )
-        return f"it skips {node} {when}: {what_refused(record)}"
+        return f"it skips {node} {when}: {describe_refusal(record)}"
     end = rfc3339(record.until_us) if now < record.until_us else "its kubelet admits the Pod that tries it"
     rejected = f"its kubelet rejected Pods of {len(record.jobs)} jobs ({DEVICE_ERROR})"
     return f"{node} is closed until {end}: {rejected}"
 
 
-def what_refused(refusal: NodeRefusal) -> str:
+def describe_refusal(refusal: NodeRefusal) -> str:
     times = "" if refusal.times == 1 else f" {refusal.times} times in a row"
     if refusal.reason == BINDING_REFUSED:
         return f"the API server refused its binding to {refusal.node}{times}"

@@ -1,4 +1,4 @@
-"""Which fields of an object a change touches, for people."""
+"""Describes the fields of an object that a change touches."""
 
 from collections.abc import Iterator
 from typing import Any, Final
@@ -9,7 +9,7 @@ from ganger.domain.devices.resource_claims import resource_claim_facts
 from ganger.domain.volumes.facts import claim_facts, volume_facts
 
 _PARTS: Final = ("metadata", "spec")
-_NOT_TOLD: Final = frozenset({"generation", "managedFields", "resourceVersion"})
+_IGNORED_FIELDS: Final = frozenset({"generation", "managedFields", "resourceVersion"})
 """Fields that follow from the other changes."""
 
 
@@ -18,14 +18,14 @@ def changed_fields(before: msgspec.Raw, after: msgspec.Raw) -> Iterator[str]:
     old, new = (msgspec.json.decode(manifest, type=dict[str, Any]) for manifest in (before, after))
     for part in _PARTS:
         had, has = old.get(part) or {}, new.get(part) or {}
-        for name in sorted((had.keys() | has.keys()) - _NOT_TOLD):
+        for name in sorted((had.keys() | has.keys()) - _IGNORED_FIELDS):
             if had.get(name) != has.get(name):
                 verb = "added" if not had.get(name) else "changed" if has.get(name) else "removed"
                 yield f"{part}.{name} {verb}"
 
 
 def binding_fields(kind: str, body: bytes | msgspec.Raw) -> dict[str, str | None]:
-    """What a volume or a claim is bound to, by a name for people. Other kinds have nothing."""
+    """Return the binding status of a volume or claim, by display name; empty for other kinds."""
     match kind:
         case "PersistentVolume":
             volume = volume_facts("", msgspec.json.decode(body))

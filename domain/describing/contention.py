@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import CPU, MEMORY
-from ganger.domain.nodes.eligibility import could_have
+from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.state.asks import asks_of
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
@@ -13,7 +13,7 @@ from ganger.domain.state.state import State
 
 
 class Contention(NamedTuple):
-    """What `entity`, which waits `since` a time in microseconds, competes for.
+    """The resource and nodes that `entity` competes for. It waits `since` a time in microseconds.
 
     `resource` is the one that limits how many of its Pods fit, and `nodes` are those that could have one of
     its Pods if nothing else were there.
@@ -43,9 +43,9 @@ class Occupants(NamedTuple):
 
 
 def waiting_since(state: State, record: Pod | Group) -> int | None:
-    """Since when a Pod or a group waits, in microseconds; None if nothing of it waits.
+    """Return when a Pod or a group began to wait, in microseconds; None if nothing of it waits.
 
-    That is when the user created it, whatever held it back or refused it since: scheduling gates, missing
+    That is when the user created it, whatever gated or refused it since: scheduling gates, missing
     members and attempts do not change it, and neither do Pods that are created again. Members wait as long as
     their whole gang does. A gang that has run before waits since the first Pod that now waits was created.
     """
@@ -61,7 +61,7 @@ def waiting_since(state: State, record: Pod | Group) -> int | None:
 
 
 def entity_waits_since(state: State, entity: Entity) -> int:
-    """`waiting_since` for an entry of the queue."""
+    """Return when an entry of the queue began to wait, by the rules of `waiting_since`."""
     first = min(pod.created_us for pod in state.pending_of(entity))
     if entity.admitted_us is not None:  # its Workload is older than the Pods that were made after an eviction
         first = min(first, entity.timestamp)
@@ -70,7 +70,7 @@ def entity_waits_since(state: State, entity: Entity) -> int:
 
 
 def _has_run(state: State, group: Group) -> bool:
-    """Whether Pods of `group` are on nodes, or its condition says that they have been."""
+    """Whether Pods of `group` are on nodes, or its condition shows that they have been."""
     started = group.condition is not None and group.condition.status == "True"
     return started or any(state.members_of(leaf).bound for leaf in state.leaves_of(group.kind, group.key))
 
@@ -82,21 +82,23 @@ def _has_pods(state: State, group: Group) -> bool:
 
 
 def contention_of(state: State, entity: Entity, *, also_if_untried: bool = False) -> Contention | None:
-    """What `entity` competes for; None if something else than room holds it back, or it requests nothing."""
+    """Return what `entity` competes for; None if it requests nothing, or room is not its obstacle."""
     if entity.gate is not None or not (entity.rejected or state.others_decide or also_if_untried):
         return None
     shapes = asks_of(state, entity).shapes
     disabled = state.profile_for(state.pending_of(entity)).disabled_filters
     nodes = [state.nodes.facts(name) for name in _nodes_for_claims(state, entity)]
-    usable = {node.name: node for node in nodes if any(could_have(node, shape, disabled) for shape in shapes)}
+    usable = {
+        node.name: node for node in nodes if any(fits_if_empty(node, shape, disabled) for shape in shapes)
+    }
     used = {name: state.nodes.used(name) for name in usable}
     largest: dict[str, int] = {}
     for shape in shapes:
         for resource, amount in shape.requests:
             largest[resource] = max(largest.get(resource, 0), int(amount))
 
-    def scarcity(resource: str) -> tuple[int, bool, str]:
-        """How many Pods find enough of `resource`; of equals, devices come before cpu and memory."""
+    def scarcity_key(resource: str) -> tuple[int, bool, str]:
+        """Rank `resource` by how many Pods find enough of it; on a tie, devices come first."""
         asked = largest[resource]
         free = (
             int(node.allocatable.get(resource, 0)) - used[name].get(resource, 0)
@@ -107,7 +109,7 @@ def contention_of(state: State, entity: Entity, *, also_if_untried: bool = False
     if not largest:
         return None
     return Contention(
-        entity.name, entity_waits_since(state, entity), min(largest, key=scarcity), frozenset(usable)
+        entity.name, entity_waits_since(state, entity), min(largest, key=scarcity_key), frozenset(usable)
     )
 
 
@@ -115,9 +117,9 @@ def _nodes_for_claims(state: State, entity: Entity) -> Iterable[str]:
     """The nodes on which the first refused Pod gets its volumes and devices. Room elsewhere is of no use."""
     if not state.has_claims(list(state.pending_of(entity))):
         return state.nodes.names()
-    from ganger.domain.describing.turns import refused_turn  # `queue` starts without the cycle
+    from ganger.domain.describing.tried_pods import first_unfit_pod  # `queue` starts without the cycle
 
-    turn = refused_turn(state, entity, state.at)
+    turn = first_unfit_pod(state, entity, state.at)
     if turn is None or turn.usage.claims is None:
         return state.nodes.names()
     served = [name for row, name in enumerate(turn.usage.names) if turn.usage.claims.fits(turn.pod.key, row)]
@@ -125,22 +127,24 @@ def _nodes_for_claims(state: State, entity: Entity) -> Iterable[str]:
     return served if len(served) < len(turn.usage) else state.nodes.names()
 
 
-def holders(state: State, contention: Contention) -> list[Occupants]:
-    """Which Pods use what the entity lacks, the largest amount first."""
-    found = _occupants(state, contention, lambda pod: not pod.terminal)
+def capacity_users(state: State, contention: Contention) -> list[Occupants]:
+    """Return the gangs and Pods that use the resource that the entity lacks, the largest first."""
+    found = _occupants_by_gang(state, contention, lambda pod: not pod.terminal)
     return sorted(found, key=lambda each: (-each.amount, each.started, each.subject))
 
 
 def overtakers(state: State, contention: Contention) -> list[Occupants]:
-    """Which Pods were created after the entity began to wait and started before it, the last one first.
+    """Return the gangs and Pods that were created after the entity but started first, latest first.
 
     They took some of what it lacks. Pods that have ended count too, as long as they exist.
     """
-    found = _occupants(state, contention, lambda pod: pod.created_us > contention.since)
+    found = _occupants_by_gang(state, contention, lambda pod: pod.created_us > contention.since)
     return sorted(found, key=lambda each: (-each.started, each.subject))
 
 
-def _occupants(state: State, contention: Contention, counts: Callable[[Pod], bool]) -> Iterator[Occupants]:
+def _occupants_by_gang(
+    state: State, contention: Contention, counts: Callable[[Pod], bool]
+) -> Iterator[Occupants]:
     """The Pods for which `counts` returns True, by gang."""
     amounts: dict[PodShape, int] = {}
     gangs: dict[str, list[Pod]] = {}
@@ -161,7 +165,7 @@ def _occupants(state: State, contention: Contention, counts: Callable[[Pod], boo
                 only[pod.node],
                 amount,
                 pod.created_us,
-                started(pod),
+                pod_start_time(pod),
             )
         elif amount:
             gangs.setdefault(state.entity_name(pod), []).append(pod)
@@ -175,14 +179,14 @@ def _occupants(state: State, contention: Contention, counts: Callable[[Pod], boo
                 nodes=frozenset(str(pod.node) for pod in pods),
                 amount=sum(amounts[pod.spec.shape] for pod in pods),
                 created=min(pod.created_us for pod in pods),
-                started=min(map(started, pods)),
+                started=min(map(pod_start_time, pods)),
             )
 
 
-def started(pod: Pod) -> int:
-    """When `pod`, which has a node, got it, in microseconds.
+def pod_start_time(pod: Pod) -> int:
+    """Return when `pod` got its node, in microseconds.
 
-    A Pod that was first seen on its node got it before that: then its start time says more.
+    A Pod that was first seen on its node got it before that: then its start time is more exact.
     """
     since = pod.started_us
     if pod.condition is not None and (since is None or pod.condition.since < since):

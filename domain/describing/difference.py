@@ -9,13 +9,13 @@ from typing import Any
 
 import msgspec
 
-from ganger.domain.admission.configuration.write import configuration_of
+from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.describing.changed_fields import binding_fields
 from ganger.domain.describing.figures import LogMoment
-from ganger.domain.kube.resources import quantity_of
-from ganger.domain.kube.taints import written
+from ganger.domain.kube.resources import to_quantity
+from ganger.domain.kube.taints import format_taint
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.kube.wording import compressed
+from ganger.domain.kube.wording import compress_names
 from ganger.domain.state.objects import (
     COMPOSITE,
     POD_GROUP,
@@ -82,42 +82,44 @@ class StateDifference(DifferencePart, frozen=True, kw_only=True):
         return not (self.objects or self.lanes or self.configuration)
 
 
-def difference(before: State, after: State, *, then: int, now: int) -> StateDifference:
+def diff_states(before: State, after: State, *, then: int, now: int) -> StateDifference:
     """The differences between `before` at time `then` and `after` at time `now` (microseconds)."""
     return StateDifference(
         since=LogMoment(position=before.position, time=rfc3339_micro(then)),
         until=LogMoment(position=after.position, time=rfc3339_micro(now)),
         objects=tuple(_object_changes(before, after)),
-        lanes=tuple(_lane_changes(before, after, then, now)),
-        configuration=() if before.config == after.config else _configuration(before, after),
+        lanes=tuple(_queue_state_changes(before, after, then, now)),
+        configuration=() if before.config == after.config else _configuration_changes(before, after),
     )
 
 
-def _configuration(before: State, after: State) -> tuple[FieldChange, ...]:
-    old, new = (dict(_leaves(configuration_of(state.config), "")) for state in (before, after))
-    return _changes(old, new)
+def _configuration_changes(before: State, after: State) -> tuple[FieldChange, ...]:
+    old, new = (dict(_leaf_values(dump_configuration(state.config), "")) for state in (before, after))
+    return _field_changes(old, new)
 
 
-def _leaves(value: Any, path: str) -> Iterator[tuple[str, str]]:
+def _leaf_values(value: Any, path: str) -> Iterator[tuple[str, str]]:
     """Every value in a document that is not a list or mapping, by its path."""
     if isinstance(value, Mapping):
         for name, part in value.items():
-            yield from _leaves(part, f"{path}.{name}" if path else name)
+            yield from _leaf_values(part, f"{path}.{name}" if path else name)
     elif isinstance(value, list):
         for index, part in enumerate(value):
-            yield from _leaves(part, f"{path}[{index}]")
+            yield from _leaf_values(part, f"{path}[{index}]")
     else:
         yield path, str(value)
 
 
 def _object_changes(before: State, after: State) -> Iterator[ObjectChange]:
-    for kind, records, told in (
+    for kind, records, read_facets in (
         *_KINDS,
-        *map(_kept, sorted(before.other_objects.keys() | after.other_objects.keys())),
+        *map(_stored_kind_entry, sorted(before.other_objects.keys() | after.other_objects.keys())),
     ):
         old, new = records(before), records(after)
         for key in sorted(old.keys() | new.keys()):
-            change = _object_change(f"{kind}/{key}", (before, old.get(key)), (after, new.get(key)), told)
+            change = _object_change(
+                f"{kind}/{key}", (before, old.get(key)), (after, new.get(key)), read_facets
+            )
             if change is not None:
                 yield change
 
@@ -125,15 +127,17 @@ def _object_changes(before: State, after: State) -> Iterator[ObjectChange]:
 Records = Mapping[str, Any]
 Side = tuple[State, Any]
 """A State, and what it has about an object, None if the object does not exist."""
-Told = Callable[[State, Any], Facets]
+FacetReader = Callable[[State, Any], Facets]
 
 
-def _object_change(subject: str, before: Side, after: Side, told: Told) -> ObjectChange | None:
+def _object_change(subject: str, before: Side, after: Side, facets_of: FacetReader) -> ObjectChange | None:
     """The change of one object; None if there is none."""
     (then, old), (now, new) = before, after
     if isinstance(old, Pod) and old == new and then.gpu.holds.get(subject) == now.gpu.holds.get(subject):
         return None
-    fields = _changes({} if old is None else told(then, old), {} if new is None else told(now, new))
+    fields = _field_changes(
+        {} if old is None else facets_of(then, old), {} if new is None else facets_of(now, new)
+    )
     if old is None or new is None:
         change = "created" if old is None else "deleted"
     elif old.uid != new.uid:
@@ -147,7 +151,7 @@ def _object_change(subject: str, before: Side, after: Side, told: Told) -> Objec
     return ObjectChange(object=subject, change=change, group=group, fields=fields)
 
 
-def _changes(old: Facets, new: Facets) -> tuple[FieldChange, ...]:
+def _field_changes(old: Facets, new: Facets) -> tuple[FieldChange, ...]:
     """The values that differ, in the order of `old` and `new`."""
     return tuple(
         FieldChange(field=name, before=old.get(name), after=new.get(name))
@@ -158,18 +162,18 @@ def _changes(old: Facets, new: Facets) -> tuple[FieldChange, ...]:
 
 def _pod_facets(state: State, pod: Pod) -> Facets:
     spec = pod.spec
-    return _present(
+    return _drop_empty_values(
         {
             "node": pod.node,
             "phase": pod.phase,
             "nominated": pod.nominated,
-            "heldNodes": _held_nodes(state, pod.subject),
-            "scheduled": _told(pod.condition),
-            "evicted": _told(pod.disruption),
+            "heldNodes": _format_held_nodes(state, pod.subject),
+            "scheduled": _format_condition(pod.condition),
+            "evicted": _format_condition(pod.disruption),
             "terminating": None if pod.deletion is None else rfc3339_micro(pod.deletion.at),
             "gates": ", ".join(spec.gates),
             "priority": str(spec.priority),
-            "manifest": _place(pod.manifest),
+            "manifest": _format_manifest_position(pod.manifest),
         }
     )
 
@@ -177,29 +181,29 @@ def _pod_facets(state: State, pod: Pod) -> Facets:
 def _group_facets(state: State, group: Group) -> Facets:
     is_leaf = group.kind == POD_GROUP
     least = f"min{'' if is_leaf else 'Group'}Count"
-    return _present(
+    return _drop_empty_values(
         {
             "policy": group.policy,
             least: str(group.min_count),
-            "members": _members(state, group),
-            "heldNodes": _held_nodes(state, group.subject),
-            "scheduled": _told(group.condition),
-            "evicted": _told(group.disruption),
+            "members": _format_member_counts(state, group),
+            "heldNodes": _format_held_nodes(state, group.subject),
+            "scheduled": _format_condition(group.condition),
+            "evicted": _format_condition(group.disruption),
             "terminating": None if group.deletion is None else rfc3339_micro(group.deletion.at),
             "priority": str(group.priority),
             "parent": group.parent,
             "topologyKey": group.topology_key,
-            "manifest": _place(group.manifest),
+            "manifest": _format_manifest_position(group.manifest),
         }
     )
 
 
-def _held_nodes(state: State, subject: str) -> str | None:
+def _format_held_nodes(state: State, subject: str) -> str | None:
     held = state.gpu.holds.get(subject)
-    return None if held is None else ", ".join(compressed(sorted({each.node for each in held.room})))
+    return None if held is None else ", ".join(compress_names(sorted({each.node for each in held.room})))
 
 
-def _members(state: State, group: Group) -> str:
+def _format_member_counts(state: State, group: Group) -> str:
     if group.kind != POD_GROUP:
         return f"{state.forest.count_ready_children(group.key)} ready"
     members = state.members_of(group.key)
@@ -208,30 +212,30 @@ def _members(state: State, group: Group) -> str:
 
 def _node_facets(state: State, record: NodeRecord) -> Facets:
     facts = state.nodes.facts(record.key)
-    return _present(
+    return _drop_empty_values(
         {
             "cordoned": "yes" if facts.unschedulable else None,
             **{
-                f"allocatable {name}": quantity_of(name, amount) for name, amount in facts.allocatable.items()
+                f"allocatable {name}": to_quantity(name, amount) for name, amount in facts.allocatable.items()
             },
-            "taints": ", ".join(map(written, facts.taints)),
+            "taints": ", ".join(map(format_taint, facts.taints)),
             **{f"label {name}": value for name, value in facts.labels.items()},
-            "manifest": _place(record.manifest),
+            "manifest": _format_manifest_position(record.manifest),
         }
     )
 
 
-def _kept_facets(kind: str, _: State, kept: StoredObject) -> Facets:
-    return _present(
+def _stored_object_facets(kind: str, _: State, stored: StoredObject) -> Facets:
+    return _drop_empty_values(
         {
-            **binding_fields(kind, kept.body),
-            "terminating": None if kept.deletion is None else rfc3339_micro(kept.deletion.at),
-            "manifest": _place(kept.manifest),
+            **binding_fields(kind, stored.body),
+            "terminating": None if stored.deletion is None else rfc3339_micro(stored.deletion.at),
+            "manifest": _format_manifest_position(stored.manifest),
         }
     )
 
 
-_KINDS: tuple[tuple[str, Callable[[State], Records], Told], ...] = (
+_KINDS: tuple[tuple[str, Callable[[State], Records], FacetReader], ...] = (
     ("Node", lambda state: state.node_records, _node_facets),
     (COMPOSITE, lambda state: state.composites, _group_facets),
     (POD_GROUP, lambda state: state.groups, _group_facets),
@@ -239,24 +243,24 @@ _KINDS: tuple[tuple[str, Callable[[State], Records], Told], ...] = (
 )
 
 
-def _kept(kind: str) -> tuple[str, Callable[[State], Records], Told]:
-    return kind, lambda state: state.other_objects.get(kind, {}), partial(_kept_facets, kind)
+def _stored_kind_entry(kind: str) -> tuple[str, Callable[[State], Records], FacetReader]:
+    return kind, lambda state: state.other_objects.get(kind, {}), partial(_stored_object_facets, kind)
 
 
-def _present(facets: Mapping[str, str | None]) -> Facets:
+def _drop_empty_values(facets: Mapping[str, str | None]) -> Facets:
     return {name: value for name, value in facets.items() if value}
 
 
-def _told(condition: StatusCondition | None) -> str | None:
+def _format_condition(condition: StatusCondition | None) -> str | None:
     """A condition in short, without its time."""
     return None if condition is None else condition.reason or condition.status
 
 
-def _place(position: int) -> str:
+def _format_manifest_position(position: int) -> str:
     return f"written at {position}"
 
 
-def _lane_changes(before: State, after: State, then: int, now: int) -> Iterator[QueueChange]:
+def _queue_state_changes(before: State, after: State, then: int, now: int) -> Iterator[QueueChange]:
     old, new = before.queue, after.queue
     for name in sorted(old.entities.keys() | new.entities.keys()):
         was, is_ = old.entities.get(name), new.entities.get(name)

@@ -7,22 +7,22 @@ import msgspec
 from msgspec import UNSET
 
 from ganger.domain.describing.changed_fields import binding_fields
-from ganger.domain.describing.setbacks import setback_told
-from ganger.domain.devices.allocations import allocation_of
-from ganger.domain.kube.resources import quantity_of
+from ganger.domain.describing.setbacks import describe_setback
+from ganger.domain.devices.allocations import parse_allocation
+from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.kube.wording import named, number_of, so_many
+from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.log import events as ev
 from ganger.domain.log.events import GapCause, GroupAttempted, GroupFinding, NotWatched
 from ganger.domain.state.stored_manifests import read_group, read_node, read_status
 
-OUTCOMES = {
+OUTCOME_LABELS = {
     "scheduled": "Scheduled",
     "unschedulable": "Unschedulable",
     "waitingOnPreemption": "WaitingOnPreemption",
     "error": "SchedulerError",
 }
-"""What an attempt's result is called in the history."""
+"""The name of each outcome of an attempt in the history."""
 
 _DISRUPTED_BY = {
     "DeletionByDeviceTaintManager": "kube-controller-manager",
@@ -31,52 +31,56 @@ _DISRUPTED_BY = {
     "EvictionByEvictionAPI": "kube-apiserver",
     "TerminationByKubelet": "kubelet",
 }
-"""What writes the condition DisruptionTarget, for the reasons that do not come from a scheduler."""
+"""The component that sets the condition DisruptionTarget, for reasons that no scheduler gives."""
 
 
-def summary_of(
+def summarize_event(
     payload: ev.Payload,
     subject: str,
     findings: ev.GroupAttempted | None = None,
     changed: Sequence[str] = (),
 ) -> str:
-    """`payload` in one line, for the history of `subject` (`Pod/default/a`), which is not named again.
+    """Describe `payload` in one line for the history of `subject` (`Pod/default/a`), omitting that name.
 
-    `findings` is the attempt with the findings, if that is another one. `changed` says which fields of a Pod
+    `findings` is the attempt with the findings, if that is another one. `changed` lists which fields of a Pod
     are different, if that is known.
     """
     match payload:
         case ev.GroupAttempted():
-            return _attempted(payload, subject, findings or payload)
+            return _describe_attempt(payload, subject, findings or payload)
         case ev.Advised():
-            return f"ganger finds: {finding_in(payload)}{_compared(payload)}"
+            return f"ganger finds: {describe_advice(payload)}{_agreement_clause(payload)}"
         case ev.PodAdded() | ev.PodUpdated() | ev.PodDeleted():
-            return _named("Pod", payload.key, subject, _pod_changed(payload, changed))
+            return _prefix_object_name("Pod", payload.key, subject, _describe_pod_change(payload, changed))
         case ev.PodBound() | ev.PodNominated() | ev.PodEvicted() | ev.BindingFailed():
-            return _named("Pod", payload.pod, subject, _pod_placed(payload))
+            return _prefix_object_name("Pod", payload.pod, subject, _describe_pod_decision(payload))
         case ev.PodAssumed(node=node):
-            return _named("Pod", payload.pod, subject, f"has room on {node}, and is not bound yet")
+            return _prefix_object_name(
+                "Pod", payload.pod, subject, f"has room on {node}, and is not bound yet"
+            )
         case ev.NodesHeld():
             kind, _, key = payload.entity.partition("/")
-            return _named(kind, key, subject, _held(payload))
+            return _prefix_object_name(kind, key, subject, _describe_hold(payload))
         case ev.PreemptionPaused() | ev.HoldPaused():
             kind, _, key = payload.entity.partition("/")
-            return _named(kind, key, subject, setback_told(payload))
+            return _prefix_object_name(kind, key, subject, describe_setback(payload))
         case ev.PodStuck() | ev.NodeRefused():
-            return _named("Pod", payload.pod, subject, setback_told(payload))
+            return _prefix_object_name("Pod", payload.pod, subject, describe_setback(payload))
         case ev.VolumeChosen(node=node, volume=volume):
             gets = f"a new volume for {node}" if volume is None else f"the volume {volume}"
-            return _named("PersistentVolumeClaim", payload.claim, subject, f"gets {gets}")
+            return _prefix_object_name("PersistentVolumeClaim", payload.claim, subject, f"gets {gets}")
         case ev.DevicesAllocated() | ev.ClaimReserved() | ev.DevicesDeallocated():
-            return _named("ResourceClaim", payload.claim, subject, _claim_changed(payload))
+            return _prefix_object_name(
+                "ResourceClaim", payload.claim, subject, _describe_claim_change(payload)
+            )
         case ev.PodPlaced(node=node):
-            return _named("Pod", payload.pod, subject, f"bound to {node}")
+            return _prefix_object_name("Pod", payload.pod, subject, f"bound to {node}")
         case ev.VerdictObserved():
             kind, _, key = payload.subject.partition("/")
             told = ": ".join(filter(None, (payload.reason, payload.message)))
             told = told or f"{payload.condition} is {payload.status or 'not set'}"
             author = _DISRUPTED_BY.get(payload.reason, payload.scheduler)
-            return f"{author} says{_of(kind, key, subject)}: {told}"
+            return f"{author} says{_of_object_clause(kind, key, subject)}: {told}"
         case ev.ClusterObserved() if payload.schedules:
             return f"ganger decides for the Pods with schedulerName {' or '.join(payload.schedules)}"
         case ev.ClusterObserved() if payload.minor:
@@ -86,36 +90,41 @@ def summary_of(
         case ev.KindListed():
             return f"each {payload.kind} of {'a namespace' if payload.namespace else 'the cluster'} was read"
         case ev.NotWatched():
-            return gap_sentence(payload)
+            return describe_watch_gap(payload)
         case ev.NotUnderstood():
-            return _named(payload.kind, payload.key, subject, f"cannot be read: {payload.error}")
+            return _prefix_object_name(payload.kind, payload.key, subject, f"cannot be read: {payload.error}")
         case ev.ObjectObserved() | ev.ObjectGone():
-            return _only_read(payload, subject)
+            return _describe_observed_object(payload, subject)
         case ev.SchedulerConfigured():
             return "the scheduler was configured"
         case ev.Added() | ev.Updated() | ev.Deleted():
-            return _named(ev.kind_of(payload), payload.key, subject, _changed(payload))
+            return _prefix_object_name(
+                ev.kind_of(payload), payload.key, subject, _describe_object_change(payload)
+            )
 
 
-def _only_read(payload: ev.ObjectObserved | ev.ObjectGone, subject: str) -> str:
+def _describe_observed_object(payload: ev.ObjectObserved | ev.ObjectGone, subject: str) -> str:
     kind = payload.kind.partition(".")[0]
     if isinstance(payload, ev.ObjectGone):
         gone = {"Event": "is no longer kept", "PodStatus": "shows no trouble any more"}.get(kind, "deleted")
-        return _named(kind, payload.key, subject, gone)
+        return _prefix_object_name(kind, payload.key, subject, gone)
     body = msgspec.json.decode(payload.object)
     if kind == "Event":
         about = body["about"]
-        of = _of(about["kind"], f"{body['metadata']['namespace']}/{about['name']}", subject)
+        of = _of_object_clause(about["kind"], f"{body['metadata']['namespace']}/{about['name']}", subject)
         return f"{body['by'] or 'an Event'} says{of}: {body['reason']}: {body['message']}"
     if kind == "PodStatus":
         status = body["status"]
-        return _named(
-            "Pod", payload.key, subject, f"is {status.get('phase', 'Pending')}: {_trouble_in(status)}"
+        return _prefix_object_name(
+            "Pod",
+            payload.key,
+            subject,
+            f"is {status.get('phase', 'Pending')}: {_format_status_reasons(status)}",
         )
-    return _named(kind, payload.key, subject, "created or changed")
+    return _prefix_object_name(kind, payload.key, subject, "created or changed")
 
 
-def _trouble_in(status: dict[str, Any]) -> str:
+def _format_status_reasons(status: dict[str, Any]) -> str:
     """The reasons in the status of a Pod and its containers."""
     containers = (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ()))
     states = (state for each in containers for state in each.get("state", {}).values())
@@ -123,8 +132,8 @@ def _trouble_in(status: dict[str, Any]) -> str:
     return ", ".join(each for each in reasons if each and each != "Completed") or "no reason is given"
 
 
-def _named(kind: str, key: str, subject: str, text: str) -> str:
-    """`text` about an object, with its name unless it is the subject."""
+def _prefix_object_name(kind: str, key: str, subject: str, text: str) -> str:
+    """Put the object's kind and name before `text`, unless the object is the subject."""
     if f"{kind}/{key}" == subject:
         return text
     namespace, _, name = key.rpartition("/")
@@ -132,12 +141,12 @@ def _named(kind: str, key: str, subject: str, text: str) -> str:
     return f"{kind} {name if near else key} {text}"
 
 
-def _of(kind: str, key: str, subject: str) -> str:
-    """Of which object something is said, unless that is the subject."""
+def _of_object_clause(kind: str, key: str, subject: str) -> str:
+    """Return ` of Kind name`, or nothing if the object is the subject."""
     return "" if f"{kind}/{key}" == subject else f" of {kind} {key.rpartition('/')[2]}"
 
 
-def _pod_changed(payload: ev.PodAdded | ev.PodUpdated | ev.PodDeleted, changed: Sequence[str]) -> str:
+def _describe_pod_change(payload: ev.PodAdded | ev.PodUpdated | ev.PodDeleted, changed: Sequence[str]) -> str:
     match payload:
         case ev.PodAdded(node=None):
             return "created"
@@ -160,7 +169,7 @@ def _pod_changed(payload: ev.PodAdded | ev.PodUpdated | ev.PodDeleted, changed: 
             return ", ".join(parts)
 
 
-def _pod_placed(payload: ev.PodBound | ev.PodNominated | ev.PodEvicted | ev.BindingFailed) -> str:
+def _describe_pod_decision(payload: ev.PodBound | ev.PodNominated | ev.PodEvicted | ev.BindingFailed) -> str:
     match payload:
         case ev.PodBound():
             return f"bound to {payload.node}"
@@ -176,18 +185,18 @@ def _pod_placed(payload: ev.PodBound | ev.PodNominated | ev.PodEvicted | ev.Bind
             return f"binding to {payload.node} failed: {payload.message}"
 
 
-def _held(held: ev.NodesHeld) -> str:
+def _describe_hold(held: ev.NodesHeld) -> str:
     nodes = sorted({each.node for each in held.room})
     if not nodes:
         return "no longer reserves nodes"
     end = "" if held.expected_end is None else f"; expected to be free at {rfc3339(held.expected_end)}"
-    return f"reserves {so_many(len(nodes), 'node')}: {named(nodes)}{end}"
+    return f"reserves {count_noun(len(nodes), 'node')}: {first_few(nodes)}{end}"
 
 
-def _claim_changed(payload: ev.DevicesAllocated | ev.ClaimReserved | ev.DevicesDeallocated) -> str:
+def _describe_claim_change(payload: ev.DevicesAllocated | ev.ClaimReserved | ev.DevicesDeallocated) -> str:
     match payload:
         case ev.DevicesAllocated():
-            devices = allocation_of(msgspec.json.decode(payload.allocation)).devices
+            devices = parse_allocation(msgspec.json.decode(payload.allocation)).devices
             return f"allocated: {', '.join(str(each.device_id) for each in devices) or 'no devices'}"
         case ev.ClaimReserved():
             return f"reserved for {payload.consumer}"
@@ -195,26 +204,26 @@ def _claim_changed(payload: ev.DevicesAllocated | ev.ClaimReserved | ev.DevicesD
             return "deallocated"
 
 
-def _changed(payload: ev.Added | ev.Updated | ev.Deleted) -> str:
+def _describe_object_change(payload: ev.Added | ev.Updated | ev.Deleted) -> str:
     if isinstance(payload, ev.Deleted):
         return "deleted"
     if isinstance(payload, ev.Added):
-        return f"created{_facts(payload, payload.object)}"
-    text = "" if payload.object is UNSET else f"changed{_facts(payload, payload.object)}"
+        return f"created{_manifest_facts_clause(payload, payload.object)}"
+    text = "" if payload.object is UNSET else f"changed{_manifest_facts_clause(payload, payload.object)}"
     if payload.deletion is None:
         return text
     return f"{text}, being deleted" if text else "is being deleted"
 
 
-def _facts(payload: ev.Added | ev.Updated, manifest: msgspec.Raw) -> str:
-    """What is important in a manifest for scheduling, after a colon."""
+def _manifest_facts_clause(payload: ev.Added | ev.Updated, manifest: msgspec.Raw) -> str:
+    """Return a colon and the facts of a manifest that matter for scheduling; empty if there are none."""
     match ev.kind_of(payload):
         case "PodGroup":
             group = read_group(manifest, arrival=0, created_us=0)
             return f": gang, minCount {group.min_count}" if group.policy == "gang" else ": basic"
         case "Node":
             node = read_node(manifest)
-            has = [f"{name} {quantity_of(name, amount)}" for name, amount in sorted(node.allocatable.items())]
+            has = [f"{name} {to_quantity(name, amount)}" for name, amount in sorted(node.allocatable.items())]
             marks = ["cordoned"] if node.unschedulable else []
             marks += [f"tainted {taint.key}:{taint.effect}" for taint in node.taints]
             return f": {', '.join([*has, *marks])}" if has or marks else ""
@@ -225,14 +234,16 @@ def _facts(payload: ev.Added | ev.Updated, manifest: msgspec.Raw) -> str:
             return f": {told}" if told else ""
 
 
-def _attempted(attempt: ev.GroupAttempted, subject: str, findings: ev.GroupAttempted) -> str:
+def _describe_attempt(attempt: ev.GroupAttempted, subject: str, findings: ev.GroupAttempted) -> str:
     again = "" if attempt.same_as is None else f" (same result as at position {attempt.same_as})"
-    return f"attempt {attempt.number}: {result_of(attempt, subject, findings, again)}"
+    return f"attempt {attempt.number}: {describe_attempt_result(attempt, subject, findings, again)}"
 
 
-def result_of(attempt: ev.GroupAttempted, subject: str, findings: ev.GroupAttempted, again: str = "") -> str:
+def describe_attempt_result(
+    attempt: ev.GroupAttempted, subject: str, findings: ev.GroupAttempted, again: str = ""
+) -> str:
     """The outcome of an attempt, and its message for `subject`. `again` follows that of a refusal."""
-    text = OUTCOMES.get(attempt.outcome, attempt.outcome)
+    text = OUTCOME_LABELS.get(attempt.outcome, attempt.outcome)
     if attempt.outcome == "scheduled":
         placed = sum(group.placed for group in findings.groups if group.group.startswith("PodGroup/"))
         return f"{text}, {placed} placed" if findings.groups else text
@@ -241,29 +252,28 @@ def result_of(attempt: ev.GroupAttempted, subject: str, findings: ev.GroupAttemp
     message = next((group.message for group in findings.groups if group.group == subject), None)
     text = f"{text}: {findings.groups[0].message if message is None else message}{again}"
     if subject.startswith("Pod/") and attempt.outcome in ("unschedulable", "waitingOnPreemption"):
-        return f"{text}; {shape_outcomes(findings, subject.partition('/')[2])}"
+        return f"{text}; {describe_member_outcome(findings, subject.partition('/')[2])}"
     return text
 
 
-def finding_in(advice: ev.Advised) -> str:
-    """What ganger found, in one line."""
+def describe_advice(advice: ev.Advised) -> str:
     if advice.binding is not None:
         return f"it does not fit on {advice.binding.node}: {advice.message}"
     if advice.outcome == ev.WOULD_START:
         left = {pod for shape in advice.shapes for pod in shape.pods}
-        return room_on([place.node for place in advice.places], len(advice.places) + len(left))
+        return describe_fitting_pods([place.node for place in advice.places], len(advice.places) + len(left))
     texts = [*(group.message for group in advice.groups[:1]), *(shape.message for shape in advice.shapes[:1])]
     return "; ".join(filter(None, (advice.message, *texts)))
 
 
-def room_on(nodes: Sequence[str], waiting: int) -> str:
-    """For how many of the `waiting` Pods there is room. `nodes` has the node of each that fits."""
+def describe_fitting_pods(nodes: Sequence[str], waiting: int) -> str:
+    """Describe how many of the `waiting` Pods fit, and where. `nodes` has the node of each that fits."""
     number = len(nodes)
-    pods = so_many(number, "Pod") if number == waiting else f"{number} of {waiting} Pods"
-    return f"{pods} {number_of(number, 'fits', 'fit')} on {named(sorted(set(nodes)))}"
+    pods = count_noun(number, "Pod") if number == waiting else f"{number} of {waiting} Pods"
+    return f"{pods} {by_count(number, 'fits', 'fit')} on {first_few(sorted(set(nodes)))}"
 
 
-def _compared(advice: ev.Advised) -> str:
+def _agreement_clause(advice: ev.Advised) -> str:
     if advice.not_judged:
         return f" (not checked: {', '.join(advice.not_judged)})"
     return " (its scheduler decided otherwise)" if advice.agreement == ev.DIFFERS else ""
@@ -272,7 +282,7 @@ def _compared(advice: ev.Advised) -> str:
 # The sentence about a time in which a recorder did not watch its cluster.
 
 
-CAUSES: Final[Mapping[GapCause, str]] = {
+GAP_CAUSE_TEXTS: Final[Mapping[GapCause, str]] = {
     "expired": "the API server no longer had the changes",
     "forbidden": "the recorder was not allowed to",
     "listing": "the first list was not complete",
@@ -290,13 +300,13 @@ CAUSES: Final[Mapping[GapCause, str]] = {
 _MOST_KINDS: Final = 3
 
 
-def gap_sentence(gap: NotWatched) -> str:
-    """What was not watched, when and why, and what that means for the log."""
+def describe_watch_gap(gap: NotWatched) -> str:
+    """Describe which kinds were not watched, when and why, and the effect on the log."""
     kinds = sorted(gap.kinds, key=lambda kind: (kind != "pods", kind != "nodes", kind))
     named = ", ".join(kinds)
     if len(kinds) > _MOST_KINDS:
         named = f"{kinds[0]}, {kinds[1]} and {len(kinds) - 2} more kinds"
-    since, cause = rfc3339(gap.since), CAUSES[gap.cause]
+    since, cause = rfc3339(gap.since), GAP_CAUSE_TEXTS[gap.cause]
     if gap.cause == "store" and gap.lost:  # an outage only delays changes
         cause = "the store went back, as after a failover or a restore"
     if gap.until is None:
@@ -308,10 +318,10 @@ def gap_sentence(gap: NotWatched) -> str:
 # What happened to the members of a group in a refused attempt.
 
 
-def shape_outcomes(findings: GroupAttempted, pod: str) -> str:
-    """What happened to the member with the key `pod` in a refused attempt of its group."""
+def describe_member_outcome(findings: GroupAttempted, pod: str) -> str:
+    """Describe what happened to the member with the key `pod` in a refused attempt of its group."""
     for group in findings.groups:
-        fitted, untried = given_up(group)
+        fitted, untried = fitted_and_untried_pods(group)
         if pod in fitted:
             return "it fits, but its group was not scheduled"
         if pod in untried:
@@ -321,11 +331,11 @@ def shape_outcomes(findings: GroupAttempted, pod: str) -> str:
     return "it does not fit on any node"
 
 
-def given_up(group: GroupFinding) -> tuple[tuple[str, ...], tuple[str, ...]]:
+def fitted_and_untried_pods(group: GroupFinding) -> tuple[tuple[str, ...], tuple[str, ...]]:
     """The members of a refused `group` that fit, and those that were not tried, by key.
 
-    Both are empty if a group above was refused and only some of the members fit: the log does not say which.
-    If none remained, all were tried.
+    Both are empty if a group above was refused and only some of the members fit: the log does not record
+    which. If none remained, all were tried.
     """
     if group.fitted or not group.placed:
         return group.fitted, group.untried if group.remaining else ()

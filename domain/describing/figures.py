@@ -1,4 +1,4 @@
-"""The figures of the placement analysis. An answer has them as they are.
+"""The data types of the placement analysis, which answers contain unchanged.
 
 msgspec encodes them as the JSON that users read, in camelCase. `summary` and the `message` of a shape are
 Kubernetes' texts byte for byte. ganger's own statements are in other fields. Amounts are Kubernetes
@@ -12,11 +12,11 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 FITS_NOW = "it fits now"
-"""How a finding begins if there was no room when the scheduler refused the object, and there is now."""
+"""The start of a finding for an object that had no room when it was refused, but has room now."""
 
 
-def title(subject: str) -> str:
-    """`Kind/namespace/name` for people: `PodGroup default/trainer`."""
+def format_subject(subject: str) -> str:
+    """Format `Kind/namespace/name` for display: `PodGroup default/trainer`."""
     return subject.replace("/", " ", 1)
 
 
@@ -68,7 +68,7 @@ class ObjectRef(ExplanationPart, frozen=True, kw_only=True):
     @property
     def title(self) -> str:
         """The name for people: `PodGroup default/trainer`."""
-        return title(self.subject)
+        return format_subject(self.subject)
 
 
 class LogMoment(ExplanationPart, frozen=True, kw_only=True):
@@ -543,7 +543,7 @@ class PodPlacement(ExplanationPart, frozen=True, kw_only=True):
 
 
 class Explained(Protocol):
-    """What an answer says of an object, as far as a map of nodes needs it."""
+    """The parts of an answer that a map of nodes needs."""
 
     @property
     def object(self) -> ObjectRef: ...

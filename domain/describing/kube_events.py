@@ -15,9 +15,9 @@ from msgspec.structs import replace
 from ganger.domain.kube.messages import (
     GATED_MESSAGE,
     RELEASED_MESSAGE,
-    preempted_by,
-    skipped,
-    successfully_assigned,
+    pod_assigned_text,
+    pod_skipped_text,
+    preempted_by_text,
 )
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import (
@@ -50,12 +50,12 @@ HOUR: Final = 3600 * SECOND
 """Repeats within one hour of the clock count as one Event."""
 
 NOTE_BYTES: Final = 1024
-_CUT = " ..."
+_ELLIPSIS = " ..."
 _WHOLE_CLUSTER = "cluster"
 """Used instead of a node name if a group preempts."""
 
 
-class What(NamedTuple):
+class EventType(NamedTuple):
     """Type, reason and action of an Event."""
 
     reason: str
@@ -63,13 +63,13 @@ class What(NamedTuple):
     action: str
 
 
-FAILED: Final = What("FailedScheduling", "Warning", "Scheduling")
-SCHEDULED: Final = What("Scheduled", "Normal", "Binding")
-PREEMPTED: Final = What("Preempted", "Normal", "Preempting")
-RELEASED: Final = What("Released", "Normal", "Releasing")
+FAILED: Final = EventType("FailedScheduling", "Warning", "Scheduling")
+SCHEDULED: Final = EventType("Scheduled", "Normal", "Binding")
+PREEMPTED: Final = EventType("Preempted", "Normal", "Preempting")
+RELEASED: Final = EventType("Released", "Normal", "Releasing")
 
 
-class Regarding(NamedTuple):
+class RegardedPod(NamedTuple):
     """The Pod that an Event is about; `revision` is the resourceVersion that the scheduler saw."""
 
     key: str
@@ -95,8 +95,8 @@ class Occurrence(NamedTuple):
 
     position: int
     at: int
-    regarding: Regarding
-    what: What
+    regarding: RegardedPod
+    what: EventType
     note: str
     related: Preemptor | None = None
 
@@ -123,7 +123,7 @@ class KubeEvent(msgspec.Struct, frozen=True):
 class ClusterBefore(Protocol):
     """The cluster just before an event of the log, as far as Kubernetes Events need it."""
 
-    def pod(self, key: str) -> Regarding | None:
+    def pod(self, key: str) -> RegardedPod | None:
         """The Pod with this key; None if it does not exist or is not asked about."""
         ...
 
@@ -131,25 +131,25 @@ class ClusterBefore(Protocol):
         """The entity for which the Pod is evicted at `position`."""
         ...
 
-    def findings(self, attempt: GroupAttempted) -> GroupAttempted:
-        """The attempt that has the findings of `attempt`."""
+    def attempt_with_findings(self, attempt: GroupAttempted) -> GroupAttempted:
+        """Return `attempt`, or the earlier attempt with the same findings that it refers to."""
         ...
 
 
-def occurrences(event: Event, world: ClusterBefore) -> Iterator[Occurrence]:
-    """What Kubernetes reports for `event`, for Pods of `world`."""
+def occurrences_of_event(event: Event, world: ClusterBefore) -> Iterator[Occurrence]:
+    """Yield the occurrences of Kubernetes Events that `event` causes for the Pods of `world`."""
     position, at = event.position, event.at
     match event.payload:
         case GroupAttempted() as attempt:
-            for key, note in notes(world.findings(attempt)):
+            for key, note in unplaced_pod_messages(world.attempt_with_findings(attempt)):
                 if (pod := world.pod(key)) is not None:
-                    yield Occurrence(position, at, pod, FAILED, cut(note))
+                    yield Occurrence(position, at, pod, FAILED, truncate_note(note))
         case PodBound(pod=key, node=node) | PodPlaced(pod=key, node=node):
             if (pod := world.pod(key)) is not None:
-                yield Occurrence(position, at, pod, SCHEDULED, successfully_assigned(key, node))
+                yield Occurrence(position, at, pod, SCHEDULED, pod_assigned_text(key, node))
         case BindingFailed(pod=key, message=message):
             if (pod := world.pod(key)) is not None:
-                yield Occurrence(position, at, pod, FAILED, cut(message))
+                yield Occurrence(position, at, pod, FAILED, truncate_note(message))
         case PodEvicted(pod=key, released=True):
             if (pod := world.pod(key)) is not None:
                 yield Occurrence(position, at, pod, RELEASED, RELEASED_MESSAGE)
@@ -157,7 +157,7 @@ def occurrences(event: Event, world: ClusterBefore) -> Iterator[Occurrence]:
             if (pod := world.pod(key)) is not None:
                 by = world.preemptor(evicted, position)
                 kind = by.subject.partition("/")[0].lower()
-                note = preempted_by(kind, by.uid, _WHOLE_CLUSTER if by.node is None else by.node)
+                note = preempted_by_text(kind, by.uid, _WHOLE_CLUSTER if by.node is None else by.node)
                 yield Occurrence(position, at, pod, PREEMPTED, note, by if by.node is None else None)
         case PodAdded() | PodUpdated() | PodDeleted() | PodNominated() | PodAssumed():
             return
@@ -165,29 +165,29 @@ def occurrences(event: Event, world: ClusterBefore) -> Iterator[Occurrence]:
             return
         case VerdictObserved(subject=subject, message=message, status="False"):
             if (pod := world.pod(subject.removeprefix("Pod/"))) is not None:
-                yield Occurrence(position, at, pod, FAILED, cut(message))
+                yield Occurrence(position, at, pod, FAILED, truncate_note(message))
         case other if isinstance(other, ClaimChange | ObservedPayload | Setback):
             return
 
 
-def notes(findings: GroupAttempted) -> Iterator[tuple[str, str]]:
-    """Every Pod that an attempt with these findings did not place, and the message of its Event."""
+def unplaced_pod_messages(findings: GroupAttempted) -> Iterator[tuple[str, str]]:
+    """Yield each Pod that an attempt did not place, with the message of its Event."""
     for key in findings.skipped:
-        yield key, skipped(key)
+        yield key, pod_skipped_text(key)
     for keys, _, message in pod_condition_messages(findings):
         for key in keys:
             yield key, message
 
 
-def cut(note: str, size: int = NOTE_BYTES) -> str:
-    """`note`, shortened to `size` bytes."""
+def truncate_note(note: str, size: int = NOTE_BYTES) -> str:
+    """Shorten `note` to `size` bytes, with an ellipsis."""
     encoded = note.encode()
     if len(encoded) <= size:
         return note
-    return encoded[: size - len(_CUT)].decode(errors="ignore") + _CUT
+    return encoded[: size - len(_ELLIPSIS)].decode(errors="ignore") + _ELLIPSIS
 
 
-class Recorder:
+class EventAggregator:
     """Combines occurrences into Events.
 
     As in a cluster, repeats count as one Event if the Pod has not changed, within one hour of the clock. So
@@ -214,19 +214,18 @@ class Recorder:
         return list(self._events.values())
 
 
-class WholeCluster:
+class WholeClusterView:
     """A ClusterBefore with all of `state`; `attempt_at` reads an earlier attempt of the log."""
 
     def __init__(self, state: State, attempt_at: Callable[[int], GroupAttempted]) -> None:
         self._state = state
         self._attempt_at = attempt_at
 
-    def pod(self, key: str) -> Regarding | None:
-        """The Pod with this key."""
+    def pod(self, key: str) -> RegardedPod | None:
         pod = self._state.pods.get(key)
         if pod is None:
             return None
-        return Regarding(key, pod.uid, pod.spec.scheduler, pod.revision)
+        return RegardedPod(key, pod.uid, pod.spec.scheduler, pod.revision)
 
     def preemptor(self, evicted: PodEvicted, position: int) -> Preemptor:
         """The entity, with its nominated node if it is a Pod."""
@@ -237,12 +236,11 @@ class WholeCluster:
             return Preemptor(evicted.preemptor, pod.uid, pod.nominated, attempt)
         return Preemptor(evicted.preemptor, self._state.groups_of(kind)[key].uid, None, attempt)
 
-    def findings(self, attempt: GroupAttempted) -> GroupAttempted:
-        """The attempt that has the findings of `attempt`."""
+    def attempt_with_findings(self, attempt: GroupAttempted) -> GroupAttempted:
         return attempt if attempt.same_as is None else self._attempt_at(attempt.same_as)
 
 
-class OnePod:
+class OnePodView:
     """A ClusterBefore with one Pod, computed from the events about the Pod, in the order of the log.
 
     The report of a tree that has been incomplete for long is not among these events. After such a report, the
@@ -261,30 +259,27 @@ class OnePod:
         self._attempt_at = lru_cache(1)(attempt_at)
         self._preemptor_at = preemptor_at
         self._specs = SpecCache()
-        self._pod: Regarding | None = None
+        self._pod: RegardedPod | None = None
         self._refused: list[str] | None = None
         """Reason and message of its condition PodScheduled if that is False."""
 
-    def pod(self, key: str) -> Regarding | None:
+    def pod(self, key: str) -> RegardedPod | None:
         """The Pod, if it has this key."""
         return self._pod if key == self._key else None
 
     def preemptor(self, evicted: PodEvicted, position: int) -> Preemptor:
-        """The entity for which the Pod is evicted."""
         return self._preemptor_at(evicted, position)
 
-    def findings(self, attempt: GroupAttempted) -> GroupAttempted:
-        """The attempt that has the findings of `attempt`."""
+    def attempt_with_findings(self, attempt: GroupAttempted) -> GroupAttempted:
         return attempt if attempt.same_as is None else self._attempt_at(attempt.same_as)
 
-    def move_on(self, event: Event) -> None:
-        """Update the Pod with `event`."""
+    def apply_event(self, event: Event) -> None:
         position = event.position
         match event.payload:
             case PodAdded() as added:
                 manifest = read_pod(added.object)
                 spec = self._specs.read(manifest)
-                self._pod = Regarding(self._key, manifest.metadata.uid, spec.scheduler, position)
+                self._pod = RegardedPod(self._key, manifest.metadata.uid, spec.scheduler, position)
                 gated = bool(spec.gates) and added.node is None
                 self._refused = ["SchedulingGated", GATED_MESSAGE] if gated else None
             case PodUpdated(object=changed) if changed is not UNSET and self._pod is not None:
@@ -293,34 +288,34 @@ class OnePod:
             case PodDeleted():
                 self._pod = None
             case GroupAttempted() as attempt:
-                self._tried(self.findings(attempt), position)
+                self._apply_attempt(self.attempt_with_findings(attempt), position)
             case PodUpdated(key=key) | PodNominated(pod=key) | PodEvicted(pod=key):
                 if key == self._key:
-                    self._changed(position)
+                    self._set_revision(position)
             case PodBound() | BindingFailed() as payload:
                 if payload.pod == self._key:
-                    self._changed(position)
+                    self._set_revision(position)
                     self._refused = (
                         None if isinstance(payload, PodBound) else [SCHEDULER_ERROR, payload.message]
                     )
             case VerdictObserved(subject=subject):
                 if subject == f"Pod/{self._key}":
-                    self._changed(position)
+                    self._set_revision(position)
             case PodPlaced(pod=key) | PodAssumed(pod=key):
                 if key == self._key:
-                    self._changed(position)
+                    self._set_revision(position)
                     self._refused = None
             case Added() | Updated() | Deleted() | SchedulerConfigured() | NodesHeld():
                 return
             case other if isinstance(other, ClaimChange | ObservedPayload | Setback):
                 return
 
-    def _tried(self, findings: GroupAttempted, position: int) -> None:
+    def _apply_attempt(self, findings: GroupAttempted, position: int) -> None:
         for keys, *refused in pod_condition_messages(findings):
             if self._key in keys and refused != self._refused:
                 self._refused = refused
-                self._changed(position)
+                self._set_revision(position)
 
-    def _changed(self, position: int) -> None:
+    def _set_revision(self, position: int) -> None:
         if self._pod is not None:
             self._pod = self._pod._replace(revision=position)

@@ -9,7 +9,7 @@ from msgspec import UNSET, UnsetType
 from ganger.domain.describing.contention import entity_waits_since
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.asks import asks_of
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.pre_bind import assumed_pods, binding_blocker
@@ -59,7 +59,7 @@ def list_queue(state: State, now: int) -> QueueListing:
     """The queue of `state` at `now` (microseconds)."""
     places: dict[Lane, int] = {}
     waiters = []
-    for lane, entity in state.queue.entities_by_lane(now, order_at(state, now)):
+    for lane, entity in state.queue.entities_by_lane(now, queue_sort_key(state, now)):
         places[lane] = places.get(lane, 0) + 1
         waiters.append(
             QueuedEntity(
@@ -71,15 +71,15 @@ def list_queue(state: State, now: int) -> QueueListing:
                 attempts=entity.attempts,
                 since=rfc3339_micro(entity_waits_since(state, entity)),
                 due=rfc3339_micro(entity.due_us) if lane is Lane.BACKOFF else None,
-                waits_for=waits_for(state, entity, lane, now),
+                waits_for=describe_next_try(state, entity, lane, now),
             )
         )
     return QueueListing(
-        position=state.position, time=rfc3339_micro(now), waiters=(*_binding(state), *waiters)
+        position=state.position, time=rfc3339_micro(now), waiters=(*_binding_entities(state), *waiters)
     )
 
 
-def order_at(state: State, now: int) -> Callable[[Entity], tuple[Any, ...]]:
+def queue_sort_key(state: State, now: int) -> Callable[[Entity], tuple[Any, ...]]:
     """The sort key by which entities are tried."""
     if state.policy is None:
         return Entity.sort_key
@@ -88,7 +88,7 @@ def order_at(state: State, now: int) -> Callable[[Entity], tuple[Any, ...]]:
     return policy_of(state).queue_order(now)
 
 
-def _binding(state: State) -> Iterator[QueuedEntity]:
+def _binding_entities(state: State) -> Iterator[QueuedEntity]:
     """The assumed Pods by entity, oldest first. They are ahead of all others, and need no attempt."""
     by_entity: dict[str, list[Pod]] = {}
     for pod in assumed_pods(state):
@@ -106,16 +106,16 @@ def _binding(state: State) -> Iterator[QueuedEntity]:
             attempts=first.attempts,
             since=rfc3339_micro(first.created_us),
             due=None,
-            waits_for=no_attempt_needed(first, what),
+            waits_for=describe_assumed_pod(first, what),
         )
 
 
-def no_attempt_needed(pod: Pod, awaited: str) -> str:
+def describe_assumed_pod(pod: Pod, awaited: str) -> str:
     return f"none needed: {pod.name} has room on {pod.node} and waits for {awaited}"
 
 
-def waits_for(state: State, entity: Entity, lane: Lane, now: int) -> str:
-    """When `entity` is tried; for a gated one, Kubernetes' text."""
+def describe_next_try(state: State, entity: Entity, lane: Lane, now: int) -> str:
+    """Describe when `entity` is tried; for a gated one, return Kubernetes' text."""
     if entity.gate is not None:
         return entity.gate.text
     match lane:
@@ -124,24 +124,24 @@ def waits_for(state: State, entity: Entity, lane: Lane, now: int) -> str:
         case Lane.BACKOFF if not waits_without_backoff(state, entity):
             return "when its backoff ends"
         case _:
-            return what_helps(state, entity, now)
+            return describe_retry_trigger(state, entity, now)
 
 
 def waits_without_backoff(state: State, entity: Entity) -> bool:
-    """Under the policy `gpu`, a preemptor gets its room as soon as its victims have ended."""
+    """Return True for a preemptor under the policy `gpu`, which is retried once its victims end."""
     return state.policy is not None and entity.verdict is LastOutcome.WAITING
 
 
-def what_helps(state: State, entity: Entity, now: int) -> str:
-    """When a refused `entity` is retried, as precisely as the queueing hints allow."""
+def describe_retry_trigger(state: State, entity: Entity, now: int) -> str:
+    """Describe when a refused `entity` is retried, as precisely as the queueing hints allow."""
     if state.policy is not None:
-        return f"as soon as it can start{_own_room(state, entity, now)}"
+        return f"as soon as it can start{_reserved_nodes_clause(state, entity, now)}"
     when = "when its nominated node changes, " if entity.verdict is LastOutcome.WAITING else "when "
     match entity.wakes_on:
         case ChangeKind.OWN:
             return "when one of its own Pods or groups changes"
         case ChangeKind.FREED:
-            return f"{when}a suitable node is added, or {_usage(state, entity)} freed"
+            return f"{when}a suitable node is added, or {_requested_resources_clause(state, entity)} freed"
         case ChangeKind.MOVE:
             return f"{when}a node is added or removed, or Pods on a suitable node change"
         case ChangeKind.CLAIM | ChangeKind.ANY:
@@ -152,29 +152,32 @@ def what_helps(state: State, entity: Entity, now: int) -> str:
             return f"{when}a node is added or changed, or Pods on a suitable node change"
         case ChangeKind.RULE:
             return (
-                f"{when}a node is added, changed or removed, {_usage(state, entity)} freed, "
+                f"{when}a node is added, changed or removed, "
+                f"{_requested_resources_clause(state, entity)} freed, "
                 "or a Pod or namespace changes that its affinity or spread rules select"
             )
 
 
-def _own_room(state: State, entity: Entity, now: int) -> str:
+def _reserved_nodes_clause(state: State, entity: Entity, now: int) -> str:
     from ganger.domain.scheduling.gpu.reservations import active_reservations
 
     own = (
         each.nodes for each in active_reservations(state, now) if each.entity == entity.name and each.shares
     )
-    return next((f"; it has reserved {so_many(len(nodes), 'node')}" for nodes in own), "")
+    return next((f"; it has reserved {count_noun(len(nodes), 'node')}" for nodes in own), "")
 
 
-def _usage(state: State, entity: Entity) -> str:
+def _requested_resources_clause(state: State, entity: Entity) -> str:
     """The resources that `entity` requests, as in `CPU, memory, GPUs or a Pod slot are`."""
     shapes = asks_of(state, entity).shapes
-    wanted = [_called(name) for name in sorted({name for shape in shapes for name, _ in shape.requests})]
+    wanted = [
+        _resource_display_name(name)
+        for name in sorted({name for shape in shapes for name, _ in shape.requests})
+    ]
     wanted += ["a host port"] if any(shape.host_ports for shape in shapes) else []
     text = " or ".join(filter(None, (", ".join(wanted), "a Pod slot")))
     return f"{text} {'are' if len(wanted) > 1 else 'is'}"
 
 
-def _called(resource: str) -> str:
-    """The name of a resource in texts."""
+def _resource_display_name(resource: str) -> str:
     return "GPUs" if resource.endswith("/gpu") else {CPU: "CPU"}.get(resource, resource)

@@ -1,14 +1,14 @@
-"""The words for what has gone wrong under the policy `gpu`, in the history, in Events and in conditions."""
+"""Writes and parses the texts about failures under the policy `gpu`, for history, Events and conditions."""
 
 import re
 from collections.abc import Callable
 
-from ganger.domain.kube.messages import preemption_in_vain, preemption_paused
+from ganger.domain.kube.messages import futile_preemption_text, preemption_paused_text
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.log import events as ev
 
 
-def setback_told(setback: ev.Setback) -> str:
+def describe_setback(setback: ev.Setback) -> str:
     """A phrase that follows the name of the Pod or the gang. It names no other job."""
     match setback:
         case ev.PodStuck(node=node):
@@ -20,32 +20,32 @@ def setback_told(setback: ev.Setback) -> str:
             said = f". The API server said: {setback.message.rstrip('.')}" if setback.message else ""
             return f"{what}; its job now avoids that node and tries other nodes first{said}"
         case ev.PreemptionPaused(until=until):
-            return _pause_told(rfc3339(until))
+            return _describe_preemption_pause(rfc3339(until))
         case ev.HoldPaused(until=until):
             what = "keeps losing its reserved nodes to higher priorities"
             return f"{what}; it reserves no nodes until {rfc3339(until)}"
 
 
-def end_of_pause(message: str) -> str | None:
-    """The time until which `message`, of a Pod or an attempt, says that the preemption is paused."""
-    return _argument_in(message, preemption_paused)
+def parse_pause_end(message: str) -> str | None:
+    """Extract the end of a preemption pause from the message of a Pod or an attempt; else None."""
+    return _extract_template_argument(message, preemption_paused_text)
 
 
-def end_of_pause_in_event(message: str) -> str | None:
-    """As `end_of_pause`, for the message of the Event PreemptionPaused."""
-    return _argument_in(message, lambda until: f"{_pause_told(until)}.")
+def parse_event_pause_end(message: str) -> str | None:
+    """Extract the end of the pause from the message of the Event PreemptionPaused; else None."""
+    return _extract_template_argument(message, lambda until: f"{_describe_preemption_pause(until)}.")
 
 
-def _pause_told(until: str) -> str:
+def _describe_preemption_pause(until: str) -> str:
     return f"has lost the capacity that its victims freed; its preemption is paused until {until}"
 
 
-def refusal_of_binding(message: str) -> str | None:
-    """Why the binding would fail, if `message` gives that as the reason to preempt nothing."""
-    return _argument_in(message, preemption_in_vain)
+def parse_binding_refusal(message: str) -> str | None:
+    """Extract why the binding would fail, if `message` gives that as the reason to preempt nothing."""
+    return _extract_template_argument(message, futile_preemption_text)
 
 
-def _argument_in(message: str, text: Callable[[str], str]) -> str | None:
+def _extract_template_argument(message: str, text: Callable[[str], str]) -> str | None:
     """The argument with which `text` was made, if `message` contains that text."""
     before, after = map(re.escape, text("\0").split("\0"))
     found = re.search(rf"{before}(.+?){after}(?!\w)", message)

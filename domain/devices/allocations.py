@@ -5,7 +5,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from ganger.domain.kube.node_selectors import Requirement, Term, term_of
+from ganger.domain.kube.node_selectors import Requirement, SelectorTerm, parse_term
 
 
 class DeviceId(NamedTuple):
@@ -46,29 +46,29 @@ class Allocation(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, 
     """`status.allocation` of a claim. A node must match one term of `node_selector`; None means all nodes."""
 
     devices: tuple[AllocatedDevice, ...] = ()
-    node_selector: tuple[Term, ...] | None = None
+    node_selector: tuple[SelectorTerm, ...] | None = None
 
 
-def allocation_of(manifest: Mapping[str, Any]) -> Allocation:
-    """The allocation that `status.allocation` describes."""
+def parse_allocation(manifest: Mapping[str, Any]) -> Allocation:
+    """Parse `status.allocation` of a claim."""
     return Allocation(
-        devices=tuple(map(_device_of, (manifest.get("devices") or {}).get("results") or ())),
-        node_selector=node_selector_of(manifest),
+        devices=tuple(map(_parse_allocated_device, (manifest.get("devices") or {}).get("results") or ())),
+        node_selector=parse_node_selector(manifest),
     )
 
 
-def node_selector_of(holder: Mapping[str, Any]) -> tuple[Term, ...] | None:
+def parse_node_selector(manifest: Mapping[str, Any]) -> tuple[SelectorTerm, ...] | None:
     """The terms of the field `nodeSelector` of an allocation, a slice or a device."""
-    selector = holder.get("nodeSelector")
-    return None if selector is None else tuple(map(term_of, selector.get("nodeSelectorTerms") or ()))
+    selector = manifest.get("nodeSelector")
+    return None if selector is None else tuple(map(parse_term, selector.get("nodeSelectorTerms") or ()))
 
 
-def quantities_of(manifest: Mapping[str, Any] | None) -> tuple[tuple[str, str], ...]:
+def sorted_quantities(manifest: Mapping[str, Any] | None) -> tuple[tuple[str, str], ...]:
     """Quantities as texts, sorted by their names."""
     return tuple(sorted((name, str(amount)) for name, amount in (manifest or {}).items()))
 
 
-def _device_of(result: Mapping[str, Any]) -> AllocatedDevice:
+def _parse_allocated_device(result: Mapping[str, Any]) -> AllocatedDevice:
     return AllocatedDevice(
         request=result.get("request") or "",
         driver=result.get("driver") or "",
@@ -76,31 +76,33 @@ def _device_of(result: Mapping[str, Any]) -> AllocatedDevice:
         device=result.get("device") or "",
         admin_access=bool(result.get("adminAccess")),
         share_id=result.get("shareID"),
-        consumed_capacity=quantities_of(result.get("consumedCapacity")),
+        consumed_capacity=sorted_quantities(result.get("consumedCapacity")),
         binding_conditions=tuple(result.get("bindingConditions") or ()),
         binding_failure_conditions=tuple(result.get("bindingFailureConditions") or ()),
     )
 
 
-def allocation_manifest(allocation: Allocation) -> dict[str, Any]:
-    """`allocation` as `status.allocation`."""
-    manifest: dict[str, Any] = {"devices": {"results": list(map(_result, allocation.devices))}}
+def dump_allocation(allocation: Allocation) -> dict[str, Any]:
+    """Return `allocation` in the form of `status.allocation`."""
+    manifest: dict[str, Any] = {"devices": {"results": list(map(_dump_allocated_device, allocation.devices))}}
     if allocation.node_selector is not None:
-        manifest["nodeSelector"] = {"nodeSelectorTerms": list(map(_term, allocation.node_selector))}
+        manifest["nodeSelector"] = {
+            "nodeSelectorTerms": list(map(_dump_selector_term, allocation.node_selector))
+        }
     return manifest
 
 
-def _result(device: AllocatedDevice) -> dict[str, Any]:
+def _dump_allocated_device(device: AllocatedDevice) -> dict[str, Any]:
     result: dict[str, Any] = msgspec.json.decode(msgspec.json.encode(device))
     if device.consumed_capacity:
         result["consumedCapacity"] = dict(device.consumed_capacity)
     return result
 
 
-def _term(term: Term) -> dict[str, Any]:
+def _dump_selector_term(term: SelectorTerm) -> dict[str, Any]:
     parts = {"matchExpressions": term.labels, "matchFields": term.fields}
-    return {field: list(map(_requirement, part)) for field, part in parts.items() if part}
+    return {field: list(map(_dump_requirement, part)) for field, part in parts.items() if part}
 
 
-def _requirement(one: Requirement) -> dict[str, Any]:
+def _dump_requirement(one: Requirement) -> dict[str, Any]:
     return {"key": one.key, "operator": one.operator} | ({"values": list(one.values)} if one.values else {})

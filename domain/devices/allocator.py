@@ -8,7 +8,8 @@ Kubernetes tries every combination, for ten seconds at most. A replay cannot rea
 steps. Two rules save steps. They leave out only branches which have neither a solution nor an error:
 
 - A request stops when fewer candidates are left than it needs.
-- After a device has led to no solution, devices which no request can tell from it are not tried in its place.
+- After a device has led to no solution, devices which no request can distinguish from it are not tried in its
+  place.
 
 Source: k8s.io/dynamic-resource-allocation 0.37, structured.Allocator.
 """
@@ -23,21 +24,21 @@ from ganger.domain.devices.device_objects import DeviceObjects, DeviceUsage
 from ganger.domain.devices.obstacles import ConstraintBroken, DeviceObstacle
 from ganger.domain.devices.picks import DevicePick, DevicePicks
 from ganger.domain.devices.pools import AttributeNames
-from ganger.domain.devices.resource_claims import ClaimedDevices, DeviceRequest, ResourceClaimFacts
-from ganger.domain.devices.resource_slices import Device
+from ganger.domain.devices.resource_claims import ClaimedDevices, RequestFacts, ResourceClaimFacts
+from ganger.domain.devices.resource_slices import PublishedDevice
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.node_facts import NodeFacts
 
 MAX_DEVICES_OF_CLAIM = 32
 MAX_STEPS = 200_000
-"""How often the search for one node may look at a device. The work of selectors counts too."""
+"""The most device lookups in the search for one node. The work of selectors counts too."""
 TIMED_OUT = "timed out trying to allocate devices"
 
 
 class AllocationError(GangerError):
-    """The attempt to schedule the Pod ends, whatever other nodes offer. The text is that of Kubernetes."""
+    """An error that ends the Pod's attempt, whatever other nodes offer. Its text is Kubernetes'."""
 
-    def __init__(self, claim: ResourceClaimFacts, request: DeviceRequest, text: str) -> None:
+    def __init__(self, claim: ResourceClaimFacts, request: RequestFacts, text: str) -> None:
         super().__init__(text)
         self.claim = claim
         self.request = request
@@ -62,9 +63,9 @@ class DeviceSearch:
         self._if_unused = DevicePicks(objects, DeviceUsage(), node)
         self._steps = 0
         self._all: dict[tuple[str, str], list[DevicePick]] = {}
-        """What each request for all devices needs, by claim and request."""
-        self._kinds: dict[Device, Hashable] = {}
-        self.pools = objects.pools.on(node)
+        """The picks that each request for all devices needs, by claim and request."""
+        self._kinds: dict[PublishedDevice, Hashable] = {}
+        self.pools = objects.pools.usable_on_node(node)
         self.devices = [
             one for part in self.pools if part.pool.complete and part.valid for one in part.devices
         ]
@@ -82,24 +83,24 @@ class DeviceSearch:
 
     def run(self) -> list[DevicePick] | None:
         """The first solution, in the order of the requests; None if there is none. Raises AllocationError."""
-        self._check_sizes()
+        self._check_claim_sizes()
         # One generator for each request which is served now. Each step of it puts its next way on the picks.
         served: list[Iterator[bool]] = []
         while len(served) < len(self.requests):
             if len(served) > self.reached:
                 self.reached, self.before = len(served), tuple(self._picks.stack)
-            served.append(self._ways(*self.requests[len(served)]))
+            served.append(self._try_alternatives(*self.requests[len(served)]))
             while not next(served[-1], False):
                 served.pop()
                 if not served:
                     return None
         return self._picks.stack
 
-    def _check_sizes(self) -> None:
+    def _check_claim_sizes(self) -> None:
         """Raise if a claim is too large even with its smallest alternatives."""
         counted: dict[str, int] = {}
         for claim, alternatives in self.requests:
-            least = min(self._size(claim, request) for request in alternatives)
+            least = min(self._device_count(claim, request) for request in alternatives)
             before = counted.get(claim.key, 0)
             if before + least > MAX_DEVICES_OF_CLAIM:
                 raise AllocationError(
@@ -111,11 +112,11 @@ class DeviceSearch:
                 )
             counted[claim.key] = before + least
 
-    def _size(self, claim: ResourceClaimFacts, request: DeviceRequest) -> int:
-        return len(self._every(claim, request)) if request.count is None else request.count
+    def _device_count(self, claim: ResourceClaimFacts, request: RequestFacts) -> int:
+        return len(self._all_matching_picks(claim, request)) if request.count is None else request.count
 
-    def _every(self, claim: ResourceClaimFacts, request: DeviceRequest) -> list[DevicePick]:
-        """What a request for all devices needs. That is known only if all pools are complete and valid."""
+    def _all_matching_picks(self, claim: ResourceClaimFacts, request: RequestFacts) -> list[DevicePick]:
+        """Return the picks for a request of mode `All`. Raises unless all pools are complete and valid."""
         if (claim.key, request.name) not in self._all:
             needed = self._all[claim.key, request.name] = []
             for part in self.pools:
@@ -124,26 +125,29 @@ class DeviceSearch:
                     text = f"asks for all devices, but resource pool {part.pool} is currently {state}"
                     raise _request_error(claim, request, text)
                 for pick in (DevicePick(claim, request, device) for device in part.devices):
-                    self._step()
-                    if self._is_selected(pick) and not self._if_unused.capacity(pick):
+                    self._count_step()
+                    if self._is_selected(pick) and not self._if_unused.capacity_obstacle(pick):
                         needed.append(pick)
         return self._all[claim.key, request.name]
 
-    def _ways(self, claim: ResourceClaimFacts, alternatives: Sequence[DeviceRequest]) -> Iterator[bool]:
-        room = MAX_DEVICES_OF_CLAIM - sum(pick.claim is claim for pick in self._picks.stack)
+    def _try_alternatives(
+        self, claim: ResourceClaimFacts, alternatives: Sequence[RequestFacts]
+    ) -> Iterator[bool]:
+        """Push each way to serve a request on the stack of picks in turn, and yield True for it."""
+        remaining = MAX_DEVICES_OF_CLAIM - sum(pick.claim is claim for pick in self._picks.stack)
         for request in alternatives:
-            if not 0 < self._size(claim, request) <= room:
+            if not 0 < self._device_count(claim, request) <= remaining:
                 continue
             if request.count is None:
-                yield from self._all_of(self._every(claim, request))
+                yield from self._try_all_devices(self._all_matching_picks(claim, request))
             else:
-                yield from self._combinations(claim, request, request.count, 0)
+                yield from self._try_combinations(claim, request, request.count, 0)
 
-    def _all_of(self, needed: Sequence[DevicePick]) -> Iterator[bool]:
+    def _try_all_devices(self, needed: Sequence[DevicePick]) -> Iterator[bool]:
         height = len(self._picks.stack)
         for pick in needed:
-            self._step()
-            obstacle = self._picks.in_use(pick) or self._picks.unfit(pick)
+            self._count_step()
+            obstacle = self._picks.in_use_obstacle(pick) or self._picks.fit_obstacle(pick)
             if isinstance(obstacle, ConstraintBroken):
                 text = f"cannot add device {pick.device.id} because a claim constraint would not be satisfied"
                 raise _request_error(pick.claim, pick.request, text)
@@ -155,53 +159,57 @@ class DeviceSearch:
         while len(self._picks.stack) > height:
             self._picks.pop()
 
-    def _combinations(
-        self, claim: ResourceClaimFacts, request: DeviceRequest, count: int, start: int
+    def _try_combinations(
+        self, claim: ResourceClaimFacts, request: RequestFacts, count: int, start: int
     ) -> Iterator[bool]:
         """Each way to pick `count` more devices from those at `start` and later."""
         picks = self._picks
         failed: set[Hashable] = set()
         for index in range(start, len(self.devices)):
-            self._step()
+            self._count_step()
             pick = DevicePick(claim, request, self.devices[index])
-            if failed and self._kind(pick.device) in failed:
+            if failed and self._equivalence_key(pick.device) in failed:
                 continue
-            if picks.in_use(pick) or not self._is_selected(pick) or picks.unfit(pick):
+            if picks.in_use_obstacle(pick) or not self._is_selected(pick) or picks.fit_obstacle(pick):
                 continue
             picks.push(pick)
             if count == 1:
                 yield True
             else:
-                yield from self._combinations(claim, request, count - 1, index + 1)
+                yield from self._try_combinations(claim, request, count - 1, index + 1)
             picks.pop()
-            if count > 1 and self._too_few(claim, request, count, index + 1):
+            if count > 1 and self._has_too_few_devices(claim, request, count, index + 1):
                 return
-            failed.add(self._kind(pick.device))
+            failed.add(self._equivalence_key(pick.device))
 
     def _is_selected(self, pick: DevicePick) -> bool:
-        refusal = self._picks.not_selected(pick)
+        refusal = self._picks.selector_obstacle(pick)
         if refusal is not None and refusal.error is not None:
             owner = f"class {refusal.device_class}" if refusal.device_class else f"claim {pick.claim.key}"
             text = f"{owner}: selector #{refusal.index} on device {pick.device.id}: {refusal.error}"
             raise AllocationError(pick.claim, pick.request, text)
         return refusal is None
 
-    def _too_few(self, claim: ResourceClaimFacts, request: DeviceRequest, count: int, start: int) -> bool:
+    def _has_too_few_devices(
+        self, claim: ResourceClaimFacts, request: RequestFacts, count: int, start: int
+    ) -> bool:
         """Whether fewer than `count` devices from `start` on could be picked next.
 
         A failed branch has asked the selectors about these devices already, so none of them fails here.
         """
         for device in self.devices[start:]:
-            self._step()
+            self._count_step()
             pick = DevicePick(claim, request, device)
             count -= not (
-                self._picks.in_use(pick) or self._picks.not_selected(pick) or self._picks.unfit(pick)
+                self._picks.in_use_obstacle(pick)
+                or self._picks.selector_obstacle(pick)
+                or self._picks.fit_obstacle(pick)
             )
             if count == 0:
                 return False
         return True
 
-    def _kind(self, device: Device) -> Hashable:
+    def _equivalence_key(self, device: PublishedDevice) -> Hashable:
         """A value which is equal for devices that can take each other's place in every solution."""
         if self._all or not self._picks.is_unused(device):  # errors of "all" depend on the order of devices
             return device
@@ -210,24 +218,28 @@ class DeviceSearch:
             self._kinds[device] = (
                 device.counters and (device.id.pool_id, device.counters),
                 device.shared and repr(device.manifest.get("capacity")),
-                *map(self._traits, picks),
+                *map(self._traits_for_request, picks),
             )
         return self._kinds[device]
 
-    def _traits(self, pick: DevicePick) -> Hashable:
-        """What one request sees of an unused device."""
-        self._step()
-        obstacle = self._picks.not_selected(pick) or self._picks.capacity(pick) or self._picks.taint(pick)
+    def _traits_for_request(self, pick: DevicePick) -> Hashable:
+        """Return the obstacle and the constrained attributes of an unused device, for one request."""
+        self._count_step()
+        obstacle = (
+            self._picks.selector_obstacle(pick)
+            or self._picks.capacity_obstacle(pick)
+            or self._picks.taint_obstacle(pick)
+        )
         return obstacle, *(pick.device.attribute(one.attribute) for one in pick.claim.spec.constraints)
 
-    def _step(self) -> None:
+    def _count_step(self) -> None:
         self._steps += 1
         if self.steps > MAX_STEPS:
             claim, alternatives = self.requests[self.reached]
             raise AllocationError(claim, alternatives[0], f"node {self._node.name}: {TIMED_OUT}")
 
 
-def _request_error(claim: ResourceClaimFacts, request: DeviceRequest, text: str) -> AllocationError:
+def _request_error(claim: ResourceClaimFacts, request: RequestFacts, text: str) -> AllocationError:
     return AllocationError(
         claim, request, f"claim {claim.key}, request {request.name.rpartition('/')[2]}: {text}"
     )
@@ -240,33 +252,35 @@ def _request_error(claim: ResourceClaimFacts, request: DeviceRequest, text: str)
 # appear only in its texts and in its picks.
 
 
-def attributes_read(specs: Iterable[ClaimedDevices], objects: DeviceObjects) -> AttributeNames:
-    """What the selectors and constraints of `specs` may read, each with and without its domain."""
+def attributes_read_by(specs: Iterable[ClaimedDevices], objects: DeviceObjects) -> AttributeNames:
+    """Return the attributes that `specs` may read, with and without their domain; None for any."""
     names: set[str] = set()
     for spec in specs:
         names.update(constraint.attribute for constraint in spec.constraints)
         for request in (one for alternatives in spec.requests for one in alternatives):
             for expression in (*objects.classes[request.device_class].selectors, *request.selectors):
-                if (read := _read_by(expression)) is None:
+                if (read := _selector_attributes(expression)) is None:
                     return None
                 names |= read
     return frozenset(names | {name.rpartition("/")[2] for name in names})
 
 
-def _read_by(expression: str) -> AttributeNames:
+def _selector_attributes(expression: str) -> AttributeNames:
     try:
-        return compile_selector(expression).attributes
+        return compile_selector(expression).attributes_read
     except SelectorCompileError:  # the search reports it, on any device
         return frozenset()
 
 
-def node_key(node: NodeFacts, read: AttributeNames, objects: DeviceObjects, usage: DeviceUsage) -> Hashable:
-    """Nodes with equal keys give the same outcome to claims which `read` only these attributes."""
+def node_equivalence_key(
+    node: NodeFacts, read: AttributeNames, objects: DeviceObjects, usage: DeviceUsage
+) -> Hashable:
+    """Return a key that is equal for nodes with the same outcome for claims that `read` only these."""
     key: list[Hashable] = []
-    for pool in (one.seen_from(node) for one in objects.pools.near(node.name)):
-        if any(reached := pool.reached(node)):
+    for pool in (one.seen_from_node(node) for one in objects.pools.candidates_for_node(node.name)):
+        if any(reached := pool.reachability(node)):
             rules = [name for name, rule in objects.taint_rules.items() if rule.applies_to(pool.id)]
-            key.append((pool.digest(read), reached, usage.of_pool(pool.id).pattern, *rules))
+            key.append((pool.digest(read), reached, usage.of_pool(pool.id).usage_signature, *rules))
     return tuple(key)
 
 
@@ -275,15 +289,15 @@ def node_key(node: NodeFacts, read: AttributeNames, objects: DeviceObjects, usag
 
 @dataclass(frozen=True)
 class UnservedRequest:
-    """What `request` finds if it takes each device of the node that it can, in order.
+    """The usable devices and the obstacles of `request`, if it takes each device that it can, in order.
 
     With constraints or counters another choice may give more `usable` devices, but not enough. Later
     devices are left out if the selectors cost more than a search may.
     """
 
-    request: DeviceRequest
-    usable: tuple[Device, ...]
-    obstacles: tuple[tuple[Device, DeviceObstacle], ...]
+    request: RequestFacts
+    usable: tuple[PublishedDevice, ...]
+    obstacles: tuple[tuple[PublishedDevice, DeviceObstacle], ...]
 
 
 @dataclass(frozen=True)
@@ -302,10 +316,10 @@ class Unallocatable:
     error: str | None
 
 
-def why_unallocatable(
+def diagnose_allocation(
     objects: DeviceObjects, usage: DeviceUsage, claims: Sequence[ResourceClaimFacts], node: NodeFacts
 ) -> Unallocatable | None:
-    """None if the unallocated `claims` can be allocated together. Their DeviceClasses must exist."""
+    """Return why `claims` cannot be allocated together; None if they can. Their classes must exist."""
     search = DeviceSearch(objects, usage, claims, node)
     try:
         if search.run() is not None:
@@ -317,7 +331,7 @@ def why_unallocatable(
         claim=claim.key,
         served=search.reached,
         alternatives=tuple(
-            _unserved(DevicePicks(objects, usage, node, before), claim, one, search.devices)
+            _diagnose_request(DevicePicks(objects, usage, node, before), claim, one, search.devices)
             for one in requests
         ),
         incomplete_pools=tuple(str(part.pool) for part in search.pools if not part.pool.complete),
@@ -326,14 +340,19 @@ def why_unallocatable(
     )
 
 
-def _unserved(
-    picks: DevicePicks, claim: ResourceClaimFacts, request: DeviceRequest, devices: Sequence[Device]
+def _diagnose_request(
+    picks: DevicePicks, claim: ResourceClaimFacts, request: RequestFacts, devices: Sequence[PublishedDevice]
 ) -> UnservedRequest:
     usable, obstacles = [], []
     for device in takewhile(lambda _: picks.steps <= MAX_STEPS, devices):
         pick = DevicePick(claim, request, device)
         # Selectors and taints come first: it does not help to free a device that the request cannot have.
-        obstacle = picks.not_selected(pick) or picks.taint(pick) or picks.in_use(pick) or picks.unfit(pick)
+        obstacle = (
+            picks.selector_obstacle(pick)
+            or picks.taint_obstacle(pick)
+            or picks.in_use_obstacle(pick)
+            or picks.fit_obstacle(pick)
+        )
         if obstacle is None:
             picks.push(pick)
             usable.append(device)

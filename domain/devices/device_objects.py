@@ -1,6 +1,6 @@
 """The DeviceClasses, ResourceSlices, ResourceClaims, templates and DeviceTaintRules of a cluster.
 
-`DeviceUsage` says which claims hold which devices.
+`DeviceUsage` records which claims use which devices.
 """
 
 from collections.abc import Hashable, Iterator, Mapping
@@ -14,20 +14,20 @@ from ganger.domain.devices.resource_claims import (
     ClaimedDevices,
     DeviceClassFacts,
     ResourceClaimFacts,
-    claimed_devices,
     device_class_facts,
+    parse_claim_spec,
     resource_claim_facts,
 )
 from ganger.domain.devices.resource_slices import (
     NOT_UNDERSTOOD,
-    Device,
     DeviceTaintRuleFacts,
     PoolId,
+    PublishedDevice,
     resource_slice_facts,
     taint_rule_facts,
 )
 from ganger.domain.kube.quantities import parse_quantity
-from ganger.domain.kube.taints import Taint, taint_of
+from ganger.domain.kube.taints import Taint, parse_taint
 
 CLASS_RESOURCE_PREFIX = "deviceclass.resource.kubernetes.io/"
 
@@ -53,7 +53,7 @@ class DeviceObjects:
             case "ResourceClaim":
                 self._put_claim(resource_claim_facts(key, manifest))
             case "ResourceClaimTemplate":
-                self.templates[key] = claimed_devices((manifest.get("spec") or {}).get("spec") or {})
+                self.templates[key] = parse_claim_spec((manifest.get("spec") or {}).get("spec") or {})
             case "ResourceSlice":
                 self.pools.put(resource_slice_facts(key, manifest))
                 self.not_understood -= {key}
@@ -93,7 +93,7 @@ class DeviceObjects:
         if allocation is not None:
             self.usage.remove(key, allocation)
 
-    def reserved_only_for(self, uid: str) -> list[str]:
+    def claims_reserved_only_for(self, uid: str) -> list[str]:
         """The keys of the allocated claims whose only consumer has this `uid`, sorted."""
         return sorted(
             key
@@ -101,15 +101,15 @@ class DeviceObjects:
             if claim.allocation is not None and [one.uid for one in claim.reserved_for] == [uid]
         )
 
-    def taints_of(self, device: Device) -> Iterator[tuple[Taint, str | None]]:
+    def taints_of(self, device: PublishedDevice) -> Iterator[tuple[Taint, str | None]]:
         """The taints of `device`: those of its driver, then those of DeviceTaintRules, with their names."""
         for taint in device.manifest.get("taints") or ():
-            yield taint_of(taint), None
+            yield parse_taint(taint), None
         for name, rule in sorted(self.taint_rules.items()):
             if rule.applies_to(device.id):
                 yield rule.taint, name
 
-    def class_for(self, resource: str) -> DeviceClassFacts | None:
+    def class_for_resource(self, resource: str) -> DeviceClassFacts | None:
         """The DeviceClass which serves an extended resource: the newest, then the first by name."""
         if resource.startswith(CLASS_RESOURCE_PREFIX):
             return self.classes.get(resource.removeprefix(CLASS_RESOURCE_PREFIX))
@@ -128,20 +128,20 @@ class DeviceObjects:
         return copied
 
 
-class DeviceHolder(NamedTuple):
+class DeviceUser(NamedTuple):
     claim: str
     allocated: AllocatedDevice
 
 
 class PoolUsage:
-    """The holders of the allocated devices of one pool, by the name of the device. It never changes."""
+    """The users of the allocated devices of one pool, by the name of the device. It is immutable."""
 
-    def __init__(self, holders: dict[str, tuple[DeviceHolder, ...]]) -> None:
+    def __init__(self, holders: dict[str, tuple[DeviceUser, ...]]) -> None:
         self.holders = holders
 
     @cached_property
-    def pattern(self) -> Hashable:
-        """What is taken, without the names of the pool and of the claims."""
+    def usage_signature(self) -> Hashable:
+        """A hashable summary of the allocations, without the names of the pool and of the claims."""
         return frozenset(
             (name, *((bool(one.share_id), one.consumed_capacity) for _, one in holders))
             for name, holders in self.holders.items()
@@ -152,9 +152,10 @@ _UNUSED = PoolUsage({})
 
 
 class DeviceUsage:
-    """The allocated devices. Admin access holds no device.
+    """The allocated devices. Admin access does not count as using a device.
 
-    With a `base` it starts as that, and keeps only its own changes. So a cycle copies nothing of the cluster.
+    With a `base` it starts as that, and stores only its own changes. So a cycle copies nothing of the
+    cluster.
     """
 
     def __init__(self, base: "DeviceUsage | None" = None) -> None:
@@ -169,26 +170,26 @@ class DeviceUsage:
     def of_pool(self, pool: PoolId) -> PoolUsage:
         return self._pools.get(pool) or (_UNUSED if self._base is None else self._base.of_pool(pool))
 
-    def holders(self, device: DeviceId) -> tuple[DeviceHolder, ...]:
-        """One entry for a whole device, or one for each share, in no fixed order."""
+    def users_of(self, device: DeviceId) -> tuple[DeviceUser, ...]:
+        """Return one user for a whole device, or one for each share, in no fixed order."""
         return self.of_pool(device.pool_id).holders.get(device.name, ())
 
-    def consumed(self, device: DeviceId, capacity: str) -> Fraction:
-        """How much of a capacity the shares of `device` have."""
-        shares = (dict(holder.allocated.consumed_capacity) for holder in self.holders(device))
+    def consumed_capacity(self, device: DeviceId, capacity: str) -> Fraction:
+        """Sum what the shares of `device` consume of one capacity."""
+        shares = (dict(holder.allocated.consumed_capacity) for holder in self.users_of(device))
         return sum((parse_quantity(share.get(capacity, 0)) for share in shares), Fraction())
 
     def add(self, claim: str, allocation: Allocation) -> None:
         for one in allocation.devices:
             if not one.admin_access:
-                self._set(one.device_id, (*self.holders(one.device_id), DeviceHolder(claim, one)))
+                self._set_users(one.device_id, (*self.users_of(one.device_id), DeviceUser(claim, one)))
 
     def remove(self, claim: str, allocation: Allocation) -> None:
         for one in allocation.devices:
-            left = tuple(holder for holder in self.holders(one.device_id) if holder.claim != claim)
-            self._set(one.device_id, left)
+            left = tuple(holder for holder in self.users_of(one.device_id) if holder.claim != claim)
+            self._set_users(one.device_id, left)
 
-    def _set(self, device: DeviceId, holders: tuple[DeviceHolder, ...]) -> None:
+    def _set_users(self, device: DeviceId, holders: tuple[DeviceUser, ...]) -> None:
         changed = {**self.of_pool(device.pool_id).holders, device.name: holders}
         if not holders:
             del changed[device.name]

@@ -1,11 +1,11 @@
-"""Why a request cannot have one device."""
+"""The reasons why a request cannot have a device."""
 
 from fractions import Fraction
 from typing import TypeAlias
 
 import msgspec
 
-from ganger.domain.devices.resource_claims import DeviceConstraint
+from ganger.domain.devices.resource_claims import ConstraintFacts
 from ganger.domain.kube.taints import Taint
 
 
@@ -19,7 +19,7 @@ class NotSelected(msgspec.Struct, frozen=True):
 
 
 class DeviceInUse(msgspec.Struct, frozen=True):
-    """`claims` hold the device, or are claims of the same Pod which need it too. They are sorted keys."""
+    """`claims` use the device, or are claims of the same Pod which need it too. They are sorted keys."""
 
     claims: tuple[str, ...]
 
@@ -57,7 +57,7 @@ class DeviceTainted(msgspec.Struct, frozen=True):
 class ConstraintBroken(msgspec.Struct, frozen=True):
     """The `value` of the attribute conflicts with that of a chosen device. None means that it is missing."""
 
-    constraint: DeviceConstraint
+    constraint: ConstraintFacts
     value: str | None
 
 

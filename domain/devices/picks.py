@@ -24,33 +24,36 @@ from ganger.domain.devices.obstacles import (
     NotSelected,
     ShareNotAllowed,
 )
-from ganger.domain.devices.resource_claims import DeviceRequest, ResourceClaimFacts
-from ganger.domain.devices.resource_slices import CounterId, Device, PoolId
+from ganger.domain.devices.resource_claims import RequestFacts, ResourceClaimFacts
+from ganger.domain.devices.resource_slices import CounterId, PoolId, PublishedDevice
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.node_selectors import NODE_NAME_FIELD, Term, equality
-from ganger.domain.kube.quantities import canonical_quantity, parse_quantity, quantity_like
-from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, tolerated
-from ganger.domain.kube.uids import uid_text
+from ganger.domain.kube.node_selectors import NODE_NAME_FIELD, SelectorTerm, equals_requirement
+from ganger.domain.kube.quantities import canonical_quantity, format_in_notation_of, parse_quantity
+from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, is_taint_tolerated
+from ganger.domain.kube.uids import unpack_uid
 
 _SELECTOR_STEPS = 10
 """So many steps of a selector take about as long as one step of a search."""
 
-_KEPT_ANSWERS = 32
+_MAX_CACHED_ANSWERS = 32
 
 
 class DevicePick(NamedTuple):
     claim: ResourceClaimFacts
-    request: DeviceRequest
-    device: Device
+    request: RequestFacts
+    device: PublishedDevice
 
     @property
-    def share(self) -> dict[str, str | None]:
-        """The `consumption` of each capacity, sorted. Of a whole device it is what the request names."""
+    def consumed_share(self) -> dict[str, str | None]:
+        """The `share_consumption` of each capacity, sorted.
+
+        Of a whole device it is what the request names.
+        """
         requested = dict(self.request.capacity)
         if not self.device.shared:
             return {**requested}
         capacities = sorted((self.device.manifest.get("capacity") or {}).items())
-        return {name: consumption(capacity, requested.get(name)) for name, capacity in capacities}
+        return {name: share_consumption(capacity, requested.get(name)) for name, capacity in capacities}
 
 
 class DevicePicks:
@@ -63,29 +66,32 @@ class DevicePicks:
         self._usage = usage
         self._node = node
         self.stack: list[DevicePick] = []
-        self._by_device: dict[Device, list[DevicePick]] = {}
+        self._by_device: dict[PublishedDevice, list[DevicePick]] = {}
         self._counters: dict[PoolId, dict[CounterId, Fraction]] = {}
-        self._refusals: dict[tuple[DeviceRequest, Device], NotSelected | None] = {}
+        self._refusals: dict[tuple[RequestFacts, PublishedDevice], NotSelected | None] = {}
         self.steps = 0
-        """What selectors have cost, in steps of a search. No cache outside this object changes it."""
+        """The cost of selectors, in steps of a search. No cache outside this object changes it."""
         for pick in picks:
             self.push(pick)
 
     def push(self, pick: DevicePick) -> None:
-        self._count(pick.device, -1)
+        self._adjust_counters(pick.device, -1)
         self.stack.append(pick)
         self._by_device.setdefault(pick.device, []).append(pick)
 
     def pop(self) -> None:
         device = self.stack.pop().device
         self._by_device[device].pop()
-        self._count(device, 1)
+        self._adjust_counters(device, 1)
 
-    def is_unused(self, device: Device) -> bool:
-        return not self._by_device.get(device) and not self._usage.holders(device.id)
+    def is_unused(self, device: PublishedDevice) -> bool:
+        return not self._by_device.get(device) and not self._usage.users_of(device.id)
 
-    def in_use(self, pick: DevicePick) -> DeviceInUse | None:
-        """Admin access conflicts only within its claim, and a share only with a holder of the whole."""
+    def in_use_obstacle(self, pick: DevicePick) -> DeviceInUse | None:
+        """Return the claims whose use of the device conflicts with `pick`; None if there are none.
+
+        Admin access conflicts only within its claim, and a share only with a user of the whole device.
+        """
         device = pick.device
         if self.is_unused(device):
             return None
@@ -93,74 +99,85 @@ class DevicePicks:
         if pick.request.admin_access:
             claims &= {pick.claim.key}
         else:
-            holders = self._usage.holders(device.id)
+            holders = self._usage.users_of(device.id)
             claims.update(one.claim for one in holders if not (device.shared and one.allocated.share_id))
         return DeviceInUse(tuple(sorted(claims))) if claims else None
 
-    def not_selected(self, pick: DevicePick) -> NotSelected | None:
-        """The first selector which does not say true: those of the class, then those of the request."""
+    def selector_obstacle(self, pick: DevicePick) -> NotSelected | None:
+        """Return the first selector that is not true: those of the class, then those of the request."""
         key = pick.request, pick.device
         if key not in self._refusals:
-            self._refusals[key] = self._ask_selectors(pick)
+            self._refusals[key] = self._run_selectors(pick)
         return self._refusals[key]
 
-    def _ask_selectors(self, pick: DevicePick) -> NotSelected | None:
+    def _run_selectors(self, pick: DevicePick) -> NotSelected | None:
         device_class = self._objects.classes[pick.request.device_class]
         for owner, selectors in ((device_class.name, device_class.selectors), (None, pick.request.selectors)):
             for index, expression in enumerate(selectors):
-                answer, steps = selector_answer(expression, pick.device)
+                answer, steps = cached_selector_result(expression, pick.device)
                 self.steps += 1 + steps // _SELECTOR_STEPS
                 if answer is not True:
                     return NotSelected(owner, index, expression, answer or None)
         return None
 
-    def unfit(self, pick: DevicePick) -> DeviceObstacle | None:
+    def fit_obstacle(self, pick: DevicePick) -> DeviceObstacle | None:
         """The first obstacle for a device which is selected and not in use."""
-        return self._counter(pick.device) or self.taint(pick) or self._constraint(pick) or self.capacity(pick)
+        return (
+            self._counter_obstacle(pick.device)
+            or self.taint_obstacle(pick)
+            or self._constraint_obstacle(pick)
+            or self.capacity_obstacle(pick)
+        )
 
-    def capacity(self, pick: DevicePick) -> CapacityShort | ShareNotAllowed | None:
+    def capacity_obstacle(self, pick: DevicePick) -> CapacityShort | ShareNotAllowed | None:
         if not (pick.device.shared or pick.request.capacity):
             return None
         capacities = pick.device.manifest.get("capacity") or {}
         for name, requested in pick.request.capacity:
             if name not in capacities:
                 return CapacityShort(name, requested, None)
-        for name, needed in pick.share.items():
+        for name, needed in pick.consumed_share.items():
             if needed is None:
                 return ShareNotAllowed(name)
             total = capacities[name].get("value") or 0
-            free = parse_quantity(total) - self._consumed(pick.device, name)
+            free = parse_quantity(total) - self._consumed_capacity(pick.device, name)
             if parse_quantity(needed) > free:
-                return CapacityShort(name, needed, quantity_like(free, total))
+                return CapacityShort(name, needed, format_in_notation_of(free, total))
         return None
 
-    def _consumed(self, device: Device, capacity: str) -> Fraction:
+    def _consumed_capacity(self, device: PublishedDevice, capacity: str) -> Fraction:
         shares = self._by_device.get(device, ()) if device.shared else ()
-        picked = sum(parse_quantity(pick.share[capacity] or 0) for pick in shares)
-        return self._usage.consumed(device.id, capacity) + picked
+        picked = sum(parse_quantity(pick.consumed_share[capacity] or 0) for pick in shares)
+        return self._usage.consumed_capacity(device.id, capacity) + picked
 
-    def taint(self, pick: DevicePick) -> DeviceTainted | None:
+    def taint_obstacle(self, pick: DevicePick) -> DeviceTainted | None:
         for taint, rule in self._objects.taints_of(pick.device):
-            if taint.effect in (NO_SCHEDULE, NO_EXECUTE) and not tolerated(taint, pick.request.tolerations):
+            if taint.effect in (NO_SCHEDULE, NO_EXECUTE) and not is_taint_tolerated(
+                taint, pick.request.tolerations
+            ):
                 return DeviceTainted(taint, rule)
         return None
 
-    def _constraint(self, pick: DevicePick) -> ConstraintBroken | None:
+    def _constraint_obstacle(self, pick: DevicePick) -> ConstraintBroken | None:
         for constraint in pick.claim.spec.constraints:
-            if not constraint.covers(pick.request):
+            if not constraint.covers_request(pick.request):
                 continue
             value = pick.device.attribute(constraint.attribute)
             if value is None:
                 return ConstraintBroken(constraint, None)
-            others = (one for one in self.stack if one.claim is pick.claim and constraint.covers(one.request))
+            others = (
+                one
+                for one in self.stack
+                if one.claim is pick.claim and constraint.covers_request(one.request)
+            )
             if any(
                 (one.device.attribute(constraint.attribute) == value) == constraint.distinct for one in others
             ):
                 return ConstraintBroken(constraint, value[1])
         return None
 
-    def _counter(self, device: Device) -> CounterShort | None:
-        """A counter that is overdrawn already also stops the devices which consume other counters."""
+    def _counter_obstacle(self, device: PublishedDevice) -> CounterShort | None:
+        """Return a counter that is short. An overdrawn one also stops devices that use other counters."""
         if self._consumes_counters(device):
             needed = dict(device.counters)
             for counter, free in self._free_counters(device).items():
@@ -168,22 +185,22 @@ class DevicePicks:
                     return CounterShort(*counter, needed.get(counter, Fraction()), free)
         return None
 
-    def _count(self, device: Device, sign: int) -> None:
+    def _adjust_counters(self, device: PublishedDevice, sign: int) -> None:
         if self._consumes_counters(device):
             free = self._free_counters(device)
             for counter, amount in device.counters:
                 free[counter] += sign * amount
 
-    def _consumes_counters(self, device: Device) -> bool:
-        """A shared device consumes them once, with its first share."""
+    def _consumes_counters(self, device: PublishedDevice) -> bool:
+        """Return True if a pick would consume counters. A shared device does so only with its first share."""
         return bool(device.counters) and (not device.shared or self.is_unused(device))
 
-    def _free_counters(self, device: Device) -> dict[CounterId, Fraction]:
-        """What is left of the counters in the pool of `device`."""
+    def _free_counters(self, device: PublishedDevice) -> dict[CounterId, Fraction]:
+        """Return the remaining counters of the pool of `device`."""
         if device.id.pool_id not in self._counters:
-            pool = self._objects.pools.get(device.id.pool_id).seen_from(self._node)
+            pool = self._objects.pools.get(device.id.pool_id).seen_from_node(self._node)
             free = self._counters[pool.id] = dict(pool.counters)
-            allocated = (one for one in pool.devices if self._usage.holders(one.id))
+            allocated = (one for one in pool.devices if self._usage.users_of(one.id))
             for counter, amount in (consumed for one in allocated for consumed in one.counters):
                 free[counter] -= amount
         return self._counters[device.id.pool_id]
@@ -193,13 +210,14 @@ def allocation_for(claim: str, picks: Iterable[DevicePick], node: str) -> Alloca
     """The allocation of the claim with the key `claim`, from a solution for `node`."""
     own = [pick for pick in picks if pick.claim.key == claim]
     return Allocation(
-        devices=tuple(map(_allocated, own)), node_selector=_node_selector([pick.device for pick in own], node)
+        devices=tuple(map(_to_allocated_device, own)),
+        node_selector=_node_selector([pick.device for pick in own], node),
     )
 
 
-def _allocated(pick: DevicePick) -> AllocatedDevice:
+def _to_allocated_device(pick: DevicePick) -> AllocatedDevice:
     device = pick.device
-    share = pick.share if device.shared else {}
+    share = pick.consumed_share if device.shared else {}
     return AllocatedDevice(
         request=pick.request.name,
         driver=device.id.driver,
@@ -214,25 +232,25 @@ def _allocated(pick: DevicePick) -> AllocatedDevice:
 
 
 def _share_id(pick: DevicePick) -> str:
-    """Kubernetes takes a random UUID. This one is the same in every replay."""
+    """Derive the UUID of a share from `pick`, so that a replay repeats it. Kubernetes' is random."""
     share = f"{pick.claim.key} {pick.request.name} {pick.device.id}"
-    return uid_text(hashlib.sha256(share.encode()).digest()[:16])
+    return unpack_uid(hashlib.sha256(share.encode()).digest()[:16])
 
 
-def _node_selector(devices: Sequence[Device], node: str) -> tuple[Term, ...] | None:
+def _node_selector(devices: Sequence[PublishedDevice], node: str) -> tuple[SelectorTerm, ...] | None:
     """The nodes which can use all of `devices`. The API allows one term in the selector of each."""
     if any(device.reach.node_name or device.manifest.get("bindsToNode") for device in devices):
-        return (Term(labels=(), fields=(equality(NODE_NAME_FIELD, node),)),)
+        return (SelectorTerm(labels=(), fields=(equals_requirement(NODE_NAME_FIELD, node),)),)
     terms = [term for device in devices for term in device.reach.selector or ()]
     labels = tuple(dict.fromkeys(one for term in terms for one in term.labels))
     fields = tuple(dict.fromkeys(one for term in terms for one in term.fields))
-    return (Term(labels, fields),) if terms else None
+    return (SelectorTerm(labels, fields),) if terms else None
 
 
 # How much of the capacity of a device a request consumes. Source: KEP-5075.
 
 
-def consumption(capacity: Mapping[str, Any], requested: str | None) -> str | None:
+def share_consumption(capacity: Mapping[str, Any], requested: str | None) -> str | None:
     """The quantity that a share takes of one `capacity`; None if its `requestPolicy` forbids the request.
 
     A request is rounded up to what the policy allows. Without one, a share takes the default, or else all.
@@ -245,43 +263,43 @@ def consumption(capacity: Mapping[str, Any], requested: str | None) -> str | Non
         enough = (value for value in values if parse_quantity(value) >= parse_quantity(requested))
         return min(map(canonical_quantity, enough), key=parse_quantity, default=None)
     if valid_range := policy.get("validRange"):
-        return _in_range(valid_range, requested)
+        return _round_up_into_range(valid_range, requested)
     return canonical_quantity(requested)
 
 
-def _in_range(valid_range: Mapping[str, Any], requested: str) -> str | None:
+def _round_up_into_range(valid_range: Mapping[str, Any], requested: str) -> str | None:
     least, step, most = valid_range.get("min") or 0, valid_range.get("step") or 0, valid_range.get("max")
     above = parse_quantity(requested) - parse_quantity(least)
     if above < 0:
         rounded = canonical_quantity(least)
     elif size := parse_quantity(step):
-        rounded = quantity_like(parse_quantity(least) + ceil(above / size) * size, step)
+        rounded = format_in_notation_of(parse_quantity(least) + ceil(above / size) * size, step)
     else:
         rounded = canonical_quantity(requested)
     return rounded if most is None or parse_quantity(rounded) <= parse_quantity(most) else None
 
 
-def selector_answer(expression: str, device: Device) -> tuple[bool | str, int]:
+def cached_selector_result(expression: str, device: PublishedDevice) -> tuple[bool | str, int]:
     """Whether the selector `expression` matches, or the text of its error; and its steps."""
     answer = device.answers.get(expression)
     if answer is None:
-        if len(device.answers) >= _KEPT_ANSWERS:
+        if len(device.answers) >= _MAX_CACHED_ANSWERS:
             device.answers.clear()
-        answer = device.answers[expression] = _evaluate(expression, device)
+        answer = device.answers[expression] = _evaluate_selector(expression, device)
     return answer
 
 
-def _evaluate(expression: str, device: Device) -> tuple[bool | str, int]:
+def _evaluate_selector(expression: str, device: PublishedDevice) -> tuple[bool | str, int]:
     try:
         selector = compile_selector(expression)
     except SelectorCompileError as error:
         return f"CEL compile error: {error}", len(expression)
     view = selector_view(device)
     try:
-        return selector.matches(view), selector.steps(view)
+        return selector.matches(view), selector.cost_in_steps(view)
     except SelectorRuntimeError as error:
-        return f"CEL runtime error: {error}", selector.steps(view)
+        return f"CEL runtime error: {error}", selector.cost_in_steps(view)
 
 
-def selector_view(device: Device) -> DeviceView:
+def selector_view(device: PublishedDevice) -> DeviceView:
     return device_view(device.id.driver, device.manifest)

@@ -14,18 +14,18 @@ import msgspec
 from ganger.domain.devices.allocations import DeviceId
 from ganger.domain.devices.resource_slices import (
     CounterId,
-    Device,
     PoolId,
+    PublishedDevice,
     ResourceSliceFacts,
-    counters_of,
-    reach_of,
+    parse_counters,
+    parse_node_reach,
 )
 from ganger.domain.kube.node_facts import NodeFacts
 
 AttributeNames: TypeAlias = frozenset[str] | None
-"""None stands for all."""
+"""A set of attribute names; None stands for all."""
 
-_KEPT_DIGESTS = 16
+_MAX_CACHED_DIGESTS = 16
 
 
 class PoolOnNode(NamedTuple):
@@ -35,7 +35,7 @@ class PoolOnNode(NamedTuple):
     """
 
     pool: "DevicePool"
-    devices: list[Device]
+    devices: list[PublishedDevice]
     valid: bool
     has_binding_conditions: bool
 
@@ -49,7 +49,7 @@ class DevicePool:
         self.id = pool_id
         self.complete = len(newest) == newest[0].slice_count
         self.slices = newest
-        self._reaches = [reach for one in newest for reach in one.reaches]
+        self._reaches = [reach for one in newest for reach in one.node_reaches]
         self._digests: dict[AttributeNames, bytes] = {}
         self._published = list(slices)
         self._parts: dict[frozenset[str], DevicePool] = {}
@@ -60,7 +60,7 @@ class DevicePool:
     @cached_property
     def counters(self) -> dict[CounterId, Fraction]:
         sets = (counter_set for one in self.slices for counter_set in one.counter_sets)
-        return dict(counter for one in sets for counter in counters_of(one.get("name") or "", one))
+        return dict(counter for one in sets for counter in parse_counters(one.get("name") or "", one))
 
     @cached_property
     def _has_valid_counters(self) -> bool:
@@ -70,68 +70,78 @@ class DevicePool:
         return len(set(names)) == len(names) and all(counter in self.counters for counter in consumed)
 
     @cached_property
-    def devices(self) -> list[Device]:
-        return [device for devices in self._by_slice for device in devices]
+    def devices(self) -> list[PublishedDevice]:
+        return [device for devices in self._devices_by_slice for device in devices]
 
     @cached_property
-    def _by_slice(self) -> list[list[Device]]:
-        return list(map(_devices, self.slices))
+    def _devices_by_slice(self) -> list[list[PublishedDevice]]:
+        return list(map(_devices_of_slice, self.slices))
 
     @cached_property
-    def _whole(self) -> PoolOnNode:
-        return self._part(self.devices, self.devices)
+    def _whole_pool_on_node(self) -> PoolOnNode:
+        return self._build_pool_on_node(self.devices, self.devices)
 
-    def is_only_for(self, node: str) -> bool:
-        return all(reach.node_name == node for one in self._published for reach in one.reaches)
+    def is_local_to(self, node: str) -> bool:
+        return all(reach.node_name == node for one in self._published for reach in one.node_reaches)
 
-    def seen_from(self, node: NodeFacts) -> "DevicePool":
-        """If the slices which reach `node` are a complete pool, Kubernetes does not look for further ones."""
+    def seen_from_node(self, node: NodeFacts) -> "DevicePool":
+        """Return the slices that reach `node` if they form a complete pool, as Kubernetes does; else self."""
         if self.complete and len(self.slices) == len(self._published):
             return self
-        near = [one for one in self._published if any(reach.includes(node) for reach in one.reaches)]
+        near = [
+            one for one in self._published if any(reach.includes_node(node) for reach in one.node_reaches)
+        ]
         names = frozenset(one.name for one in near)
         if near and names not in self._parts:
             self._parts[names] = DevicePool(self.id, near)
         return self._parts[names] if near and self._parts[names].complete else self
 
-    def reached(self, node: NodeFacts) -> tuple[bool, ...]:
+    def reachability(self, node: NodeFacts) -> tuple[bool, ...]:
         """Whether `node` can use each slice, or each device of a slice whose devices have their own reach."""
-        return tuple([reach.includes(node) for reach in self._reaches])
+        return tuple([reach.includes_node(node) for reach in self._reaches])
 
     def digest(self, read: AttributeNames) -> bytes:
-        """Equal for pools which differ only in name, in reach, and in string attributes outside `read`."""
+        """Hash the pool without its name, its reach, and the values of attributes outside `read`."""
         digest = self._digests.get(read)
         if digest is None:
-            if len(self._digests) >= _KEPT_DIGESTS:
+            if len(self._digests) >= _MAX_CACHED_DIGESTS:
                 self._digests.clear()
             slices = [
-                (one.reach is None, one.counter_sets, [_as_read(device, read) for device in one.devices])
+                (
+                    one.reach is None,
+                    one.counter_sets,
+                    [_mask_unread_attributes(device, read) for device in one.devices],
+                )
                 for one in self.slices
             ]
             content = msgspec.json.encode((self.id[0], self.complete, slices))
             digest = self._digests[read] = hashlib.sha256(content).digest()
         return digest
 
-    def on(self, node: NodeFacts) -> PoolOnNode | None:
-        """What `node` can use; None if no slice reaches it."""
-        if not any(self.reached(node)):
+    def usable_on_node(self, node: NodeFacts) -> PoolOnNode | None:
+        """Return the devices that `node` can use; None if no slice reaches it."""
+        if not any(self.reachability(node)):
             return None
-        usable: list[Device] = []
-        listed: list[Device] = []
-        for devices in self._by_slice:
-            if near := [device for device in devices if device.reach.includes(node)]:
+        usable: list[PublishedDevice] = []
+        listed: list[PublishedDevice] = []
+        for devices in self._devices_by_slice:
+            if near := [device for device in devices if device.reach.includes_node(node)]:
                 usable += near
                 listed += devices
-        return self._whole if len(usable) == len(self.devices) else self._part(usable, listed)
+        return (
+            self._whole_pool_on_node
+            if len(usable) == len(self.devices)
+            else self._build_pool_on_node(usable, listed)
+        )
 
-    def _part(self, usable: list[Device], listed: list[Device]) -> PoolOnNode:
+    def _build_pool_on_node(self, usable: list[PublishedDevice], listed: list[PublishedDevice]) -> PoolOnNode:
         unique = len({device.id.name for device in listed}) == len(listed)
         waits = any(device.manifest.get("bindingConditions") for device in listed)
         valid = unique and self._has_valid_counters
         return PoolOnNode(self, usable, valid, waits and valid and self.complete)
 
 
-def _as_read(device: dict[str, Any], read: AttributeNames) -> dict[str, Any]:
+def _mask_unread_attributes(device: dict[str, Any], read: AttributeNames) -> dict[str, Any]:
     """The device without the values of attributes that no selector or constraint reads."""
     if read is None:
         return device
@@ -141,10 +151,12 @@ def _as_read(device: dict[str, Any], read: AttributeNames) -> dict[str, Any]:
     return {**device, "attributes": attributes}
 
 
-def _devices(facts: ResourceSliceFacts) -> list[Device]:
+def _devices_of_slice(facts: ResourceSliceFacts) -> list[PublishedDevice]:
     driver, pool = facts.pool
     return [
-        Device(DeviceId(driver, pool, one.get("name") or ""), one, facts.reach or reach_of(one))
+        PublishedDevice(
+            DeviceId(driver, pool, one.get("name") or ""), one, facts.reach or parse_node_reach(one)
+        )
         for one in facts.devices
     ]
 
@@ -185,12 +197,14 @@ class Pools:
             pool = self._made[pool_id] = DevicePool(pool_id, self._by_pool[pool_id].values())
         return pool
 
-    def nodes(self) -> list[str | None]:
+    def node_names(self) -> list[str | None]:
         """The nodes that slices name, in no certain order. None stands for slices that select nodes."""
         return list(self._by_node)
 
     def nodes_of_pool(self, slice_name: str) -> set[str | None]:
-        """The same for the pool of one slice, which need not exist."""
+        """Return the nodes that the pool of a slice names, as `node_names` does; empty for an unknown
+        slice.
+        """
         facts = self.slices.get(slice_name)
         return (
             set()
@@ -198,14 +212,18 @@ class Pools:
             else {n for one in self._by_pool[facts.pool].values() for n in one.node_names}
         )
 
-    def near(self, node: str) -> list[DevicePool]:
+    def candidates_for_node(self, node: str) -> list[DevicePool]:
         """The pools that may reach `node`, by driver and name."""
         ids = {*self._by_node.get(node, {}).values(), *self._by_node.get(None, {}).values()}
         return list(map(self.get, sorted(ids)))
 
-    def on(self, node: NodeFacts) -> list[PoolOnNode]:
+    def usable_on_node(self, node: NodeFacts) -> list[PoolOnNode]:
         """The pools that reach `node`, in order. Those with binding conditions come last."""
-        found = [part for pool in self.near(node.name) if (part := pool.seen_from(node).on(node)) is not None]
+        found = [
+            part
+            for pool in self.candidates_for_node(node.name)
+            if (part := pool.seen_from_node(node).usable_on_node(node)) is not None
+        ]
         return sorted(found, key=lambda part: part.has_binding_conditions)
 
     def copy(self) -> "Pools":

@@ -1,14 +1,14 @@
-"""What scheduling reads of ResourceClaims, their templates, DeviceClasses, and the claims that Pods name."""
+"""Parses ResourceClaims, their templates, DeviceClasses, and the claims that Pods name, for scheduling."""
 
 from collections.abc import Mapping
 from typing import Any
 
 import msgspec
 
-from ganger.domain.devices.allocations import AllocatedDevice, Allocation, allocation_of, quantities_of
+from ganger.domain.devices.allocations import AllocatedDevice, Allocation, parse_allocation, sorted_quantities
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.node_selectors import selects_node
-from ganger.domain.kube.taints import Toleration, toleration_of
+from ganger.domain.kube.taints import Toleration, parse_toleration
 
 EXTENDED_RESOURCE_ANNOTATION = "resource.kubernetes.io/extended-resource-claim"
 DELETE_PROTECTION = "resource.kubernetes.io/delete-protection"
@@ -18,7 +18,7 @@ ENTRY_ANNOTATION = "resource.kubernetes.io/pod-claim-name"
 
 
 class DeviceClassFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
-    """`selectors` are expressions in CEL. `created` is in RFC 3339."""
+    """A DeviceClass. `selectors` are expressions in CEL, and `created` is in RFC 3339."""
 
     name: str
     selectors: tuple[str, ...] = ()
@@ -26,7 +26,7 @@ class DeviceClassFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=Tru
     created: str = ""
 
 
-class DeviceRequest(msgspec.Struct, frozen=True, kw_only=True, array_like=True, cache_hash=True):
+class RequestFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True, cache_hash=True):
     """An `exactly` request, or one alternative of `firstAvailable`, with the name `request/alternative`.
 
     `count` is None for all devices. `capacity` has quantities, sorted by name.
@@ -45,14 +45,14 @@ class DeviceRequest(msgspec.Struct, frozen=True, kw_only=True, array_like=True, 
         return "/" in self.name
 
 
-class DeviceConstraint(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
+class ConstraintFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
     """The devices of `requests`, or of all if there are none, have equal or `distinct` values."""
 
     attribute: str
     distinct: bool = False
     requests: tuple[str, ...] = ()
 
-    def covers(self, request: DeviceRequest) -> bool:
+    def covers_request(self, request: RequestFacts) -> bool:
         named = self.requests
         return not named or request.name in named or request.name.partition("/")[0] in named
 
@@ -60,8 +60,8 @@ class DeviceConstraint(msgspec.Struct, frozen=True, kw_only=True, array_like=Tru
 class ClaimedDevices(msgspec.Struct, frozen=True, kw_only=True, array_like=True, cache_hash=True):
     """`spec.devices` of a claim. Each of `requests` is its alternatives in order: one for `exactly`."""
 
-    requests: tuple[tuple[DeviceRequest, ...], ...] = ()
-    constraints: tuple[DeviceConstraint, ...] = ()
+    requests: tuple[tuple[RequestFacts, ...], ...] = ()
+    constraints: tuple[ConstraintFacts, ...] = ()
 
 
 class ClaimConsumer(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True, rename="camel"):
@@ -121,7 +121,7 @@ def device_class_facts(name: str, manifest: Mapping[str, Any]) -> DeviceClassFac
     spec = manifest.get("spec") or {}
     return DeviceClassFacts(
         name=name,
-        selectors=_selectors(spec),
+        selectors=_selector_expressions(spec),
         extended_resource=spec.get("extendedResourceName"),
         created=manifest["metadata"].get("creationTimestamp") or "",
     )
@@ -137,9 +137,9 @@ def resource_claim_facts(key: str, manifest: Mapping[str, Any]) -> ResourceClaim
     )
     return ResourceClaimFacts(
         key=key,
-        spec=claimed_devices(manifest.get("spec") or {}),
-        allocation=None if allocation is None else allocation_of(allocation),
-        reserved_for=tuple(map(_consumer, status.get("reservedFor") or ())),
+        spec=parse_claim_spec(manifest.get("spec") or {}),
+        allocation=None if allocation is None else parse_allocation(allocation),
+        reserved_for=tuple(map(_parse_consumer, status.get("reservedFor") or ())),
         owner=next(owners, None),
         deleting=metadata.get("deletionTimestamp") is not None,
         true_conditions=tuple(
@@ -151,48 +151,47 @@ def resource_claim_facts(key: str, manifest: Mapping[str, Any]) -> ResourceClaim
     )
 
 
-def claimed_devices(spec: Mapping[str, Any]) -> ClaimedDevices:
-    """What a claim with this `spec` asks for."""
+def parse_claim_spec(spec: Mapping[str, Any]) -> ClaimedDevices:
     devices = spec.get("devices") or {}
     return ClaimedDevices(
-        requests=tuple(map(_alternatives, devices.get("requests") or ())),
-        constraints=tuple(map(_constraint, devices.get("constraints") or ())),
+        requests=tuple(map(_parse_alternatives, devices.get("requests") or ())),
+        constraints=tuple(map(_parse_constraint, devices.get("constraints") or ())),
     )
 
 
-def _alternatives(request: Mapping[str, Any]) -> tuple[DeviceRequest, ...]:
+def _parse_alternatives(request: Mapping[str, Any]) -> tuple[RequestFacts, ...]:
     name = request.get("name") or ""
     if listed := request.get("firstAvailable"):
-        return tuple(_request(f"{name}/{one.get('name')}", one) for one in listed)
-    return (_request(name, request.get("exactly") or {}),)
+        return tuple(_parse_request(f"{name}/{one.get('name')}", one) for one in listed)
+    return (_parse_request(name, request.get("exactly") or {}),)
 
 
-def _request(name: str, manifest: Mapping[str, Any]) -> DeviceRequest:
-    return DeviceRequest(
+def _parse_request(name: str, manifest: Mapping[str, Any]) -> RequestFacts:
+    return RequestFacts(
         name=name,
         device_class=manifest.get("deviceClassName") or "",
         count=None if manifest.get("allocationMode") == "All" else manifest.get("count") or 1,
-        selectors=_selectors(manifest),
-        tolerations=tuple(map(toleration_of, manifest.get("tolerations") or ())),
-        capacity=quantities_of((manifest.get("capacity") or {}).get("requests")),
+        selectors=_selector_expressions(manifest),
+        tolerations=tuple(map(parse_toleration, manifest.get("tolerations") or ())),
+        capacity=sorted_quantities((manifest.get("capacity") or {}).get("requests")),
         admin_access=bool(manifest.get("adminAccess")),
     )
 
 
-def _selectors(holder: Mapping[str, Any]) -> tuple[str, ...]:
-    return tuple((one.get("cel") or {}).get("expression") or "" for one in holder.get("selectors") or ())
+def _selector_expressions(manifest: Mapping[str, Any]) -> tuple[str, ...]:
+    return tuple((one.get("cel") or {}).get("expression") or "" for one in manifest.get("selectors") or ())
 
 
-def _constraint(manifest: Mapping[str, Any]) -> DeviceConstraint:
+def _parse_constraint(manifest: Mapping[str, Any]) -> ConstraintFacts:
     distinct = manifest.get("distinctAttribute")
-    return DeviceConstraint(
+    return ConstraintFacts(
         attribute=distinct or manifest.get("matchAttribute") or "",
         distinct=bool(distinct),
         requests=tuple(manifest.get("requests") or ()),
     )
 
 
-def _consumer(manifest: Mapping[str, Any]) -> ClaimConsumer:
+def _parse_consumer(manifest: Mapping[str, Any]) -> ClaimConsumer:
     return ClaimConsumer(
         api_group=manifest.get("apiGroup") or "",
         resource=manifest.get("resource") or "",
@@ -223,7 +222,7 @@ def claim_entries(spec: Mapping[str, Any]) -> tuple[ClaimEntry, ...]:
     )
 
 
-def generated_claims(status: Mapping[str, Any]) -> dict[str, str | None]:
+def generated_claim_names(status: Mapping[str, Any]) -> dict[str, str | None]:
     """The names of the claims that were made from templates, by entry. None means that it needs no claim."""
     made = status.get("resourceClaimStatuses") or ()
     return {one.get("name") or "": one.get("resourceClaimName") for one in made}

@@ -1,4 +1,4 @@
-"""What scheduling reads of ResourceSlices, of their devices, and of DeviceTaintRules."""
+"""Parses ResourceSlices, their devices, and DeviceTaintRules, for scheduling."""
 
 from collections.abc import Mapping
 from fractions import Fraction
@@ -6,11 +6,11 @@ from typing import Any, TypeAlias
 
 import msgspec
 
-from ganger.domain.devices.allocations import DeviceId, node_selector_of
+from ganger.domain.devices.allocations import DeviceId, parse_node_selector
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.node_selectors import Term, selects_node
+from ganger.domain.kube.node_selectors import SelectorTerm, selects_node
 from ganger.domain.kube.quantities import parse_quantity
-from ganger.domain.kube.taints import Taint, taint_of
+from ganger.domain.kube.taints import Taint, parse_taint
 
 NOT_UNDERSTOOD = "ganger.dev/not-understood"
 """Annotation: the devices and counters of an observed ResourceSlice could not be read, and are left out."""
@@ -23,10 +23,10 @@ class NodeReach(msgspec.Struct, frozen=True, array_like=True):
     """The nodes which can use a slice or a device: one by name, those of a selector, or all."""
 
     node_name: str | None = None
-    selector: tuple[Term, ...] | None = None
+    selector: tuple[SelectorTerm, ...] | None = None
     all_nodes: bool = False
 
-    def includes(self, node: NodeFacts) -> bool:
+    def includes_node(self, node: NodeFacts) -> bool:
         if self.node_name is not None:
             return self.node_name == node.name
         return self.all_nodes or selects_node(self.selector or (), node.name, node.labels)
@@ -47,14 +47,14 @@ class ResourceSliceFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=T
     counter_sets: tuple[dict[str, Any], ...] = ()
 
     @property
-    def reaches(self) -> list[NodeReach]:
-        """Its own reach, or that of each device."""
-        return [self.reach] if self.reach else list(map(reach_of, self.devices))
+    def node_reaches(self) -> list[NodeReach]:
+        """The reach of the slice, or else that of each of its devices."""
+        return [self.reach] if self.reach else list(map(parse_node_reach, self.devices))
 
     @property
     def node_names(self) -> set[str | None]:
         """The nodes which it names, and None if it reaches nodes in another way."""
-        return {reach.node_name for reach in self.reaches}
+        return {reach.node_name for reach in self.node_reaches}
 
 
 class DeviceTaintRuleFacts(msgspec.Struct, frozen=True, kw_only=True, array_like=True):
@@ -78,22 +78,24 @@ def resource_slice_facts(name: str, manifest: Mapping[str, Any]) -> ResourceSlic
         pool=(spec.get("driver") or "", pool.get("name") or ""),
         generation=pool.get("generation") or 0,
         slice_count=pool.get("resourceSliceCount") or 0,
-        reach=None if spec.get("perDeviceNodeSelection") else reach_of(spec),
+        reach=None if spec.get("perDeviceNodeSelection") else parse_node_reach(spec),
         devices=tuple(spec.get("devices") or ()),
         counter_sets=tuple(spec.get("sharedCounters") or ()),
     )
 
 
-def reach_of(holder: Mapping[str, Any]) -> NodeReach:
+def parse_node_reach(manifest: Mapping[str, Any]) -> NodeReach:
     """The reach of the `spec` of a slice, or of a device."""
-    return NodeReach(holder.get("nodeName") or None, node_selector_of(holder), bool(holder.get("allNodes")))
+    return NodeReach(
+        manifest.get("nodeName") or None, parse_node_selector(manifest), bool(manifest.get("allNodes"))
+    )
 
 
 def taint_rule_facts(manifest: Mapping[str, Any]) -> DeviceTaintRuleFacts:
     spec = manifest["spec"]
     chosen = spec.get("deviceSelector")
     return DeviceTaintRuleFacts(
-        taint=taint_of(spec["taint"]),
+        taint=parse_taint(spec["taint"]),
         selector=None if chosen is None else (chosen.get("driver"), chosen.get("pool"), chosen.get("device")),
     )
 
@@ -102,8 +104,8 @@ CounterId: TypeAlias = tuple[str, str]
 """The name of a counter set of a pool, and that of a counter in it."""
 
 
-class Device:
-    """A device as its driver published it. It never changes, so it keeps the `answers` of selectors.
+class PublishedDevice:
+    """A device as its driver published it. It is immutable, so it caches the `answers` of selectors.
 
     `counters` is what it consumes of the counters of its pool. A `shared` device can be in several claims.
     """
@@ -117,7 +119,7 @@ class Device:
         self.shared = bool(manifest.get("allowMultipleAllocations"))
         self.counters: tuple[tuple[CounterId, Fraction], ...] = ()
         for consumed in manifest.get("consumesCounters") or ():
-            self.counters += counters_of(consumed.get("counterSet") or "", consumed)
+            self.counters += parse_counters(consumed.get("counterSet") or "", consumed)
         self.answers: dict[str, tuple[bool | str, int]] = {}
 
     def attribute(self, qualified_name: str) -> tuple[str, str] | None:
@@ -128,7 +130,7 @@ class Device:
         return next(((kind, str(value)) for kind, value in typed.items() if value is not None), None)
 
 
-def counters_of(counter_set: str, holder: Mapping[str, Any]) -> tuple[tuple[CounterId, Fraction], ...]:
+def parse_counters(counter_set: str, entry: Mapping[str, Any]) -> tuple[tuple[CounterId, Fraction], ...]:
     """The field `counters` of an entry of `sharedCounters` or `consumesCounters`, sorted."""
-    counters = sorted((holder.get("counters") or {}).items())
+    counters = sorted((entry.get("counters") or {}).items())
     return tuple(((counter_set, name), parse_quantity(one.get("value") or 0)) for name, one in counters)

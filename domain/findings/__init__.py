@@ -1,1 +1,1 @@
-"""What a check finds about a job, as data. Every view of `why` is made from it. Start with `finding.py`."""
+"""The results of the checks of a job, as data, for every view of `why`. Start with `finding.py`."""

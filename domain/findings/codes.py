@@ -98,7 +98,7 @@ class Code:
 
 
 NOT_READ: Final = ".notRead"
-"""Follows the name of a stage whose checks lack a kind of objects."""
+"""The suffix after the name of a stage whose checks lack a kind of objects."""
 
 QUOTA_CODES: Final = (Code.QUEUE_QUOTA_EXCEEDED, Code.QUEUE_OVER_LIMIT, Code.CREATION_QUOTA_EXCEEDED)
 BEHIND_CODES: Final = (Code.QUEUE_BEHIND_ANOTHER, Code.QUEUE_BORROWING_BLOCKED)

@@ -16,27 +16,32 @@ def kubectl(*words: str, namespace: str = "") -> str:
     return shlex.join(("kubectl", *words, *(("-n", namespace) if namespace else ())))
 
 
-def kubectl_on(verb: str, ref: Ref, *options: str, group: str = "") -> str:
+def kubectl_on_object(verb: str, ref: Ref, *options: str, group: str = "") -> str:
     """A command about one object: `kubectl label node n1 zone=a`."""
     kind = ".".join(filter(None, (ref.kind.lower(), group)))
     return kubectl(verb, kind, ref.name, *options, namespace=ref.namespace)
 
 
 def kubectl_delete(ref: Ref, *, group: str = "") -> str:
-    return kubectl_on("delete", ref, group=group)
+    return kubectl_on_object("delete", ref, group=group)
 
 
 def kubectl_patch(ref: Ref, patch: Mapping[str, Any], *, group: str = "") -> str:
-    """A merge patch: None removes a field, and a list replaces the whole list."""
-    return kubectl_on("patch", ref, "--type=merge", "-p", _compact(patch), group=group)
+    """Return the command for a merge patch: None removes a field, and a list replaces the whole list."""
+    return kubectl_on_object("patch", ref, "--type=merge", "-p", _compact_json(patch), group=group)
 
 
-def kubectl_set(ref: Ref, path: Sequence[str | int], value: object, *, group: str = "") -> str:
+def kubectl_set_field(ref: Ref, path: Sequence[str | int], value: object, *, group: str = "") -> str:
     """Set the field at `path`, or remove it with None. Within a list, the field must exist already."""
     if any(isinstance(step, int) for step in path):
         step = {"op": "remove"} if value is None else {"op": "replace", "value": value}
-        return kubectl_on(
-            "patch", ref, "--type=json", "-p", _compact([{**step, "path": _pointer(path)}]), group=group
+        return kubectl_on_object(
+            "patch",
+            ref,
+            "--type=json",
+            "-p",
+            _compact_json([{**step, "path": _json_pointer(path)}]),
+            group=group,
         )
     patch: Any = value
     for name in reversed(path):
@@ -44,15 +49,17 @@ def kubectl_set(ref: Ref, path: Sequence[str | int], value: object, *, group: st
     return kubectl_patch(ref, patch, group=group)
 
 
-def kubectl_replace(ref: Ref, values: Mapping[tuple[str | int, ...], object], *, group: str = "") -> str:
+def kubectl_replace_fields(
+    ref: Ref, values: Mapping[tuple[str | int, ...], object], *, group: str = ""
+) -> str:
     """Set several fields, which exist already, in one request. `values` are by path."""
-    steps = [{"op": "replace", "path": _pointer(path), "value": value} for path, value in values.items()]
-    return kubectl_on("patch", ref, "--type=json", "-p", _compact(steps), group=group)
+    steps = [{"op": "replace", "path": _json_pointer(path), "value": value} for path, value in values.items()]
+    return kubectl_on_object("patch", ref, "--type=json", "-p", _compact_json(steps), group=group)
 
 
-def _pointer(path: Sequence[str | int]) -> str:
+def _json_pointer(path: Sequence[str | int]) -> str:
     return "".join("/" + str(step).replace("~", "~0").replace("/", "~1") for step in path)
 
 
-def _compact(patch: object) -> str:
+def _compact_json(patch: object) -> str:
     return json.dumps(patch, separators=(",", ":"))

@@ -1,4 +1,4 @@
-"""A finding: what keeps a job from starting at one stage of its way, and what would lift that."""
+"""A finding: the cause that stops a job at one stage, and the remedies for it."""
 
 import enum
 from collections.abc import Iterable
@@ -62,7 +62,7 @@ class Topic(enum.StrEnum):
 
 
 class Quoted(msgspec.Struct, frozen=True, kw_only=True):
-    """What the program `by` said. It said so first at `since` and last at `last`, in microseconds."""
+    """A message of the program `by`, first reported at `since` and last at `last`, in microseconds."""
 
     by: str
     reason: str
@@ -217,22 +217,21 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
         words, gap = list(self.summary), ": " if self.summary else ""
         for clause in self.clauses:
             words += (gap, *clause)
-            gap = " " if _goes_on(clause) else "; "
+            gap = " " if _ends_with_colon(clause) else "; "
         return tuple(words)
 
     def with_early_clauses(self, more: Iterable[Phrase]) -> "Finding":
         """This finding with `more` after its first fact, since a short answer cuts the last clauses."""
-        place = 2 if self.clauses and _goes_on(self.clauses[0]) else 1
+        place = 2 if self.clauses and _ends_with_colon(self.clauses[0]) else 1
         return msgspec.structs.replace(self, clauses=(*self.clauses[:place], *more, *self.clauses[place:]))
 
-    def without_wait(self) -> "Finding":
-        """Return this finding without the remedy to wait for other jobs."""
+    def without_wait_remedy(self) -> "Finding":
         kept = tuple(each for each in self.remedies if each.kind != WAIT_FOR_JOBS)
         return msgspec.structs.replace(self, remedies=kept)
 
     @property
     def needs_change(self) -> bool:
-        """Whether the job does not pass it, now or later, unless something changes."""
+        """True if the job cannot pass this cause, now or later, unless something changes."""
         return self.status in (Effect.BLOCKS, Effect.WOULD_BLOCK)
 
     @property
@@ -241,11 +240,11 @@ class Finding(msgspec.Struct, Coded, frozen=True, kw_only=True):
         return self.needs_change and bool(self.is_used_by_others) and self.agrees is not False
 
     @property
-    def is_about_room(self) -> bool:
+    def is_about_capacity(self) -> bool:
         """Whether it is about the nodes or the quota for the job, and not about a rule for each Pod."""
         is_of_nodes = self.stage is Stage.SCHEDULING and self.code != Code.SCHEDULING_MINIMUM
         return is_of_nodes or self.code in BEFORE_NODES_CODES
 
 
-def _goes_on(clause: Phrase) -> bool:
+def _ends_with_colon(clause: Phrase) -> bool:
     return bool(clause) and str(clause[-1]).endswith(":")

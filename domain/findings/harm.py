@@ -1,9 +1,9 @@
 """The order of remedies, and which of them the default answer shows. No other module decides that.
 
-First comes what a colleague would say first: remove a deadlock or a leftover, correct a misspelt value, stop
-later jobs from overtaking, wait, change the one value that decides, or make a job smaller that is too large.
-The other remedies follow by their harm: those that keep the job as it is, those that change it, those that
-lift a policy, and those that stop Pods. In each of these classes, tested remedies come first.
+First comes what a colleague would suggest first: remove a deadlock or a leftover, correct a misspelt value,
+stop later jobs from overtaking, wait, change the one value that decides, or make a job smaller that is too
+large. The other remedies follow by their harm: those that leave the job as it is, those that change it, those
+that lift a policy, and those that stop Pods. In each of these classes, tested remedies come first.
 """
 
 import enum
@@ -18,7 +18,7 @@ from ganger.domain.findings.finding import WAIT_FOR_JOBS, Finding, Remedy
 
 
 class Harm(enum.IntEnum):
-    """What a remedy costs, the least first."""
+    """The cost of a remedy, the least first."""
 
     AS_MEANT = enum.auto()
     """A misspelt value is corrected, so the job becomes what its user meant."""
@@ -35,7 +35,7 @@ class Harm(enum.IntEnum):
     """A rule that protects a namespace or the cluster goes, for all later jobs too."""
 
 
-USE_POLICY: Final = "usePolicyGpu"
+USE_GPU_POLICY: Final = "usePolicyGpu"
 """The kind of the remedy to choose the policy `gpu`."""
 
 _KINDS: Final = {
@@ -49,10 +49,10 @@ _KINDS: Final = {
     Harm.OTHER_REQUESTS: "dropRequest lowerRequest",
 }
 _HARM_OF: Final = {kind: harm for harm, kinds in _KINDS.items() for kind in kinds.split()}
-"""Other kinds cost nothing by themselves."""
+"""The harm of each kind of remedy. Other kinds cost nothing by themselves."""
 
-_DELETING: Final = frozenset(("delete", "deleteMembers"))
-SMALLER: Final = frozenset(("lowerMinimum", "lowerRequest"))
+_DELETING_KINDS: Final = frozenset(("delete", "deleteMembers"))
+SHRINKING_KINDS: Final = frozenset(("lowerMinimum", "lowerRequest"))
 """The kinds of remedy that make a job smaller."""
 
 
@@ -69,18 +69,18 @@ def harm_of(remedy: Remedy) -> Harm:
 def ranked_remedies(findings: Sequence[Finding], fitting: frozenset[str] = frozenset()) -> list[Remedy]:
     """Return the remedies of all `findings` in their order, with `is_detail` set. The sort is stable.
 
-    `fitting` are those of the kinds SMALLER that repair the job, since it exceeds the largest node, the
+    `fitting` are those of the `SHRINKING_KINDS` that repair the job, since it exceeds the largest node, the
     cluster or its whole quota. The other kinds only fit it into what happens to be free.
     """
     remedies = []
     can_wait = any(each.kind == WAIT_FOR_JOBS for finding in findings for each in finding.remedies)
     for finding in findings:
-        needless = SMALLER - fitting if finding.is_about_room else frozenset()
+        needless = SHRINKING_KINDS - fitting if finding.is_about_capacity else frozenset()
         for each in finding.remedies:
             is_detail = each.is_not_enough or _is_futile_stop(each) or _has_kind(each, needless)
-            is_detail |= can_wait and _stops_work(each) and _has_kind(each, _DELETING)
+            is_detail |= can_wait and _stops_work(each) and _has_kind(each, _DELETING_KINDS)
             remedies.append(replace(each, is_detail=is_detail))
-    remedies.sort(key=lambda each: _rank(each, fitting))
+    remedies.sort(key=lambda each: _remedy_sort_key(each, fitting))
     if not all(each.is_detail for each in remedies):
         return remedies
     # With nothing better, the answer shows what is not enough, or else a smaller job.
@@ -98,10 +98,12 @@ def _is_futile_stop(remedy: Remedy) -> bool:
 
 
 def _stops_work(remedy: Remedy) -> bool:
-    return bool(remedy.evicts or remedy.loses or _has_kind(remedy, _DELETING)) and not remedy.stops_no_work
+    return (
+        bool(remedy.evicts or remedy.loses or _has_kind(remedy, _DELETING_KINDS)) and not remedy.stops_no_work
+    )
 
 
-def _rank(remedy: Remedy, fitting: frozenset[str]) -> tuple[int, ...]:
+def _remedy_sort_key(remedy: Remedy, fitting: frozenset[str]) -> tuple[int, ...]:
     harm, stops = harm_of(remedy), _stops_work(remedy)
     leads = (
         remedy.stops_no_work,
@@ -117,9 +119,9 @@ def _rank(remedy: Remedy, fitting: frozenset[str]) -> tuple[int, ...]:
         remedy.is_not_enough,
         leads.index(True),
         stops,
-        stops and _has_kind(remedy, _DELETING),
+        stops and _has_kind(remedy, _DELETING_KINDS),
         harm is Harm.LIFTS_POLICY,
-        harm >= Harm.OTHER_PLACE or remedy.kind == USE_POLICY,
+        harm >= Harm.OTHER_PLACE or remedy.kind == USE_GPU_POLICY,
         not (remedy.proved or remedy.then_waits),
         round(1000 * fsum(each.cards for each in remedy.loses)),
         sum(each.pods for each in remedy.loses),

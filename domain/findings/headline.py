@@ -1,4 +1,4 @@
-"""The one choice of the main reason."""
+"""Sorts findings, so that the first is the main reason of an answer."""
 
 from collections.abc import Iterable, Sequence
 from typing import Final
@@ -10,26 +10,26 @@ from ganger.domain.findings.finding import Effect, Finding
 _RANKS: Final = {effect: rank for rank, effect in enumerate(Effect)}
 
 
-def headline_first(findings: Iterable[Finding]) -> list[Finding]:
+def sort_headline_first(findings: Iterable[Finding]) -> list[Finding]:
     """`findings` with the gravest first, causes before results, and otherwise in their order.
 
-    The first is the headline. `results_from` and `repeats` keep only the codes that are among them.
+    The first is the headline. `results_from` and `repeats` retain only the codes that are among them.
     """
     every = list(findings)
-    related = (_related(finding, every) for finding in every)
+    related = (_resolve_related_codes(finding, every) for finding in every)
     return sorted(related, key=lambda finding: (_RANKS[finding.status], bool(finding.results_from)))
 
 
-def _is_cause(other: Finding, finding: Finding) -> bool:
+def _is_cause_of(other: Finding, finding: Finding) -> bool:
     return other.code in finding.results_from or (other.is_blocking and other.stage in finding.results_from)
 
 
-def _related(finding: Finding, findings: Sequence[Finding]) -> Finding:
+def _resolve_related_codes(finding: Finding, findings: Sequence[Finding]) -> Finding:
     if not (finding.results_from or finding.repeats):
         return finding
     alike = (each for each in findings if each.resource == finding.resource)
     return replace(
         finding,
-        results_from=tuple(each.code for each in findings if _is_cause(each, finding)),
+        results_from=tuple(each.code for each in findings if _is_cause_of(each, finding)),
         repeats=tuple(each.code for each in alike if each.code in finding.repeats),
     )

@@ -1,4 +1,4 @@
-"""Phrases: ganger's own words, with the objects that they name kept apart until a reader is known.
+"""Phrases: ganger's own words, with the objects that they name stored apart until a reader is known.
 
 So an object of another namespace is hidden before the sentence exists, and no code has to search a sentence.
 """
@@ -9,14 +9,14 @@ from typing import Final, NamedTuple, TypeAlias
 
 import msgspec
 
-from ganger.domain.kube.wording import HIDDEN, named, number_of, plural, so_many
+from ganger.domain.kube.wording import HIDDEN, by_count, count_noun, first_few, plural
 
-MOST_SHOWN: Final = 3
+MAX_SHOWN: Final = 3
 
-OF_ANY_NAMESPACE: Final = frozenset(
+CROSS_NAMESPACE_KINDS: Final = frozenset(
     ("MutatingWebhookConfiguration", "PersistentVolume", "ValidatingWebhookConfiguration", "VolumeAttachment")
 )
-"""Cluster-wide kinds that can tell of any namespace: a volume of its claim, a webhook of its Service."""
+"""Cluster-wide kinds that can reveal any namespace: a volume its claim, a webhook its Service."""
 
 
 class Ref(msgspec.Struct, frozen=True, order=True):
@@ -27,8 +27,8 @@ class Ref(msgspec.Struct, frozen=True, order=True):
     name: str
 
     @classmethod
-    def of(cls, subject: str) -> "Ref":
-        """The object `Kind/namespace/name`, or `Kind/name`."""
+    def parse(cls, subject: str) -> "Ref":
+        """Parse the subject `Kind/namespace/name`, or `Kind/name`."""
         kind, _, key = subject.partition("/")
         namespace, slash, name = key.partition("/")
         return cls(kind, namespace, name) if slash else cls(kind, "", key)
@@ -50,18 +50,18 @@ class Private(msgspec.Struct, frozen=True):
     otherwise: str
 
 
-class Listed(msgspec.Struct, frozen=True):
+class RefList(msgspec.Struct, frozen=True):
     """Objects by their kinds and keys: `Pods ml/a, ml/b and PodGroup ml/g`. Hidden ones are only counted."""
 
     refs: tuple[Ref, ...]
 
     @classmethod
-    def of(cls, *subjects: str) -> "Listed":
-        return cls(tuple(map(Ref.of, subjects)))
+    def of(cls, *subjects: str) -> "RefList":
+        return cls(tuple(map(Ref.parse, subjects)))
 
 
-Phrase: TypeAlias = tuple[str | Ref | Private | Listed, ...]
-"""Parts that are joined without a gap. What another program said is never a part."""
+Phrase: TypeAlias = tuple[str | Ref | Private | RefList, ...]
+"""Parts that are joined without a gap. A message of another program is never a part."""
 
 
 def sees_all(subject: str) -> bool:
@@ -69,61 +69,61 @@ def sees_all(subject: str) -> bool:
 
 
 class Audience(NamedTuple):
-    """Who reads a phrase: the `namespace` that was asked about, and which subjects the reader `sees`."""
+    """The reader of a phrase: the `namespace` that was asked about, and the subjects that it `sees`."""
 
     namespace: str = ""
     sees: Callable[[str], bool] = sees_all
 
     @classmethod
-    def tenant(cls, namespace: str) -> "Audience":
-        """Whoever can read one namespace, and the cluster-wide objects that tell of no other."""
+    def for_tenant(cls, namespace: str) -> "Audience":
+        """Return a reader of one namespace, and of the cluster-wide objects that reveal no other."""
 
-        def sees(subject: str) -> bool:
-            ref = Ref.of(subject)
+        def is_visible(subject: str) -> bool:
+            ref = Ref.parse(subject)
             home = ref.name if ref.kind == "Namespace" else ref.namespace
-            return home in ("", namespace) and ref.kind not in OF_ANY_NAMESPACE
+            return home in ("", namespace) and ref.kind not in CROSS_NAMESPACE_KINDS
 
-        return cls(namespace, sees)
+        return cls(namespace, is_visible)
 
-    def text(self, phrase: Phrase) -> str:
-        """`phrase` in words: `Job eval`, `Job other/eval` or `a Job in another namespace`."""
-        return "".join(map(self._words, phrase))
+    def render(self, phrase: Phrase) -> str:
+        """Render `phrase` for this reader: `Job eval`, `Job other/eval` or `a Job in another namespace`."""
+        return "".join(map(self._render_part, phrase))
 
-    def subject(self, subject: str) -> str:
-        """`subject` for a field of JSON. One that is hidden keeps its kind and its form."""
-        return subject if self.sees(subject) else without_names(subject)
+    def mask_subject(self, subject: str) -> str:
+        """Return `subject` for a field of JSON, with only its kind and form if it is hidden."""
+        return subject if self.sees(subject) else mask_names(subject)
 
-    def _words(self, part: str | Ref | Private | Listed) -> str:
+    def _render_part(self, part: str | Ref | Private | RefList) -> str:
         if isinstance(part, str):
             return part
         if isinstance(part, Private):
             return part.text if self.sees(part.about.subject) else part.otherwise
-        if isinstance(part, Listed):
-            return " and ".join(self._by_kind(part.refs))
+        if isinstance(part, RefList):
+            return " and ".join(self._render_by_kind(part.refs))
         if not self.sees(part.subject):
-            return _hidden(part.kind, 1)
+            return _describe_hidden(part.kind, 1)
         return f"{part.kind} {part.name if part.namespace == self.namespace else part.key}"
 
-    def _by_kind(self, refs: Sequence[Ref]) -> Iterator[str]:
+    def _render_by_kind(self, refs: Sequence[Ref]) -> Iterator[str]:
         for kind, count in Counter(ref.kind for ref in refs).items():
             if keys := [ref.key for ref in refs if ref.kind == kind and self.sees(ref.subject)]:
-                yield f"{number_of(len(keys), kind, plural(kind))} {named(keys)}"
+                yield f"{by_count(len(keys), kind, plural(kind))} {first_few(keys)}"
             if count > len(keys):
-                yield _hidden(kind, count - len(keys))
+                yield _describe_hidden(kind, count - len(keys))
 
 
-def without_names(subject: str) -> str:
+def mask_names(subject: str) -> str:
     return subject.partition("/")[0] + f"/{HIDDEN}" * min(subject.count("/"), 2)
 
 
-def _hidden(kind: str, count: int) -> str:
+def _describe_hidden(kind: str, count: int) -> str:
     if count > 1:
-        return f"{so_many(count, kind)} in other namespaces"
+        return f"{count_noun(count, kind)} in other namespaces"
     return f"{'an' if kind[:1] in 'AEIO' else 'a'} {kind} in another namespace"
 
 
 def phrase(*words: str | Phrase) -> Phrase:
-    """`words` one after the other. Plugins of other packages, and most sentences, are plain strings."""
+    """Concatenate strings and phrases into one phrase. Plugins of other packages give plain strings."""
     return tuple(part for each in words for part in ((each,) if isinstance(each, str) else each))
 
 
@@ -132,13 +132,12 @@ def refs_in(phrases: Iterable[Phrase]) -> Iterator[Ref]:
     return (part for phrase in phrases for part in phrase if isinstance(part, Ref))
 
 
-def joined(phrases: Iterable[Phrase], gap: str = ", ") -> Phrase:
-    """`phrases` as one."""
+def join_phrases(phrases: Iterable[Phrase], gap: str = ", ") -> Phrase:
     return tuple(part for phrase in phrases for part in (gap, *phrase))[1:]
 
 
-def few_of(phrases: Iterable[Phrase]) -> Phrase:
+def join_first_few(phrases: Iterable[Phrase]) -> Phrase:
     """The first few of `phrases`, and how many more there are."""
     every = list(phrases)
-    more = (f" and {len(every) - MOST_SHOWN} more",) if len(every) > MOST_SHOWN else ()
-    return (*joined(every[:MOST_SHOWN]), *more)
+    more = (f" and {len(every) - MAX_SHOWN} more",) if len(every) > MAX_SHOWN else ()
+    return (*join_phrases(every[:MAX_SHOWN]), *more)

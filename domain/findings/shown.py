@@ -7,7 +7,7 @@ import msgspec
 from ganger.domain.findings.finding import Coded, Effect, Finding, Quoted, Stage, Topic
 from ganger.domain.findings.phrase import Audience, Ref, refs_in
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.kube.wording import LONGEST_TEXT, cut_message
+from ganger.domain.kube.wording import LONGEST_TEXT, shorten_message
 
 
 class ShownQuote(msgspec.Struct, frozen=True, kw_only=True):
@@ -102,33 +102,35 @@ class ShownAdmission(msgspec.Struct, frozen=True, kw_only=True):
     """The subjects of the Workloads that would be preempted, as far as the reader may see them."""
 
 
-def shown_finding(finding: Finding, audience: Audience) -> ShownFinding:
+def render_finding(finding: Finding, audience: Audience) -> ShownFinding:
     """`finding` without what `audience` may not see."""
-    summary, clauses = audience.text(finding.summary), tuple(map(audience.text, finding.clauses))
+    summary, clauses = audience.render(finding.summary), tuple(map(audience.render, finding.clauses))
     refs = (*finding.objects, *refs_in((finding.summary, *finding.clauses)))
     return ShownFinding(
         stage=finding.stage,
         code=finding.code,
         status=finding.status,
-        text=audience.text(finding.sentence),
+        text=audience.render(finding.sentence),
         summary=summary,
         clauses=clauses,
         objects=tuple(filter(audience.sees, dict.fromkeys(ref.subject for ref in refs))),
-        said=None if finding.said is None else _shown_quote(finding.said),
+        said=None if finding.said is None else _render_quote(finding.said),
         agrees=finding.agrees,
         repeats=bool(finding.repeats),
         topic=finding.topic or msgspec.UNSET,
     )
 
 
-def shown_warnings(warnings: Iterable[tuple[Ref, Quoted]], audience: Audience) -> tuple[ShownWarning, ...]:
-    """`warnings` in their order. The same words about several objects are one."""
+def render_warnings(warnings: Iterable[tuple[Ref, Quoted]], audience: Audience) -> tuple[ShownWarning, ...]:
+    """Render `warnings` in their order. Equal messages about several objects are merged."""
     same: dict[tuple[str, str], tuple[Quoted, dict[str, None]]] = {}
     for about, said in warnings:
-        same.setdefault((said.reason, said.message), (said, {}))[1][audience.subject(about.subject)] = None
+        same.setdefault((said.reason, said.message), (said, {}))[1][audience.mask_subject(about.subject)] = (
+            None
+        )
     return tuple(
         ShownWarning(
-            **msgspec.structs.asdict(_shown_quote(said)),
+            **msgspec.structs.asdict(_render_quote(said)),
             objects=tuple(objects),
             last=rfc3339(said.last) if said.last else "",
         )
@@ -136,7 +138,7 @@ def shown_warnings(warnings: Iterable[tuple[Ref, Quoted]], audience: Audience) -
     )
 
 
-def _shown_quote(said: Quoted) -> ShownQuote:
+def _render_quote(said: Quoted) -> ShownQuote:
     since = rfc3339(said.since) if said.since else ""
-    message = cut_message(said.message, LONGEST_TEXT)
+    message = shorten_message(said.message, LONGEST_TEXT)
     return ShownQuote(by=said.by, reason=said.reason, message=message, since=since)

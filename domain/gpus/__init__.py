@@ -1,1 +1,1 @@
-"""How many GPUs of which model a Pod, a template or a node has. Start with `counts.py`."""
+"""Counts the GPUs of a Pod, a template or a node, by model. Start with `counts.py`."""

@@ -1,4 +1,4 @@
-"""A GPU is a card. What share of a card each resource of a node is, and the model of its cards.
+"""Determines the model of a node's GPUs, and what share of a physical card each of its resources is.
 
 Sources: the labels of NVIDIA's GPU Feature Discovery and of GKE, and AMD's device plugin.
 """
@@ -10,9 +10,9 @@ from typing import Final, TypeAlias
 import msgspec
 
 from ganger.domain.kube.gpu_names import is_accelerator, is_gpu
-from ganger.domain.kube.node_selectors import Term, selects_node
+from ganger.domain.kube.node_selectors import SelectorTerm, selects_node
 from ganger.domain.kube.resources import Amount
-from ganger.domain.kube.taints import PREFER_NO_SCHEDULE, Taint, Toleration, number_in, tolerated
+from ganger.domain.kube.taints import PREFER_NO_SCHEDULE, Taint, Toleration, is_taint_tolerated, parse_int64
 
 Gpus: TypeAlias = int
 """A number of GPUs, in units of 1/CARD. Sums of shares are exact, and equal on every machine."""
@@ -42,11 +42,11 @@ SHARING_LABELS: Final = (
     *(f"{_NVIDIA}.count", f"{_NVIDIA}.replicas", _MEMORY),
     *(_GKE_PROFILE, _GKE_REPLICAS, _AMD_PARTITION),
 )
-"""The usual labels that say how the cards of a node are divided."""
+"""The usual labels that state how the cards of a node are divided."""
 
 _SHARING: Final = re.compile(r"(-MIG-.*|-SHARED)$")
 _PROFILE: Final = re.compile(r"(?<![0-9a-z])(?:([1-7])c\.)?(([1-7])g\.[0-9]+gb)")
-_OF_FOUR_SLICES: Final = frozenset({"1g.6gb", "2g.12gb", "4g.24gb", "2g.48gb", "4g.96gb"})
+_FOUR_SLICE_PROFILES: Final = frozenset({"1g.6gb", "2g.12gb", "4g.24gb", "2g.48gb", "4g.96gb"})
 """The MIG profiles of the A30 and the RTX PRO 6000. The other cards have seven compute slices."""
 _WITH_1G_24GB: Final = re.compile("rtx|h[12]00", re.IGNORECASE)
 _PARTITION: Final = re.compile(r"([cdqst])px_nps")
@@ -63,13 +63,13 @@ class Share(msgspec.Struct, frozen=True, gc=False, array_like=True):
     units: int = 1
     known: bool = True
 
-    def of(self, amount: int) -> Gpus:
-        """Rounded down, so that the Pods of a node never have more than the node."""
+    def to_gpus(self, amount: int) -> Gpus:
+        """Convert `amount` to GPUs, rounded down, so that the Pods of a node never have more than it."""
         return amount * self.cards * CARD // self.units
 
 
 class Cards(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_hash=True):
-    """The GPUs of a node. `model` is empty if nothing tells it, and `memory_mib`, that of one card, is 0.
+    """The GPUs of a node. If unknown, `model` is empty, and `memory_mib`, that of one card, is 0.
 
     `offers` are the amounts of its resources for GPUs, and `shares` what each is of a card. Both are sorted.
     """
@@ -80,60 +80,67 @@ class Cards(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_hash=T
     shares: tuple[tuple[str, Share], ...] = ()
     memory_mib: int = 0
 
-    def share(self, resource: str, named: tuple[str, ...] = ()) -> Share:
-        """A resource that the node does not offer counts by its name alone."""
-        return dict(self.shares).get(resource) or _share(resource, {}, {}, named)
+    def share_of_resource(self, resource: str, named: tuple[str, ...] = ()) -> Share:
+        """Return the share of a card that `resource` is. If the node lacks it, its name alone decides."""
+        return dict(self.shares).get(resource) or _resource_share(resource, {}, {}, named)
 
-    def by_resource(self) -> dict[str, Gpus]:
-        """Empty unless several resources each stand for other GPUs, as the profiles of MIG do."""
+    def gpus_by_resource(self) -> dict[str, Gpus]:
+        """Return the GPUs of each resource if several stand for different GPUs, as with MIG; else {}."""
         shares = dict(self.shares)
-        gpus = {name: shares[name].of(amount) for name, amount in self.offers if name in shares}
+        gpus = {name: shares[name].to_gpus(amount) for name, amount in self.offers if name in shares}
         gpus = {name: each for name, each in gpus.items() if each}
         return gpus if len(gpus) > 1 and sum(gpus.values()) == self.total else {}
 
-    def gpus_in(self, amounts: Iterable[tuple[str, Amount]], named: tuple[str, ...] = ()) -> Gpus:
-        """What a Pod with these requests has on this node."""
-        return sum(self.share(name, named).of(amount) for name, amount in gpu_amounts(amounts, named))
+    def gpus_in_requests(self, amounts: Iterable[tuple[str, Amount]], named: tuple[str, ...] = ()) -> Gpus:
+        """Return the GPUs that a Pod with these requests has on this node."""
+        return sum(
+            self.share_of_resource(name, named).to_gpus(amount)
+            for name, amount in gpu_amounts(amounts, named)
+        )
 
 
 ANY_NODE: Final = Cards()
 """Stands for a node of which nothing is known."""
 
 
-def rounded_up(gpus: Gpus) -> int:
-    """In whole cards, for fields that are integers."""
+def ceil_to_cards(gpus: Gpus) -> int:
+    """Round up to whole cards, for fields that are integers."""
     return -(-gpus // CARD)
 
 
-def as_number(gpus: Gpus) -> float:
-    """In cards, with six decimals at most. A whole number is an int."""
+def to_card_count(gpus: Gpus) -> float:
+    """Convert to a number of cards, with six decimals at most. A whole number is an int."""
     return gpus // CARD if not gpus % CARD else (gpus * 10**6 + CARD // 2) // CARD / 10**6
 
 
 def gpu_amounts(
     amounts: Iterable[tuple[str, Amount]], named: tuple[str, ...] = ()
 ) -> tuple[tuple[str, int], ...]:
-    """Those of `amounts` that are GPUs or parts of GPUs, sorted."""
+    """Filter `amounts` for GPUs and parts of GPUs, and sort them."""
     found = ((name, int(amount)) for name, amount in amounts if is_accelerator(name) or name in named)
     return tuple(sorted(each for each in found if each[1] > 0))
 
 
-def cards_of(
+def node_cards(
     labels: Mapping[str, str], allocatable: Mapping[str, Amount], named: tuple[str, ...] = ()
 ) -> Cards:
     """The GPUs that device plugins offer on a node. `named` is the setting `gpuResources`."""
     offers = dict(gpu_amounts(allocatable.items(), named))
-    shares = {name: _share(name, labels, offers, named) for name in offers}
-    gpus = {name: shares[name].of(amount) for name, amount in offers.items()}
+    shares = {name: _resource_share(name, labels, offers, named) for name in offers}
+    gpus = {name: shares[name].to_gpus(amount) for name, amount in offers.items()}
     neurons = max(gpus.pop(name, 0) for name in (_NEURON_CORE, *_NEURON_DEVICES))  # one chip, by three names
-    memory = _number(labels, _MEMORY)
+    memory = _int_label(labels, _MEMORY)
     return Cards(
-        sum(gpus.values()) + neurons, model_of(labels), tuple(offers.items()), tuple(shares.items()), memory
+        sum(gpus.values()) + neurons,
+        gpu_model_of(labels),
+        tuple(offers.items()),
+        tuple(shares.items()),
+        memory,
     )
 
 
-def model_of(labels: Mapping[str, str]) -> str:
-    """That of the cards of a node, however they are divided; empty if no label tells it."""
+def gpu_model_of(labels: Mapping[str, str]) -> str:
+    """Return the model of a node's cards, however they are divided; empty if no label has it."""
     of_slices = sorted(
         key for key in labels if key.startswith("nvidia.com/mig-") and key.endswith(".product")
     )
@@ -147,10 +154,10 @@ def mig_share(text: str, model: str = "") -> Share | None:
     slices, profile = int(found[1] or found[3]), found[2]
     if profile == "1g.24gb":  # both the RTX PRO 6000 and the H100 with 94 or 96 GB have it
         return Share(slices, 4 if "rtx" in model.lower() else 7, known=bool(_WITH_1G_24GB.search(model)))
-    return Share(slices, 4 if profile in _OF_FOUR_SLICES else 7)
+    return Share(slices, 4 if profile in _FOUR_SLICE_PROFILES else 7)
 
 
-def _share(
+def _resource_share(
     resource: str, labels: Mapping[str, str], offers: Mapping[str, int], named: tuple[str, ...]
 ) -> Share:
     if resource == _NEURON_CORE:
@@ -159,14 +166,17 @@ def _share(
     if not is_gpu(resource, named):  # memory or cores, which a Pod requests beside a device
         return Share(0, known=False)
     plain = resource.removesuffix(".shared")
-    device, replicas = _device(plain, labels), _replicas(plain, labels, offers.get(resource, 0))
+    device, replicas = (
+        _device_share(plain, labels),
+        _time_slicing_replicas(plain, labels, offers.get(resource, 0)),
+    )
     is_known = device.known and (replicas > 1 or resource in named or not _VIRTUAL.search(resource))
     return Share(device.cards, device.units * replicas, is_known)
 
 
-def _device(resource: str, labels: Mapping[str, str]) -> Share:
-    """A node whose cards are all divided alike can offer the parts under the name of whole GPUs."""
-    model, name = model_of(labels), resource
+def _device_share(resource: str, labels: Mapping[str, str]) -> Share:
+    """Return the share of a card that one device is. A node can offer parts under a whole GPU's name."""
+    model, name = gpu_model_of(labels), resource
     if resource == _NVIDIA:
         name = labels.get(_GKE_PROFILE) or labels.get(_PRODUCT, "")
     elif resource == "amd.com/gpu":
@@ -176,26 +186,26 @@ def _device(resource: str, labels: Mapping[str, str]) -> Share:
     return mig_share(name, model) or Share(known="mig-" not in resource)
 
 
-def _replicas(resource: str, labels: Mapping[str, str], offered: int) -> int:
-    """How many Pods take turns on one device. Without such a label, more units than devices tell it."""
-    told = max(_number(labels, f"{resource}.replicas"), _number(labels, _GKE_REPLICAS))
-    devices = _number(labels, f"{resource}.count")
-    return max(told if told > 1 or not devices else -(-offered // devices), 1)
+def _time_slicing_replicas(resource: str, labels: Mapping[str, str], offered: int) -> int:
+    """Return how many Pods share one device: by its label, or else by the offered units per device."""
+    labelled = max(_int_label(labels, f"{resource}.replicas"), _int_label(labels, _GKE_REPLICAS))
+    devices = _int_label(labels, f"{resource}.count")
+    return max(labelled if labelled > 1 or not devices else -(-offered // devices), 1)
 
 
-def _number(labels: Mapping[str, str], key: str) -> int:
-    return max(number_in(labels.get(key, "")) or 0, 0)
+def _int_label(labels: Mapping[str, str], key: str) -> int:
+    return max(parse_int64(labels.get(key, "")) or 0, 0)
 
 
-class Need(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_hash=True):
-    """What a Pod asks of a node with GPUs. `amounts` are as `Cards.offers`.
+class GpuNeed(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_hash=True):
+    """The requirements of a Pod for a node with GPUs. `amounts` are as `Cards.offers`.
 
     `tolerations` are None for a Pod that is not admitted yet: Kueue and the API server can still add some.
     """
 
     amounts: tuple[tuple[str, int], ...] = ()
     node_selector: tuple[tuple[str, str], ...] = ()
-    required: tuple[Term, ...] | None = None
+    required: tuple[SelectorTerm, ...] | None = None
     tolerations: tuple[Toleration, ...] | None = None
 
     def is_met_by(
@@ -210,14 +220,14 @@ class Need(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_hash=Tr
             return False
         own = self.tolerations
         return own is None or all(
-            each.effect == PREFER_NO_SCHEDULE or tolerated(each, own) for each in taints
+            each.effect == PREFER_NO_SCHEDULE or is_taint_tolerated(each, own) for each in taints
         )
 
     def label_keys(self) -> Iterator[str]:
-        """Of all labels that `is_met_by` reads."""
+        """Yield the keys of all labels that `is_met_by` reads."""
         yield from (key for key, _ in self.node_selector)
         yield from (each.key for term in self.required or () for each in term.labels)
 
     @property
-    def names_nodes(self) -> bool:
+    def selects_by_node_name(self) -> bool:
         return any(term.fields for term in self.required or ())

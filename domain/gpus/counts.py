@@ -12,24 +12,30 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.creation.defaults import with_defaults
+from ganger.domain.creation.defaults import with_pod_defaults
 from ganger.domain.devices.allocations import AllocatedDevice
 from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
 from ganger.domain.devices.pools import DevicePool
-from ganger.domain.devices.resource_claims import ClaimedDevices, DeviceRequest, ResourceClaimFacts
-from ganger.domain.devices.resource_slices import Device
+from ganger.domain.devices.resource_claims import ClaimedDevices, RequestFacts, ResourceClaimFacts
+from ganger.domain.devices.resource_slices import PublishedDevice
 from ganger.domain.gpus.cards import (
     ANY_NODE,
     CARD,
     Cards,
+    GpuNeed,
     Gpus,
-    Need,
     Share,
-    cards_of,
     gpu_amounts,
     mig_share,
+    node_cards,
 )
-from ganger.domain.gpus.fractions import MEMORY, GpuFraction, fraction_in, may_have_fraction, reserves_card
+from ganger.domain.gpus.fractions import (
+    MEMORY,
+    GpuFraction,
+    may_have_fraction,
+    parse_gpu_fraction,
+    reserves_card,
+)
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.resources import Amount
@@ -38,10 +44,10 @@ from ganger.domain.state.objects import Pod, SchedulingSpec
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_template
 
-_MODELS: Final = ("productName", "model")
-_ADDRESSES: Final = ("resource.kubernetes.io/pciBusID", "pciBusID")
+_MODEL_ATTRIBUTES: Final = ("productName", "model")
+_ADDRESS_ATTRIBUTES: Final = ("resource.kubernetes.io/pciBusID", "pciBusID")
 
-_MOST_KEPT: Final = 4096
+_MAX_CACHED: Final = 4096
 
 
 # What share of a card a device of a DRA driver is.
@@ -49,9 +55,9 @@ _MOST_KEPT: Final = 4096
 
 
 class GpuDevice(NamedTuple):
-    """`parts` are its shares of each card that it is on. If they are not `known`, it counts as one card."""
+    """A DRA device with its shares (`parts`) of each card. If they are not `known`, it counts as one card."""
 
-    device: Device
+    device: PublishedDevice
     parts: Mapping[Hashable, Gpus]
     model: str
     known: bool
@@ -60,8 +66,8 @@ class GpuDevice(NamedTuple):
     def gpus(self) -> Gpus:
         return sum(self.parts.values())
 
-    def allocated(self, result: AllocatedDevice) -> Gpus:
-        """What a claim has of it. Claims that share a device each consume a part of its capacity."""
+    def allocated_gpus(self, result: AllocatedDevice) -> Gpus:
+        """Return the GPUs that a claim has of this device. A share consumes a part of its capacity."""
         capacity = self.device.manifest.get("capacity") or {}
         used = (
             parse_quantity(amount) / whole
@@ -71,33 +77,33 @@ class GpuDevice(NamedTuple):
         return int(self.gpus * min([Fraction(1), *(part for part in used if part)]))
 
 
-def gpu_device(pool: DevicePool, device: Device) -> GpuDevice:
-    """A counter set of `pool` is one card. Devices without counters are on one card if they share an address.
+def to_gpu_device(pool: DevicePool, device: PublishedDevice) -> GpuDevice:
+    """Find the cards that `device` is on: one for each counter set, or else by its PCI address.
 
     Of the counters that a partition consumes, the least used one counts: others, such as that of one memory
     slice, are taken whole by a small partition.
     """
-    model, profile = _attribute(device, _MODELS), _attribute(device, ("profile",))
+    model, profile = _first_attribute(device, _MODEL_ATTRIBUTES), _first_attribute(device, ("profile",))
     used: dict[Hashable, Gpus] = {}
     for counter, amount in device.counters:
         if amount and (whole := pool.counters.get(counter)):
             card = pool.id, counter[0]
             used[card] = min(used.get(card, CARD), int(CARD * amount / whole))
-    parts = used or {_attribute(device, _ADDRESSES) or device.id: CARD}
+    parts = used or {_first_attribute(device, _ADDRESS_ATTRIBUTES) or device.id: CARD}
     if (share := mig_share(profile, model)) is not None:
-        return GpuDevice(device, {next(iter(parts)): share.of(1)}, model, share.known)
-    return GpuDevice(device, parts, model, bool(used) or _attribute(device, ("type",)) != "mig")
+        return GpuDevice(device, {next(iter(parts)): share.to_gpus(1)}, model, share.known)
+    return GpuDevice(device, parts, model, bool(used) or _first_attribute(device, ("type",)) != "mig")
 
 
-def gpus_of(devices: Iterable[GpuDevice]) -> Gpus:
-    """Of devices on one node. A card counts once, in however many ways it is offered."""
+def count_device_gpus(devices: Iterable[GpuDevice]) -> Gpus:
+    """Count the GPUs of the devices of one node. A card counts once, however it is offered."""
     by_card: Counter[Hashable] = Counter()
     for each in devices:
         by_card.update(each.parts)
     return sum(min(gpus, CARD) for gpus in by_card.values())
 
 
-def _attribute(device: Device, names: Iterable[str]) -> str:
+def _first_attribute(device: PublishedDevice, names: Iterable[str]) -> str:
     return next((found[1] for found in map(device.attribute, names) if found is not None), "")
 
 
@@ -108,7 +114,7 @@ class PodGpus(msgspec.Struct, frozen=True, gc=False, array_like=True, omit_defau
     """
 
     own: Gpus = 0
-    need: Need | None = None
+    need: GpuNeed | None = None
     model: str = ""
     shared: tuple[tuple[str, Gpus], ...] = ()
     unknown: tuple[str, ...] = ()
@@ -117,8 +123,8 @@ class PodGpus(msgspec.Struct, frozen=True, gc=False, array_like=True, omit_defau
 NO_GPUS: Final = PodGpus()
 
 
-def total_of(pods: Iterable[tuple[int, PodGpus]]) -> Gpus:
-    """Of so many Pods of each kind. A shared claim counts once."""
+def total_gpus(pods: Iterable[tuple[int, PodGpus]]) -> Gpus:
+    """Sum the GPUs of Pods, given as pairs of a count and one Pod's GPUs. A shared claim counts once."""
     own, shared = 0, dict[str, Gpus]()
     for count, each in pods:
         own += count * each.own
@@ -127,7 +133,7 @@ def total_of(pods: Iterable[tuple[int, PodGpus]]) -> Gpus:
 
 
 class GpuCounts:
-    """It keeps what it has found out about nodes. If `state` changes them, call `forget`."""
+    """Counts GPUs, with a cache for each node. If the nodes of `state` change, call `invalidate`."""
 
     def __init__(self, state: State) -> None:
         self._state = state
@@ -136,10 +142,10 @@ class GpuCounts:
         self._divided: set[str] = set()
         self._unchecked: set[str] | None = None
         self._plain: dict[Hashable, PodGpus] = {}
-        self._requested: dict[tuple[DeviceRequest, str | None], Gpus] = {}
+        self._requested: dict[tuple[RequestFacts, str | None], Gpus] = {}
 
-    def forget(self, nodes: Iterable[str]) -> None:
-        """These nodes have changed, or their devices, or the DeviceClasses or `gpuResources` have."""
+    def invalidate(self, nodes: Iterable[str]) -> None:
+        """Drop the caches of `nodes`, after they, their devices, DeviceClasses or `gpuResources` changed."""
         for node in nodes:
             self._cards.pop(node, None)
             self._devices.pop(node, None)
@@ -148,61 +154,63 @@ class GpuCounts:
         self._plain, self._requested = {}, {}
 
     def of_node(self, node: str) -> Cards:
-        """A device plugin and a DRA driver that run on one node offer the same cards."""
+        """Return the GPUs of a node. A device plugin and a DRA driver on one node offer the same cards."""
         if (cards := self._cards.get(node)) is not None:
             return cards
         if node not in self._state.node_records:
             return ANY_NODE
         facts = self._state.nodes.facts(node)
-        cards = cards_of(facts.labels, facts.allocatable, self._state.gpu_claims.named)
-        if devices := self._devices_on(node):
+        cards = node_cards(facts.labels, facts.allocatable, self._state.gpu_claims.named)
+        if devices := self._gpu_devices_on(node):
             unknown = {each.device.id.driver: Share(known=False) for each in devices if not each.known}
             cards = replace(
                 cards,
-                total=max(cards.total, gpus_of(devices)),
+                total=max(cards.total, count_device_gpus(devices)),
                 model=cards.model or devices[0].model,
-                offers=tuple(sorted((dict(self._offered_by_classes(devices)) | dict(cards.offers)).items())),
+                offers=tuple(
+                    sorted((dict(self._device_counts_by_class(devices)) | dict(cards.offers)).items())
+                ),
                 shares=tuple(sorted((unknown | dict(cards.shares)).items())),
             )
         self._cards[node] = cards
         return cards
 
     def of_pod(self, pod: Pod, fraction: GpuFraction | None = None) -> PodGpus:
-        """`fraction` is what the annotations of a Pod that `may_have_fraction` ask for."""
+        """Return the GPUs of `pod`. `fraction` is from its annotations, if it `may_have_fraction`."""
         spec = pod.spec
         if not (spec.extended or spec.entries or fraction) or reserves_card(pod):
             return NO_GPUS
-        found = self._without_claims(spec, pod.node, fraction, is_admitted=not spec.gates)
+        found = self._gpus_without_claims(spec, pod.node, fraction, is_admitted=not spec.gates)
         if not spec.entries:
             return found
         claimant = self._state.claimant(pod)
         of_group = () if claimant.group is None else claimant.group.entries
         shared_by = {entry.name: pod.group or "" for entry in spec.entries if entry in of_group}
-        return self._with_claims(found, spec, pod.namespace, pod.node, claimant.claim_names(), shared_by)
+        return self._add_claim_gpus(found, spec, pod.namespace, pod.node, claimant.claim_names(), shared_by)
 
     def of_template(self, namespace: str, template: Mapping[str, Any]) -> PodGpus:
-        """Of one Pod that is yet to be made. A template often has only limits, which become requests."""
-        spec = read_template(msgspec.json.encode(with_defaults(template.get("spec") or {}, (), None)))
+        """Return the GPUs of one Pod of `template`. Limits without requests count as requests."""
+        spec = read_template(msgspec.json.encode(with_pod_defaults(template.get("spec") or {}, (), None)))
         annotations = (template.get("metadata") or {}).get("annotations")
-        return self.of_spec(namespace, spec, fraction_in(annotations))
+        return self.of_spec(namespace, spec, parse_gpu_fraction(annotations))
 
     def of_spec(self, namespace: str, spec: SchedulingSpec, fraction: GpuFraction | None = None) -> PodGpus:
-        """As `of_template`, for one that has been read."""
-        found = self._without_claims(spec, None, fraction, is_admitted=False)
+        """Return the GPUs of one Pod with a parsed `spec`, as `of_template` does."""
+        found = self._gpus_without_claims(spec, None, fraction, is_admitted=False)
         if not spec.entries:
             return found
         names = {entry.name: entry.claim for entry in spec.entries if entry.claim}
-        return self._with_claims(found, spec, namespace, None, names, {})
+        return self._add_claim_gpus(found, spec, namespace, None, names, {})
 
     def of_amounts(self, amounts: Mapping[str, Amount]) -> PodGpus:
-        """Of the sum of the requests of several Pods, as a PodGroup of Volcano has it."""
+        """Return the GPUs in the summed requests of several Pods, as in a PodGroup of Volcano."""
         requests = gpu_amounts(amounts.items(), self._state.gpu_claims.named)
-        need = Need(tuple((name, 1) for name, _ in requests if is_gpu(name)))
-        return self._largest(requests, None, need) if requests else NO_GPUS
+        need = GpuNeed(tuple((name, 1) for name, _ in requests if is_gpu(name)))
+        return self._max_gpus_over_nodes(requests, None, need) if requests else NO_GPUS
 
     # Requests and fractions
 
-    def _without_claims(
+    def _gpus_without_claims(
         self, spec: SchedulingSpec, node: str | None, fraction: GpuFraction | None, *, is_admitted: bool
     ) -> PodGpus:
         cards = None if node is None else self.of_node(node)
@@ -210,55 +218,59 @@ class GpuCounts:
         shape = spec.shape  # its images differ from job to job, as do the labels in `spec`
         asked = shape.requests, shape.node_selector, shape.required, shape.tolerations, bool(spec.entries)
         key = asked, cards, fraction, is_admitted
-        if (found := self._plain.get(key)) is not None:
-            return found
-        named = self._named(spec)
+        if (gpus := self._plain.get(key)) is not None:
+            return gpus
+        named = self._named_gpu_resources(spec)
         requests = gpu_amounts(shape.requests, named)
         fraction = None if requests else fraction
-        devices = tuple(each for each in requests if ANY_NODE.share(each[0], named).cards)
-        need = Need(devices, shape.node_selector, shape.required, shape.tolerations if is_admitted else None)
+        devices = tuple(each for each in requests if ANY_NODE.share_of_resource(each[0], named).cards)
+        need = GpuNeed(
+            devices, shape.node_selector, shape.required, shape.tolerations if is_admitted else None
+        )
         if not (requests or fraction or spec.entries):
-            found = NO_GPUS
+            gpus = NO_GPUS
         elif cards is None:
-            found = self._largest(requests, fraction, need, named)
+            gpus = self._max_gpus_over_nodes(requests, fraction, need, named)
         else:
-            found = _on(cards, requests, fraction, need, named)
-        if len(self._plain) >= _MOST_KEPT:
+            gpus = _pod_gpus_on_cards(cards, requests, fraction, need, named)
+        if len(self._plain) >= _MAX_CACHED:
             self._plain.clear()
-        self._plain[key] = found
-        return found
+        self._plain[key] = gpus
+        return gpus
 
-    def _named(self, spec: SchedulingSpec) -> tuple[str, ...]:
+    def _named_gpu_resources(self, spec: SchedulingSpec) -> tuple[str, ...]:
         """The resources that are GPUs whatever their names: by `gpuResources`, or by their DeviceClass."""
         named, devices = self._state.gpu_claims.named, self._state.devices
         if not devices.classes:
             return named
         classes = gpu_device_classes(devices.classes.values(), named)
-        served = ((name, devices.class_for(name)) for name, _ in spec.shape.requests)
+        served = ((name, devices.class_for_resource(name)) for name, _ in spec.shape.requests)
         return (*named, *(name for name, serving in served if serving and serving.name in classes))
 
-    def _largest(
+    def _max_gpus_over_nodes(
         self,
         requests: tuple[tuple[str, int], ...],
         fraction: GpuFraction | None,
-        need: Need,
+        need: GpuNeed,
         named: tuple[str, ...] = (),
     ) -> PodGpus:
         kinds: Iterable[Cards] = ()
         if (fraction and not fraction.part) or not self._divided_resources().isdisjoint(dict(requests)):
-            kinds = dict.fromkeys(self.of_node(node) for node in self._nodes_for(need))
-        counted = [_on(cards, requests, fraction, need, named) for cards in kinds or (ANY_NODE,)]
+            kinds = dict.fromkeys(self.of_node(node) for node in self._nodes_meeting(need))
+        counted = [
+            _pod_gpus_on_cards(cards, requests, fraction, need, named) for cards in kinds or (ANY_NODE,)
+        ]
         return replace(max(counted, key=lambda each: each.own), model="")
 
     def _divided_resources(self) -> set[str]:
-        """At least those whose share of a card depends on the node."""
+        """Return at least the resources whose share of a card depends on the node."""
         nodes = self._state.node_records if self._unchecked is None else self._unchecked
         shares = {each for node in nodes for each in self.of_node(node).shares}
-        self._divided.update(name for name, share in shares if share != ANY_NODE.share(name))
+        self._divided.update(name for name, share in shares if share != ANY_NODE.share_of_resource(name))
         self._unchecked = set()
         return self._divided
 
-    def _nodes_for(self, need: Need) -> Iterator[str]:
+    def _nodes_meeting(self, need: GpuNeed) -> Iterator[str]:
         for node in sorted(self._state.node_records):
             facts, cards = self._state.nodes.facts(node), self.of_node(node)
             if cards.total and need.is_met_by(node, facts.labels, facts.taints, dict(cards.offers)):
@@ -266,29 +278,29 @@ class GpuCounts:
 
     # Claims
 
-    def _with_claims(
+    def _add_claim_gpus(
         self,
-        found: PodGpus,
+        base: PodGpus,
         spec: SchedulingSpec,
         namespace: str,
         node: str | None,
         names: Mapping[str, str | None],
         shared_by: Mapping[str, str],
     ) -> PodGpus:
-        """`names` are those of the claims, by entry. A missing one counts by its template."""
-        objects, need = self._state.devices, found.need or Need()
-        own, model, shared, amounts = found.own, found.model, dict[str, Gpus](), dict(need.amounts)
+        """Add the GPUs of the claims in `names`, by entry. A missing claim counts by its template."""
+        objects, need = self._state.devices, base.need or GpuNeed()
+        own, model, shared, amounts = base.own, base.model, dict[str, Gpus](), dict(need.amounts)
         for entry in spec.entries:
             if (name := names.get(entry.name, "")) is None:
                 continue
             claim = objects.claims.get(f"{namespace}/{name}")
             asked = claim.spec if claim else objects.templates.get(f"{namespace}/{entry.template}")
-            gpus, of_devices = self._allocated(claim, node) or (self._asked(asked, node), "")
+            gpus, of_devices = self._allocated_gpus(claim, node) or (self._claimed_gpus(asked, node), "")
             if not gpus:
                 continue
             model = model or of_devices
             for alternatives in asked.requests if asked else ():
-                if len(alternatives) == 1 and self._request(alternatives[0], node):
+                if len(alternatives) == 1 and self._gpus_of_request(alternatives[0], node):
                     amounts[CLASS_RESOURCE_PREFIX + alternatives[0].device_class] = alternatives[0].count or 1
             if entry.claim or entry.name in shared_by:
                 shared[
@@ -296,28 +308,28 @@ class GpuCounts:
                 ] = gpus
             else:
                 own += gpus
-        if not (own or shared or found.unknown):
+        if not (own or shared or base.unknown):
             return NO_GPUS
         need = replace(need, amounts=tuple(sorted(amounts.items())))
-        return PodGpus(own, need, model, tuple(sorted(shared.items())), found.unknown)
+        return PodGpus(own, need, model, tuple(sorted(shared.items())), base.unknown)
 
-    def _allocated(self, claim: ResourceClaimFacts | None, node: str | None) -> tuple[Gpus, str] | None:
+    def _allocated_gpus(self, claim: ResourceClaimFacts | None, node: str | None) -> tuple[Gpus, str] | None:
         """The GPUs of a claim, and their model. None unless `node` is known to have some of its devices."""
         if claim is None or node is None:
             return None
-        known = {each.device.id: each for each in self._devices_on(node)}
+        known = {each.device.id: each for each in self._gpu_devices_on(node)}
         results = [(known[each.device_id], each) for each in claim.devices if each.device_id in known]
         if not results:
             return None
-        gpus = sum(device.allocated(result) for device, result in results if not result.admin_access)
+        gpus = sum(device.allocated_gpus(result) for device, result in results if not result.admin_access)
         return gpus, results[0][0].model
 
-    def _asked(self, asked: ClaimedDevices | None, node: str | None) -> Gpus:
-        """Of alternatives, the first counts."""
-        return sum(self._request(first, node) for first, *_ in asked.requests) if asked else 0
+    def _claimed_gpus(self, asked: ClaimedDevices | None, node: str | None) -> Gpus:
+        """Sum the GPUs that a claim requests. Of alternatives, the first counts."""
+        return sum(self._gpus_of_request(first, node) for first, *_ in asked.requests) if asked else 0
 
-    def _request(self, request: DeviceRequest, node: str | None) -> Gpus:
-        """By the devices of `node`, else of the first node that has some for it, else in whole cards."""
+    def _gpus_of_request(self, request: RequestFacts, node: str | None) -> Gpus:
+        """Count by the devices of `node`, else of the first node that has some, else in whole cards."""
         if (gpus := self._requested.get((request, node))) is not None:
             return gpus
         state = self._state
@@ -327,19 +339,20 @@ class GpuCounts:
         selectors = serving.selectors + request.selectors
         nodes = sorted(state.node_records) if node is None else [node]
         matching = (
-            [each for each in self._devices_on(on) if _matches(selectors, each.device)] for on in nodes
+            [each for each in self._gpu_devices_on(on) if _matches_selectors(selectors, each.device)]
+            for on in nodes
         )
         if devices := next(filter(None, matching), None):
             largest = max(each.gpus for each in devices)
-            gpus = gpus_of(devices) if request.count is None else request.count * largest
+            gpus = count_device_gpus(devices) if request.count is None else request.count * largest
         else:
             gpus = (request.count or 1) * CARD * bool(gpu_device_classes([serving], state.gpu_claims.named))
-        if len(self._requested) >= _MOST_KEPT:
+        if len(self._requested) >= _MAX_CACHED:
             self._requested.clear()
         self._requested[request, node] = gpus
         return gpus
 
-    def _devices_on(self, node: str) -> list[GpuDevice]:
+    def _gpu_devices_on(self, node: str) -> list[GpuDevice]:
         """The GPUs that ResourceSlices give to `node` alone: by the name of their driver, or of a class."""
         objects = self._state.devices
         if not objects.classes:
@@ -347,36 +360,39 @@ class GpuCounts:
         if (found := self._devices.get(node)) is None:
             classes = gpu_device_classes(objects.classes.values(), self._state.gpu_claims.named).values()
             found = self._devices[node] = [
-                gpu_device(pool, device)
-                for pool in objects.pools.near(node)
+                to_gpu_device(pool, device)
+                for pool in objects.pools.candidates_for_node(node)
                 for device in pool.devices
                 if device.reach.node_name == node
-                and (is_gpu(device.id.driver) or any(_matches(each.selectors, device) for each in classes))
+                and (
+                    is_gpu(device.id.driver)
+                    or any(_matches_selectors(each.selectors, device) for each in classes)
+                )
             ]
         return found
 
-    def _offered_by_classes(self, devices: list[GpuDevice]) -> Iterator[tuple[str, int]]:
+    def _device_counts_by_class(self, devices: list[GpuDevice]) -> Iterator[tuple[str, int]]:
         for each in self._state.devices.classes.values():
-            if count := sum(_matches(each.selectors, one.device) for one in devices):
+            if count := sum(_matches_selectors(each.selectors, one.device) for one in devices):
                 names = CLASS_RESOURCE_PREFIX + each.name, each.extended_resource
                 yield from ((name, count) for name in names if name)
 
 
-def _on(
+def _pod_gpus_on_cards(
     cards: Cards,
     requests: tuple[tuple[str, int], ...],
     fraction: GpuFraction | None,
-    need: Need,
+    need: GpuNeed,
     named: tuple[str, ...],
 ) -> PodGpus:
-    shares = [(name, cards.share(name, named), amount) for name, amount in requests]
+    shares = [(name, cards.share_of_resource(name, named), amount) for name, amount in requests]
     if fraction is not None:
         shares.append((MEMORY, fraction.share_of(cards), fraction.devices))
-    own = sum(share.of(amount) for _, share, amount in shares)
+    own = sum(share.to_gpus(amount) for _, share, amount in shares)
     return PodGpus(own, need, cards.model, (), tuple(name for name, share, _ in shares if not share.known))
 
 
-def _matches(selectors: Iterable[str], device: Device) -> bool:
-    from ganger.domain.devices.picks import selector_answer  # CEL is slow to import
+def _matches_selectors(selectors: Iterable[str], device: PublishedDevice) -> bool:
+    from ganger.domain.devices.picks import cached_selector_result  # CEL is slow to import
 
-    return all(selector_answer(selector, device)[0] is True for selector in selectors)
+    return all(cached_selector_result(selector, device)[0] is True for selector in selectors)

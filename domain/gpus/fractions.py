@@ -12,12 +12,12 @@ import msgspec
 
 from ganger.domain.gpus.cards import CARD, Cards, Share
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.domain.kube.taints import number_in
+from ganger.domain.kube.taints import parse_int64
 from ganger.domain.state.objects import Pod, SchedulingSpec
 
 FRACTION, MEMORY, DEVICES = ANNOTATIONS = ("gpu-fraction", "gpu-memory", "gpu-fraction-num-devices")
 GROUP_LABEL: Final = "runai-gpu-group"
-"""The Pods with one value share a card."""
+"""The label whose value is equal for the Pods that share a card."""
 RESERVES_CARD: Final = "(reserves a card)"
 """Marks a Pod that `reserves_card` in a redacted log. No API server accepts a label with such a key."""
 
@@ -32,7 +32,7 @@ class GpuFraction(msgspec.Struct, frozen=True, gc=False, array_like=True):
     devices: int = 1
 
     def share_of(self, cards: Cards) -> Share:
-        """Of one device. Without the memory of the cards, it counts as a whole one."""
+        """Return the share of one device. If the memory of the cards is unknown, it is a whole one."""
         if self.part:
             return Share(self.part, CARD)
         if not cards.memory_mib:
@@ -40,27 +40,27 @@ class GpuFraction(msgspec.Struct, frozen=True, gc=False, array_like=True):
         return Share(min(self.memory_mib, cards.memory_mib), cards.memory_mib)
 
 
-def fraction_in(annotations: Mapping[str, object] | None) -> GpuFraction | None:
-    """None if the annotations of a Pod ask for no part of a GPU."""
+def parse_gpu_fraction(annotations: Mapping[str, object] | None) -> GpuFraction | None:
+    """Parse KAI's annotations of a Pod; None if they ask for no part of a GPU."""
     if not annotations:
         return None
     text, memory, devices = (str(annotations.get(key, "")) for key in ANNOTATIONS)
     part = min(int(Fraction(text) * CARD), CARD) if _NUMBER.fullmatch(text) else 0
-    found = GpuFraction(part, max(number_in(memory) or 0, 0), max(number_in(devices) or 1, 1))
+    found = GpuFraction(part, max(parse_int64(memory) or 0, 0), max(parse_int64(devices) or 1, 1))
     return found if found.part or found.memory_mib else None
 
 
 def may_have_fraction(spec: SchedulingSpec) -> bool:
-    """Whether its annotations are worth reading. kube-scheduler ignores them."""
+    """Return True unless the Pod is for kube-scheduler, which ignores these annotations."""
     return spec.scheduler != DEFAULT_SCHEDULER
 
 
 def reserves_card(pod: Pod) -> bool:
-    """Whether `pod` only keeps a card for Pods with fractions. A tenant cannot choose its namespace."""
-    return is_reservation(pod.key, pod.labels)
+    """Return True if `pod` only reserves a card for fractions. A tenant cannot choose its namespace."""
+    return is_reservation_pod(pod.key, pod.labels)
 
 
-def is_reservation(key: str, labels: Iterable[tuple[str, object]]) -> bool:
+def is_reservation_pod(key: str, labels: Iterable[tuple[str, object]]) -> bool:
     """`reserves_card`, for a Pod with this `namespace/name` and these labels."""
     mark = GROUP_LABEL if "reservation/gpu-reservation-" in key else RESERVES_CARD
     return any(name == mark for name, _ in labels)

@@ -22,49 +22,51 @@ _SCALE = (
 )
 
 
-def duration(microseconds: int) -> str:
+def format_duration(microseconds: int) -> str:
     """A length of time in at most two units, rounded down; `0s` if it is negative."""
     seconds = max(microseconds // SECOND, 0)
     for limit, unit, name, smaller in _SCALE:
         if seconds < limit:
-            return f"{seconds // unit}{name}{_rest(seconds % unit, smaller)}"
+            return f"{seconds // unit}{name}{_format_remainder(seconds % unit, smaller)}"
     return f"{seconds // _YEAR}y"
 
 
-def exact_duration(microseconds: int) -> str:
-    """Return a length of time in its two largest units, such as `9d19h`, where `duration` says `9d`."""
+def format_two_units(microseconds: int) -> str:
+    """Return a length of time in its two largest units, such as `9d19h`, where `format_duration` gives
+    `9d`.
+    """
     seconds = max(microseconds // SECOND, 0)
     for (unit, name), smaller in pairwise(((_DAY, "d"), (_HOUR, "h"), (_MINUTE, "m"), (1, "s"))):
         if seconds >= unit:
-            return f"{seconds // unit}{name}{_rest(seconds % unit, smaller)}"
+            return f"{seconds // unit}{name}{_format_remainder(seconds % unit, smaller)}"
     return f"{seconds}s"
 
 
-def duration_rounded_up(microseconds: int) -> str:
-    """Return `duration` for an upper bound, which must not be shorter than the time itself."""
+def format_duration_ceil(microseconds: int) -> str:
+    """Return `format_duration` for an upper bound, which must not be shorter than the time itself."""
     units = (
         smaller[0] if smaller else unit for limit, unit, _, smaller in _SCALE if microseconds < limit * SECOND
     )
     step = next(units, _YEAR) * SECOND
-    return duration(-(-microseconds // step) * step)
+    return format_duration(-(-microseconds // step) * step)
 
 
-def duration_of_seconds(seconds: float) -> str:
-    """`duration` for a figure such as a mean wait, which is first rounded to whole seconds."""
-    return duration(round(seconds) * SECOND)
+def format_seconds(seconds: float) -> str:
+    """`format_duration` for a figure such as a mean wait, which is first rounded to whole seconds."""
+    return format_duration(round(seconds) * SECOND)
 
 
-def age(since: str | None, now: int) -> str:
+def format_age(since: str | None, now: int) -> str:
     """The time from the RFC 3339 moment `since` to `now` (microseconds); `<unknown>` if there is none."""
-    return "<unknown>" if since is None else duration(now - parse_rfc3339(since))
+    return "<unknown>" if since is None else format_duration(now - parse_rfc3339(since))
 
 
-def _rest(seconds: int, smaller: tuple[int, str] | None) -> str:
+def _format_remainder(seconds: int, smaller: tuple[int, str] | None) -> str:
     if smaller is None or seconds < smaller[0]:
         return ""
     return f"{seconds // smaller[0]}{smaller[1]}"
 
 
-def for_so_long(since: int, now: int) -> str:
+def duration_clause(since: int, now: int) -> str:
     """Return `, for 3h46m` for two times in microseconds; empty below a minute, or if `since` is 0."""
-    return f", for {duration(now - since)}" if since and now - since >= 60 * SECOND else ""
+    return f", for {format_duration(now - since)}" if since and now - since >= 60 * SECOND else ""

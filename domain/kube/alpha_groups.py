@@ -13,7 +13,7 @@ import msgspec
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import POD_GROUP, WORKLOAD, Kind
 
-WRITTEN_IN: Final = "ganger.dev/api-version"
+VERSION_ANNOTATION: Final = "ganger.dev/api-version"
 """Annotation: the alpha version in which a PodGroup or a Workload was written."""
 
 V1ALPHA1: Final = "v1alpha1"
@@ -35,7 +35,7 @@ class WorkloadRef(msgspec.Struct, frozen=True, rename="camel", omit_defaults=Tru
     def group_name(self) -> str:
         """The name of its PodGroup: `train.workers`, or with a replica key `train.workers.0`.
 
-        Only the name of a Workload can have dots. Then a digest keeps the names of two triples apart.
+        Only the name of a Workload can have dots. Then a digest makes the names of two triples differ.
         """
         parts = (self.name, self.pod_group, self.pod_group_replica_key)
         name = ".".join(filter(None, parts))
@@ -47,11 +47,11 @@ class WorkloadRef(msgspec.Struct, frozen=True, rename="camel", omit_defaults=Tru
 
 def alpha_version_of(annotations: Mapping[str, str] | None) -> str | None:
     """The alpha version in which the object with these annotations was written; None if in none."""
-    version = (annotations or {}).get(WRITTEN_IN)
+    version = (annotations or {}).get(VERSION_ANNOTATION)
     return version if version in ALPHA_VERSIONS else None
 
 
-def group_in(workload: Mapping[str, Any], name: str, template: str) -> dict[str, Any] | None:
+def group_from_template(workload: Mapping[str, Any], name: str, template: str) -> dict[str, Any] | None:
     """The PodGroup `name`, made of a `template` of a stored Workload; None if that defines no such gang."""
     metadata = workload["metadata"]
     templates = workload.get("spec", {}).get("podGroupTemplates", ())
@@ -61,7 +61,11 @@ def group_in(workload: Mapping[str, Any], name: str, template: str) -> dict[str,
     return {
         "apiVersion": POD_GROUP.api_version,
         "kind": POD_GROUP.name,
-        "metadata": {"name": name, "namespace": metadata["namespace"], "annotations": {WRITTEN_IN: V1ALPHA1}},
+        "metadata": {
+            "name": name,
+            "namespace": metadata["namespace"],
+            "annotations": {VERSION_ANNOTATION: V1ALPHA1},
+        },
         "spec": {
             "workloadRef": {"workloadName": metadata["name"], "templateName": template},
             "schedulingPolicy": found.get("schedulingPolicy", {}),
@@ -69,29 +73,31 @@ def group_in(workload: Mapping[str, Any], name: str, template: str) -> dict[str,
     }
 
 
-def as_current(kind: Kind, version: str, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
+def to_stored_version(kind: Kind, version: str, manifest: Mapping[str, Any]) -> Mapping[str, Any]:
     """`manifest`, which is written in `version`, in the version that ganger stores.
 
     A value of the wrong type stays, so that the check of types names it. Raises BadRequest.
     """
     if version not in kind.converted:
         return manifest
-    made = {**manifest, "apiVersion": kind.api_version}
+    converted = {**manifest, "apiVersion": kind.api_version}
     if version not in ALPHA_VERSIONS:
-        return made
-    metadata, spec = made.get("metadata"), made.get("spec")
+        return converted
+    metadata, spec = converted.get("metadata"), converted.get("spec")
     if isinstance(metadata, dict) and isinstance(annotations := metadata.get("annotations") or {}, dict):
-        made["metadata"] = {**metadata, "annotations": {**annotations, WRITTEN_IN: version}}
+        converted["metadata"] = {**metadata, "annotations": {**annotations, VERSION_ANNOTATION: version}}
     if isinstance(spec, dict):
-        made["spec"] = _workload_spec(spec) if kind is WORKLOAD else _group_spec(spec)
-    return made
+        converted["spec"] = _convert_workload_spec(spec) if kind is WORKLOAD else _convert_group_spec(spec)
+    return converted
 
 
-def _workload_spec(spec: dict[str, Any]) -> dict[str, Any]:
-    spec = _renamed(spec, podGroups="podGroupTemplates")
+def _convert_workload_spec(spec: dict[str, Any]) -> dict[str, Any]:
+    spec = _rename_keys(spec, podGroups="podGroupTemplates")
     if isinstance(templates := spec.get("podGroupTemplates"), list):
         spec["podGroupTemplates"] = [
-            _with_mode(f"spec.podGroupTemplates[{index}]", _renamed(each, policy="schedulingPolicy"))
+            _convert_disruption_mode(
+                f"spec.podGroupTemplates[{index}]", _rename_keys(each, policy="schedulingPolicy")
+            )
             if isinstance(each, dict)
             else each
             for index, each in enumerate(templates)
@@ -99,16 +105,16 @@ def _workload_spec(spec: dict[str, Any]) -> dict[str, Any]:
     return spec
 
 
-def _group_spec(spec: dict[str, Any]) -> dict[str, Any]:
+def _convert_group_spec(spec: dict[str, Any]) -> dict[str, Any]:
     match spec:
         case {"podGroupTemplateRef": {"workload": dict(reference)}, **rest}:
-            named = _renamed(reference, podGroupTemplateName="templateName")
-            return _with_mode("spec", {**rest, "workloadRef": named})
+            named = _rename_keys(reference, podGroupTemplateName="templateName")
+            return _convert_disruption_mode("spec", {**rest, "workloadRef": named})
         case _:
-            return _with_mode("spec", spec)
+            return _convert_disruption_mode("spec", spec)
 
 
-def _with_mode(path: str, spec: dict[str, Any]) -> dict[str, Any]:
+def _convert_disruption_mode(path: str, spec: dict[str, Any]) -> dict[str, Any]:
     mode = spec.get("disruptionMode")
     if not isinstance(mode, str):
         return spec
@@ -118,5 +124,5 @@ def _with_mode(path: str, spec: dict[str, Any]) -> dict[str, Any]:
     return {**spec, "disruptionMode": {_MODES[mode]: {}}}
 
 
-def _renamed(fields: Mapping[str, Any], **names: str) -> dict[str, Any]:
+def _rename_keys(fields: Mapping[str, Any], **names: str) -> dict[str, Any]:
     return {names.get(name, name): value for name, value in fields.items()}

@@ -1,7 +1,7 @@
-"""Which resources and DeviceClasses stand for GPUs and the like, by the words in their names.
+"""Recognizes the resources and DeviceClasses that stand for GPUs and the like, by words in their names.
 
-The scheduler counts these devices, since they are what it can give to a Pod. `domain.gpus` says what share of
-a card each one is.
+The scheduler counts these devices, since they are what it can give to a Pod. `domain.gpus` determines what
+share of a card each one is.
 """
 
 import re
@@ -14,14 +14,14 @@ from ganger.domain.kube.resources import Amount
 _PARTS: Final = "mem|memory|cores?|millicores|tiles|monitoring"
 
 
-def _words(pattern: str) -> re.Pattern[str]:
+def _whole_word_pattern(pattern: str) -> re.Pattern[str]:
     return re.compile(f"(?<![a-z])(?:{pattern})(?![a-z])")
 
 
-_ACCELERATOR: Final = _words(
+_ACCELERATOR: Final = _whole_word_pattern(
     f"(?:[a-z]?(?:gpu|npu)|tpu)(?:s|{_PARTS})?|mig(?=-)|neuron(?:core|device)?|gaudi|ascend|[cdqst]px_nps"
 )
-_PART: Final = _words(f"(?:[a-z]?gpu|neuron)?(?:{_PARTS})")
+_PART: Final = _whole_word_pattern(f"(?:[a-z]?gpu|neuron)?(?:{_PARTS})")
 
 
 @lru_cache(maxsize=1024)
@@ -41,6 +41,6 @@ def is_named_for_gpus(device_class: str) -> bool:
     return device_class.startswith("mig.") or is_gpu(device_class)
 
 
-def gpu_devices_in(requests: Iterable[tuple[str, Amount]], named: tuple[str, ...] = ()) -> int:
-    """How many devices these amounts are. A slice of a card counts as one."""
+def count_gpu_devices(requests: Iterable[tuple[str, Amount]], named: tuple[str, ...] = ()) -> int:
+    """Count the GPU devices in `requests`. A slice of a card counts as one."""
     return sum(int(amount) for name, amount in requests if is_gpu(name, named))

@@ -26,20 +26,20 @@ def ports_conflict(ports: Iterable[HostPort], others: Sequence[HostPort]) -> boo
 
 
 class HostPorts:
-    """Which ports are taken on which nodes, and by how many Pods: another scheduler may bind two to one."""
+    """The ports in use on each node, with their number of Pods: another scheduler may bind two to one."""
 
     def __init__(self) -> None:
         self._takers: dict[tuple[str, int], dict[tuple[str, str], int]] = {}
         """By protocol and port, then by node and address."""
 
-    def take(self, node: str, ports: Iterable[HostPort], count: int = 1) -> None:
+    def reserve(self, node: str, ports: Iterable[HostPort], count: int = 1) -> None:
         for wanted in ports:
             takers = self._takers.setdefault((wanted.protocol, wanted.port), {})
             place = (node, wanted.address)
             takers[place] = takers.get(place, 0) + count
 
-    def give_back(self, node: str, ports: Iterable[HostPort]) -> None:
-        """Undo `take`."""
+    def release(self, node: str, ports: Iterable[HostPort]) -> None:
+        """Undo `reserve`."""
         for wanted in ports:
             takers = self._takers[wanted.protocol, wanted.port]
             place = (node, wanted.address)
@@ -47,7 +47,7 @@ class HostPorts:
             if not takers[place]:
                 del takers[place]
 
-    def conflicts(self, ports: Iterable[HostPort]) -> set[str]:
+    def conflicting_nodes(self, ports: Iterable[HostPort]) -> set[str]:
         """The nodes on which one of `ports` is taken."""
         return {
             node

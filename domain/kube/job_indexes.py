@@ -10,7 +10,7 @@ _RANGE: Final = re.compile(r"([0-9]{1,10})(?:-([0-9]{1,10}))?")
 
 
 def count_indexes(text: str) -> int | None:
-    """How many indexes `text` lists; None if it is no such list."""
+    """Count the indexes that `text` lists; None if it is no such list."""
     count = 0
     for each in filter(None, text.split(",")):
         if (found := _RANGE.fullmatch(each)) is None:

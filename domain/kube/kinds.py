@@ -46,7 +46,7 @@ class Kind(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.plural}.{self.group}" if self.group else self.plural
 
     @property
-    def qualified(self) -> str:
+    def qualified_name(self) -> str:
         """The kind as error messages have it: `Pod`, `PodGroup.scheduling.k8s.io`."""
         return f"{self.name}.{self.group}" if self.group else self.name
 
@@ -150,7 +150,7 @@ CLAIM_KINDS = (*VOLUME_KINDS, *DEVICE_KINDS)
 EVENT = Kind(name="Event", versions=("v1",), plural="events", short=("ev",))
 """Kubernetes Events, which can only be read."""
 EVENT_OF_GROUP = Kind(name="Event", group="events.k8s.io", versions=("v1",), plural="events", short=("ev",))
-"""The same in the newer of its two APIs."""
+"""Kubernetes Events in the newer API, `events.k8s.io`."""
 
 KINDS = (
     NODE,
@@ -176,7 +176,7 @@ _BY_GROUP_VERSION = {
 }
 
 
-def known_kind(text: str) -> Kind | None:
+def find_kind(text: str) -> Kind | None:
     """The kind that `text` means: singular, plural or short, in any case; None for an unknown one."""
     return _BY_NAME.get(text.lower())
 
@@ -185,7 +185,7 @@ def kind_named(text: str) -> Kind:
     """The kind that `text` means: singular, plural or short, in any case. Raises NotFound."""
     kind = _BY_NAME.get(text.lower())
     if kind is None:
-        raise _no_such_kind(text, KINDS)
+        raise _unknown_kind_error(text, KINDS)
     return kind
 
 
@@ -195,11 +195,11 @@ def readable_kind_named(text: str) -> Kind:
         return EVENT
     kind = _BY_NAME.get(text.lower())
     if kind is None:
-        raise _no_such_kind(text, (*KINDS, EVENT))
+        raise _unknown_kind_error(text, (*KINDS, EVENT))
     return kind
 
 
-def _no_such_kind(text: str, known: Iterable[Kind]) -> NotFound:
+def _unknown_kind_error(text: str, known: Iterable[Kind]) -> NotFound:
     names = ", ".join(kind.plural for kind in known)
     return NotFound(f'the server doesn\'t have a resource type "{text}" (it has {names})', kind=text)
 
@@ -213,26 +213,28 @@ def kind_of(manifest: Mapping[str, Any]) -> Kind:
     kind = _BY_GROUP_VERSION.get((str(api_version), str(name)))
     if kind is None:
         known = [version for version, known in _BY_GROUP_VERSION if known == name]
-        takes = f"it is taken in {' and '.join(known)}" if known else f"known kinds are {_known_kinds()}"
+        takes = (
+            f"it is taken in {' and '.join(known)}" if known else f"known kinds are {_format_known_kinds()}"
+        )
         raise BadRequest(f'no matches for kind "{name}" in version "{api_version}" ({takes})')
     return kind
 
 
-def not_found(kind: Kind, name: str) -> NotFound:
+def not_found_error(kind: Kind, name: str) -> NotFound:
     return NotFound(f'{kind.resource} "{name}" not found', name=name, group=kind.group, kind=kind.plural)
 
 
-def already_exists(kind: Kind, name: str, *, terminating: bool) -> AlreadyExists:
+def already_exists_error(kind: Kind, name: str, *, terminating: bool) -> AlreadyExists:
     being_deleted = "object is being deleted: " if terminating else ""
     text = f'{being_deleted}{kind.resource} "{name}" already exists'
     return AlreadyExists(text, name=name, group=kind.group, kind=kind.plural)
 
 
-def conflict(kind: Kind, name: str, why: str) -> Conflict:
+def conflict_error(kind: Kind, name: str, why: str) -> Conflict:
     """The refusal of an update; `why` is added to Kubernetes' text."""
     text = f'Operation cannot be fulfilled on {kind.resource} "{name}": {why}'
     return Conflict(text, name=name, group=kind.group, kind=kind.plural)
 
 
-def _known_kinds() -> str:
+def _format_known_kinds() -> str:
     return ", ".join(kind.name for kind in KINDS)

@@ -1,4 +1,4 @@
-"""Which of the labels that a Pod selects the nodes lack, and what was probably meant."""
+"""Finds the labels that a Pod selects but the nodes lack, and probable typos in them."""
 
 import re
 from collections import Counter
@@ -7,7 +7,7 @@ from difflib import SequenceMatcher
 from typing import Final, NamedTuple
 
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.node_selectors import Requirement, equality, selects
+from ganger.domain.kube.node_selectors import Requirement, equals_requirement, selects_labels
 from ganger.domain.kube.pod_shape import PodShape
 
 _WORDS: Final = re.compile("[a-z]+|[0-9]+")
@@ -22,39 +22,41 @@ class LabelDifference(NamedTuple):
     met: tuple[Requirement, ...]
     nearest: Sequence[NodeFacts]
 
-    def meant(self, wanted: Requirement) -> Requirement | None:
+    def correct_typo(self, wanted: Requirement) -> Requirement | None:
         """`wanted` with the value or key of the nearest nodes, if it looks like a misspelling of that."""
         if wanted.operator != "In":
             return None
         if values := {node.labels[wanted.key] for node in self.nearest if wanted.key in node.labels}:
             spelt = (value for each in wanted.values for value in sorted(values) if _is_typo(each, value))
-            return next((equality(wanted.key, value) for value in spelt), None)
+            return next((equals_requirement(wanted.key, value) for value in spelt), None)
         keys = {key for node in self.nearest for key, value in node.labels.items() if value in wanted.values}
         spelt = (key for key in sorted(keys) if _is_typo(wanted.key, key))
         return next((Requirement(key, "In", wanted.values) for key in spelt), None)
 
 
-def label_difference(shape: PodShape, nodes: Iterable[NodeFacts]) -> LabelDifference | None:
-    """The fewest requirements that keep `shape` off all `nodes`; None if their labels alone do not."""
-    selector = tuple(equality(key, value) for key, value in shape.node_selector)
+def find_label_difference(shape: PodShape, nodes: Iterable[NodeFacts]) -> LabelDifference | None:
+    """Find the fewest requirements that exclude `shape` from all `nodes`; None if labels alone do not."""
+    selector = tuple(equals_requirement(key, value) for key, value in shape.node_selector)
     terms = [term.labels for term in shape.required or () if term.labels or term.fields] or [()]
     keys = sorted({one.key for term in (selector, *terms) for one in term})
     alike: dict[tuple[str | None, ...], list[NodeFacts]] = {}
     for node in nodes:
         alike.setdefault(tuple(map(node.labels.get, keys)), []).append(node)
-    found: dict[tuple[tuple[Requirement, ...], tuple[Requirement, ...]], list[NodeFacts]] = {}
+    nodes_by_result: dict[tuple[tuple[Requirement, ...], tuple[Requirement, ...]], list[NodeFacts]] = {}
     for term in terms:
         wanted = tuple(dict.fromkeys((*selector, *term)))
         for some in alike.values():
-            lacked = tuple(one for one in wanted if not selects((one,), some[0].labels))
-            found.setdefault((lacked, tuple(one for one in wanted if one not in lacked)), []).extend(some)
-    every = (LabelDifference(lacked, met, nearest) for (lacked, met), nearest in found.items())
+            lacked = tuple(one for one in wanted if not selects_labels((one,), some[0].labels))
+            nodes_by_result.setdefault(
+                (lacked, tuple(one for one in wanted if one not in lacked)), []
+            ).extend(some)
+    every = (LabelDifference(lacked, met, nearest) for (lacked, met), nearest in nodes_by_result.items())
     best = min(every, key=lambda each: (len(each.lacked), -len(each.nearest)), default=None)
     return best if best is not None and best.lacked else None
 
 
 def _is_typo(written: str, real: str) -> bool:
-    """The words that differ decide: `us-east-1a` is no typo of `us-west-1a`, nor `node-12` of `node-13`."""
+    """Compare the words that differ: `us-east-1a` is no typo of `us-west-1a`, nor `node-12` of `node-13`."""
     ours, theirs = (_WORDS.findall(each.lower()) for each in (written, real))
     if "".join(ours).translate(_LOOK_ALIKE) == "".join(theirs).translate(_LOOK_ALIKE):
         return True

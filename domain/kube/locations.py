@@ -10,7 +10,7 @@ from typing import Final
 
 HIDDEN: Final = "***"
 
-_HARMLESS: Final = frozenset({
+_SAFE_PARAMETERS: Final = frozenset({
     "application_name", "connect_timeout", "dbname", "host", "hostaddr", "immutable", "mode", "port",
     "sslcert", "sslkey", "sslmode", "sslrootcert", "target_session_attrs", "timeout", "uri", "user",
 })  # fmt: skip
@@ -22,19 +22,19 @@ _NO_PARAMETER: Final = re.compile(r"[?&#](?![\w%.-]+=|$)")
 _NO_PORT: Final = re.compile(r"(?>(?:\[[^\]]*\]|[^:/?]|:\d+(?=[,/?]|$))*):(?![/?]|$)")
 
 
-def shown(location: str) -> str:
+def mask_secrets(location: str) -> str:
     """`location` with `***` for all that can be a secret. It can be a URL, with or without a scheme, the
     `key=value` form of libpq, a path, or a malformed one of these."""
     parts: list[str] = []
     position = 0
-    for start, end in sorted(_secrets(location)):
+    for start, end in sorted(_secret_spans(location)):
         if start > position or not parts:
             parts += [location[position:start], HIDDEN]
         position = max(position, end)
     return "".join([*parts, location[position:]])
 
 
-def _secrets(location: str) -> Iterator[tuple[int, int]]:
+def _secret_spans(location: str) -> Iterator[tuple[int, int]]:
     """The start and end of each part to hide. They can overlap."""
     scheme = _SCHEME.match(location)
     start, end = scheme.end() if scheme else 0, len(location)
@@ -48,6 +48,6 @@ def _secrets(location: str) -> Iterator[tuple[int, int]]:
     if scheme and (found := _NO_PARAMETER.search(location, max(start, at))):
         yield found.end(), end
     for found in _PARAMETER.finditer(location):
-        if found[1] not in _HARMLESS:
+        if found[1] not in _SAFE_PARAMETERS:
             yield found.end(), end
             break

@@ -1,12 +1,12 @@
-"""What scheduling reads of a Node, and whether it is ready."""
+"""Parses the parts of a Node that scheduling reads, and determines whether it is ready."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any
 
 import msgspec
 
-from ganger.domain.kube.resources import Amount, amounts_of, at_rest
-from ganger.domain.kube.taints import NOT_READY_TAINTS, Taint, taint_of
+from ganger.domain.kube.resources import Amount, parse_amounts, to_stored_amount
+from ganger.domain.kube.taints import NOT_READY_TAINTS, Taint, parse_taint
 
 
 class NodeFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=True):
@@ -26,18 +26,18 @@ class NodeFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=
 
 def node_facts(manifest: Mapping[str, Any]) -> NodeFacts:
     metadata, spec, status = (manifest.get(part) or {} for part in ("metadata", "spec", "status"))
-    allocatable = amounts_of(status.get("allocatable") or {})
+    allocatable = parse_amounts(status.get("allocatable") or {})
     return NodeFacts(
         name=metadata["name"],
         labels=dict(sorted((metadata.get("labels") or {}).items())),
-        allocatable={name: at_rest(amount) for name, amount in allocatable.items()},
-        taints=tuple(map(taint_of, spec.get("taints") or ())),
+        allocatable={name: to_stored_amount(amount) for name, amount in allocatable.items()},
+        taints=tuple(map(parse_taint, spec.get("taints") or ())),
         unschedulable=bool(spec.get("unschedulable")),
-        images=dict(sorted(_images(status).items())),
+        images=dict(sorted(_image_sizes(status).items())),
     )
 
 
-def _images(status: Mapping[str, Any]) -> dict[str, int]:
+def _image_sizes(status: Mapping[str, Any]) -> dict[str, int]:
     return {
         name: image.get("sizeBytes") or 0
         for image in status.get("images") or ()
@@ -45,8 +45,8 @@ def _images(status: Mapping[str, Any]) -> dict[str, int]:
     }
 
 
-def is_ready(conditions: Iterable[Mapping[str, Any]], taints: Iterable[Taint]) -> bool:
-    """The condition Ready decides. A node without that condition is judged by its taints."""
+def is_node_ready(conditions: Iterable[Mapping[str, Any]], taints: Iterable[Taint]) -> bool:
+    """Return True if the condition Ready is True; without that condition, the taints decide."""
     for condition in conditions:
         if condition.get("type") == "Ready":
             return bool(condition.get("status") == "True")

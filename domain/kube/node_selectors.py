@@ -19,7 +19,7 @@ class Requirement(msgspec.Struct, frozen=True, gc=False, array_like=True):
     values: tuple[str, ...]
 
 
-class Term(msgspec.Struct, frozen=True, gc=False, array_like=True):
+class SelectorTerm(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """Requirements of which a node must meet all; a term without any matches no node."""
 
     labels: tuple[Requirement, ...]
@@ -30,17 +30,17 @@ class Preference(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """A preferred term; `weight` is 1 to 100."""
 
     weight: int
-    term: Term
+    term: SelectorTerm
 
 
-def term_of(manifest: Mapping[str, Any]) -> Term:
-    return Term(
-        labels=_requirements(manifest.get("matchExpressions") or ()),
-        fields=_requirements(manifest.get("matchFields") or ()),
+def parse_term(manifest: Mapping[str, Any]) -> SelectorTerm:
+    return SelectorTerm(
+        labels=_parse_requirements(manifest.get("matchExpressions") or ()),
+        fields=_parse_requirements(manifest.get("matchFields") or ()),
     )
 
 
-def _requirements(manifests: Iterable[Mapping[str, Any]]) -> tuple[Requirement, ...]:
+def _parse_requirements(manifests: Iterable[Mapping[str, Any]]) -> tuple[Requirement, ...]:
     return tuple(
         Requirement(one["key"], one["operator"], tuple(one.get("values") or ())) for one in manifests
     )
@@ -50,38 +50,38 @@ LabelSelector: TypeAlias = tuple[Requirement, ...] | None
 """Requirements on the labels of an object. An empty tuple selects everything, None selects nothing."""
 
 
-def label_selector_of(manifest: Mapping[str, Any] | None) -> LabelSelector:
+def parse_selector(manifest: Mapping[str, Any] | None) -> LabelSelector:
     """The LabelSelector written in an object, in canonical form."""
     if manifest is None:
         return None
-    labels = [equality(key, value) for key, value in (manifest.get("matchLabels") or {}).items()]
-    return conjunction((*labels, *_requirements(manifest.get("matchExpressions") or ())))
+    labels = [equals_requirement(key, value) for key, value in (manifest.get("matchLabels") or {}).items()]
+    return normalize_requirements((*labels, *_parse_requirements(manifest.get("matchExpressions") or ())))
 
 
-def equality(key: str, value: str) -> Requirement:
+def equals_requirement(key: str, value: str) -> Requirement:
     return Requirement(key, "In", (value,))
 
 
-def conjunction(requirements: Iterable[Requirement]) -> tuple[Requirement, ...]:
+def normalize_requirements(requirements: Iterable[Requirement]) -> tuple[Requirement, ...]:
     """`requirements`, sorted, without duplicates."""
     return tuple(sorted(set(requirements), key=lambda one: (one.key, one.operator, one.values)))
 
 
-def selects(selector: LabelSelector, labels: Mapping[str, str]) -> bool:
+def selects_labels(selector: LabelSelector, labels: Mapping[str, str]) -> bool:
     """Whether an object with `labels` is selected. Source: k8s.io/apimachinery, labels.Requirement."""
-    return selector is not None and all(_met(one, labels.get(one.key)) for one in selector)
+    return selector is not None and all(_is_requirement_met(one, labels.get(one.key)) for one in selector)
 
 
-def selects_node(terms: Iterable[Term], name: str, labels: Mapping[str, str]) -> bool:
+def selects_node(terms: Iterable[SelectorTerm], name: str, labels: Mapping[str, str]) -> bool:
     """Whether the node with this `name` and these `labels` meets one of `terms`."""
     return any(
-        selects(term.labels, labels) and selects(term.fields, {NODE_NAME_FIELD: name})
+        selects_labels(term.labels, labels) and selects_labels(term.fields, {NODE_NAME_FIELD: name})
         for term in terms
         if term.labels or term.fields
     )
 
 
-def _met(requirement: Requirement, value: str | None) -> bool:
+def _is_requirement_met(requirement: Requirement, value: str | None) -> bool:
     match requirement.operator:
         case "In":
             return value in requirement.values
@@ -90,20 +90,20 @@ def _met(requirement: Requirement, value: str | None) -> bool:
         case "Exists":
             return value is not None
         case "Gt":
-            return any(is_larger(value or "", bound) for bound in requirement.values)
+            return any(is_larger_integer(value or "", bound) for bound in requirement.values)
         case "Lt":
-            return any(is_larger(bound, value or "") for bound in requirement.values)
+            return any(is_larger_integer(bound, value or "") for bound in requirement.values)
         case _:
             return value is None
 
 
-def is_larger(one: str, other: str) -> bool:
+def is_larger_integer(one: str, other: str) -> bool:
     """Whether both are integers of 64 bits, and `one` the larger."""
     numbers = [int(text) for text in (one, other) if _INTEGER.fullmatch(text)]
     return len(numbers) == 2 and -(2**63) <= numbers[1] < numbers[0] < 2**63
 
 
-def term_text(term: Term) -> str:
+def term_text(term: SelectorTerm) -> str:
     return " and ".join(map(_requirement_text, (*term.labels, *term.fields)))
 
 

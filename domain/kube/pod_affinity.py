@@ -13,10 +13,10 @@ import msgspec
 from ganger.domain.kube.node_selectors import (
     LabelSelector,
     Requirement,
-    conjunction,
-    equality,
-    label_selector_of,
-    selects,
+    equals_requirement,
+    normalize_requirements,
+    parse_selector,
+    selects_labels,
 )
 
 NAME_LABEL = "kubernetes.io/metadata.name"
@@ -58,7 +58,7 @@ class PodTerms(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=T
 
 
 class Peer(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=True, cache_hash=True):
-    """What rules of other Pods see of a Pod, and its own `terms` about them.
+    """A Pod as the rules of other Pods see it, with its own `terms` about them.
 
     `leaving` is whether it is being deleted; spread constraints do not count such Pods.
     """
@@ -90,10 +90,10 @@ def peer_of(spec: Mapping[str, Any], namespace: str, labels: Mapping[str, str]) 
     affinity = spec.get("affinity") or {}
     near, far = affinity.get("podAffinity") or {}, affinity.get("podAntiAffinity") or {}
     terms = PodTerms(
-        affinity=_terms(near.get(REQUIRED) or (), namespace, labels),
-        anti_affinity=_terms(far.get(REQUIRED) or (), namespace, labels),
+        affinity=_parse_terms(near.get(REQUIRED) or (), namespace, labels),
+        anti_affinity=_parse_terms(far.get(REQUIRED) or (), namespace, labels),
         preferred=tuple(
-            WeightedPodTerm(sign * one["weight"], _term(one["podAffinityTerm"], namespace, labels))
+            WeightedPodTerm(sign * one["weight"], _parse_term(one["podAffinityTerm"], namespace, labels))
             for sign, rules in ((1, near), (-1, far))
             for one in rules.get(PREFERRED) or ()
         ),
@@ -105,14 +105,14 @@ def peer_of(spec: Mapping[str, Any], namespace: str, labels: Mapping[str, str]) 
     )
 
 
-def spread_of(spec: Mapping[str, Any], labels: Mapping[str, str]) -> tuple[SpreadConstraint, ...]:
+def spread_constraints_of(spec: Mapping[str, Any], labels: Mapping[str, str]) -> tuple[SpreadConstraint, ...]:
     """The topology spread constraints of a Pod with the stored `spec` and `labels`."""
     return tuple(
         SpreadConstraint(
             topology_key=one["topologyKey"],
             max_skew=one["maxSkew"],
             hard=one["whenUnsatisfiable"] == "DoNotSchedule",
-            selector=_selector(one, labels),
+            selector=_effective_selector(one, labels),
             least_domains=one.get("minDomains") or 1,
             honors_affinity=(one.get("nodeAffinityPolicy") or "Honor") == "Honor",
             honors_taints=one.get("nodeTaintsPolicy") == "Honor",
@@ -121,12 +121,13 @@ def spread_of(spec: Mapping[str, Any], labels: Mapping[str, str]) -> tuple[Sprea
     )
 
 
-def near(term: PodTerm, peer: Peer, namespaces: Namespaces) -> bool:
-    """Whether `term` selects a Pod like `peer`."""
-    return _in_scope(term, peer.namespace, namespaces) and selects(term.selector, dict(peer.labels))
+def term_selects_peer(term: PodTerm, peer: Peer, namespaces: Namespaces) -> bool:
+    return _selects_namespace(term, peer.namespace, namespaces) and selects_labels(
+        term.selector, dict(peer.labels)
+    )
 
 
-def spread_over(constraint: SpreadConstraint, namespace: str, peer: Peer) -> bool:
+def counts_for_spread(constraint: SpreadConstraint, namespace: str, peer: Peer) -> bool:
     """Whether a Pod like `peer` counts for a `constraint` of a Pod in `namespace`.
 
     Unlike that of an affinity term, an empty selector counts no Pod. Source: kube-scheduler 1.37,
@@ -134,43 +135,45 @@ def spread_over(constraint: SpreadConstraint, namespace: str, peer: Peer) -> boo
     """
     if not constraint.selector or peer.leaving or peer.namespace != namespace:
         return False
-    return selects(constraint.selector, dict(peer.labels))
+    return selects_labels(constraint.selector, dict(peer.labels))
 
 
-def _in_scope(term: PodTerm, namespace: str, namespaces: Namespaces) -> bool:
+def _selects_namespace(term: PodTerm, namespace: str, namespaces: Namespaces) -> bool:
     if namespace in term.namespaces:
         return True
     if not term.namespace_selector:  # nothing or everything
         return term.namespace_selector is not None
-    return selects(term.namespace_selector, {**namespaces.get(namespace, {}), NAME_LABEL: namespace})
+    return selects_labels(term.namespace_selector, {**namespaces.get(namespace, {}), NAME_LABEL: namespace})
 
 
-def _terms(manifests: Iterable[Any], namespace: str, labels: Mapping[str, str]) -> tuple[PodTerm, ...]:
-    return tuple(_term(one, namespace, labels) for one in manifests)
+def _parse_terms(manifests: Iterable[Any], namespace: str, labels: Mapping[str, str]) -> tuple[PodTerm, ...]:
+    return tuple(_parse_term(one, namespace, labels) for one in manifests)
 
 
-def _term(manifest: Mapping[str, Any], namespace: str, labels: Mapping[str, str]) -> PodTerm:
+def _parse_term(manifest: Mapping[str, Any], namespace: str, labels: Mapping[str, str]) -> PodTerm:
     namespaces = tuple(sorted(set(manifest.get("namespaces") or ())))
-    namespace_selector = label_selector_of(manifest.get("namespaceSelector"))
+    namespace_selector = parse_selector(manifest.get("namespaceSelector"))
     if not namespaces and namespace_selector is None:
         namespaces = (namespace,)
     return PodTerm(
         topology_key=manifest["topologyKey"],
-        selector=_selector(manifest, labels),
+        selector=_effective_selector(manifest, labels),
         namespaces=namespaces,
         namespace_selector=namespace_selector,
     )
 
 
-def _selector(manifest: Mapping[str, Any], labels: Mapping[str, str]) -> LabelSelector:
+def _effective_selector(manifest: Mapping[str, Any], labels: Mapping[str, str]) -> LabelSelector:
     """The label selector of a rule, with the labels that it takes from its own Pod."""
-    selector = label_selector_of(manifest.get("labelSelector"))
+    selector = parse_selector(manifest.get("labelSelector"))
     if selector is None:
         return None
-    alike = [equality(key, labels[key]) for key in manifest.get("matchLabelKeys") or () if key in labels]
+    alike = [
+        equals_requirement(key, labels[key]) for key in manifest.get("matchLabelKeys") or () if key in labels
+    ]
     unlike = [
         Requirement(key, "NotIn", (labels[key],))
         for key in manifest.get("mismatchLabelKeys") or ()
         if key in labels
     ]
-    return conjunction((*selector, *alike, *unlike))
+    return normalize_requirements((*selector, *alike, *unlike))

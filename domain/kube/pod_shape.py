@@ -11,24 +11,31 @@ import msgspec
 
 from ganger.domain.errors import PluginError
 from ganger.domain.kube.host_ports import ANY_ADDRESS, HostPort
-from ganger.domain.kube.node_selectors import Preference, Term, term_of
-from ganger.domain.kube.pod_affinity import PREFERRED, REQUIRED, Peer, SpreadConstraint, peer_of, spread_of
+from ganger.domain.kube.node_selectors import Preference, SelectorTerm, parse_term
+from ganger.domain.kube.pod_affinity import (
+    PREFERRED,
+    REQUIRED,
+    Peer,
+    SpreadConstraint,
+    peer_of,
+    spread_constraints_of,
+)
 from ganger.domain.kube.resources import (
     CPU,
+    DEFAULT_SCORED_REQUESTS,
     GPU_DEVICES,
     MEMORY,
     PODS,
-    UNSTATED,
     Amount,
-    at_rest,
     effective_requests,
     is_sidecar,
+    to_stored_amount,
 )
-from ganger.domain.kube.taints import Toleration, toleration_of
+from ganger.domain.kube.taints import Toleration, parse_toleration
 
 
 class PodShape(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=True, cache_hash=True):
-    """What filters and scores read of a Pod.
+    """The parts of a Pod that filters and scores read.
 
     `requests` are sorted by resource, without zeros and without the Pod slot (`pods`) that every Pod takes.
     `scored_cpu` and `scored_memory` are what scores count, with defaults for containers that request none.
@@ -49,7 +56,7 @@ class PodShape(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=T
     scored_memory: Amount = 0
     tolerations: tuple[Toleration, ...] = ()
     node_selector: tuple[tuple[str, str], ...] = ()
-    required: tuple[Term, ...] | None = None
+    required: tuple[SelectorTerm, ...] | None = None
     preferred: tuple[Preference, ...] = ()
     host_ports: tuple[HostPort, ...] = ()
     images: tuple[str, ...] = ()
@@ -61,7 +68,7 @@ class PodShape(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=T
 
     @property
     def without_claims(self) -> "PodShape":
-        """What all other filters and scores read, which members of a gang still share."""
+        """This shape without its `claimant`, so that the members of a gang still share it."""
         return self if self.claimant is None else msgspec.structs.replace(self, claimant=None)
 
     @property
@@ -70,21 +77,21 @@ class PodShape(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_like=T
         return tuple(each for each in self.requests if each[0] != GPU_DEVICES)
 
     def requested(self, resource: str) -> int:
-        """How much of `resource` a Pod of this shape requests, in base units."""
+        """Return the request of one such Pod for `resource`, in base units."""
         return int(dict(self.requests).get(resource, 0))
 
     @property
     def labels(self) -> dict[str, str]:
         """The labels of the Pod, for filters with `reads_labels`. Raises PluginError without that."""
-        return dict(self._seen.labels)
+        return dict(self._required_peer.labels)
 
     @property
     def namespace(self) -> str:
         """The namespace of the Pod, for filters with `reads_labels`. Raises PluginError without that."""
-        return self._seen.namespace
+        return self._required_peer.namespace
 
     @property
-    def _seen(self) -> Peer:
+    def _required_peer(self) -> Peer:
         if self.peer is None:
             raise PluginError(
                 "a filter must say `reads_labels = True` to read the labels and the namespace of a Pod"
@@ -98,28 +105,32 @@ def shape_of(
     """The shape of a Pod with the stored `spec`, with a `peer` only if it has rules about other Pods."""
     requests = effective_requests(spec)
     requests.pop(PODS, None)
-    scored = effective_requests(spec, unstated=UNSTATED)
+    scored = effective_requests(spec, unstated=DEFAULT_SCORED_REQUESTS)
     affinity = (spec.get("affinity") or {}).get("nodeAffinity") or {}
     required = affinity.get(REQUIRED)
-    spread, peer = spread_of(spec, labels or {}), peer_of(spec, namespace, labels or {})
+    spread, peer = spread_constraints_of(spec, labels or {}), peer_of(spec, namespace, labels or {})
     return PodShape(
-        requests=tuple((name, at_rest(amount)) for name, amount in requests.items()),
-        scored_cpu=at_rest(scored.get(CPU, 0)),
-        scored_memory=at_rest(scored.get(MEMORY, 0)),
-        tolerations=tuple(sorted({toleration_of(one) for one in spec.get("tolerations") or ()})),
+        requests=tuple((name, to_stored_amount(amount)) for name, amount in requests.items()),
+        scored_cpu=to_stored_amount(scored.get(CPU, 0)),
+        scored_memory=to_stored_amount(scored.get(MEMORY, 0)),
+        tolerations=tuple(sorted({parse_toleration(one) for one in spec.get("tolerations") or ()})),
         node_selector=tuple(sorted((spec.get("nodeSelector") or {}).items())),
-        required=None if required is None else tuple(map(term_of, required.get("nodeSelectorTerms") or ())),
+        required=None
+        if required is None
+        else tuple(map(parse_term, required.get("nodeSelectorTerms") or ())),
         preferred=tuple(
-            Preference(one["weight"], term_of(one["preference"])) for one in affinity.get(PREFERRED) or ()
+            Preference(one["weight"], parse_term(one["preference"])) for one in affinity.get(PREFERRED) or ()
         ),
         host_ports=tuple(sorted(set(_host_ports(spec)))),
-        images=tuple(sorted(_image_name(container.get("image") or "") for container in _containers(spec))),
+        images=tuple(
+            sorted(_with_default_tag(container.get("image") or "") for container in _all_containers(spec))
+        ),
         spread=spread,
         peer=peer if spread or peer.terms is not None else None,
     )
 
 
-def _containers(spec: Mapping[str, Any]) -> list[Mapping[str, Any]]:
+def _all_containers(spec: Mapping[str, Any]) -> list[Mapping[str, Any]]:
     return [*(spec.get("containers") or ()), *(spec.get("initContainers") or ())]
 
 
@@ -136,6 +147,6 @@ def _host_ports(spec: Mapping[str, Any]) -> Iterator[HostPort]:
                 )
 
 
-def _image_name(image: str) -> str:
+def _with_default_tag(image: str) -> str:
     """`image` with a tag, `latest` by default, as nodes report what they have."""
     return f"{image}:latest" if image and image.rfind(":") <= image.rfind("/") else image

@@ -120,7 +120,7 @@ class Profile(Setting, frozen=True, kw_only=True):
         """The scored resources besides cpu and memory; the number of Pods never counts."""
         return [each.name for each in self.resources if each.name not in (CPU, MEMORY, PODS)]
 
-    def filters_by(self, plugin: str) -> bool:
+    def has_filter(self, plugin: str) -> bool:
         return plugin not in self.disabled_filters
 
     # What the fast ways of placing ask, which put several rules together.

@@ -21,9 +21,9 @@ _LARGEST = Decimal("1e128")
 _read_number = Context(prec=256, rounding=ROUND_UP, Emin=-256, Emax=256, traps=[]).create_decimal
 """Reads a number of any length. One which is too large becomes infinite; only zero becomes zero."""
 
-_CACHED = 4096
+_CACHE_SIZE = 4096
 
-_SHAPE = re.compile(r"([+-]?)([0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)", re.ASCII)
+_QUANTITY_PATTERN = re.compile(r"([+-]?)([0-9.]+)([eEinumkKMGTP]*[-+]?[0-9]*)", re.ASCII)
 _DECIMAL = {"n": -9, "u": -6, "m": -3, "": 0, "k": 3, "M": 6, "G": 9, "T": 12, "P": 15, "E": 18}
 _BINARY = {"Ki": 10, "Mi": 20, "Gi": 30, "Ti": 40, "Pi": 50, "Ei": 60}
 _DECIMAL_SUFFIX = {power: suffix for suffix, power in _DECIMAL.items()}
@@ -43,17 +43,17 @@ def parse_quantity(value: Number) -> Fraction:
 
     An amount finer than a nano-unit comes back rounded up (away from zero) to whole nano-units.
     """
-    return _parse(str(value))[0]
+    return _parse_with_notation(str(value))[0]
 
 
-def milli(value: Number) -> int:
+def to_milli(value: Number) -> int:
     """The amount in thousandths, rounded up: `100.5m` is 101. Raises as parse_quantity does."""
-    return _milli(str(value))
+    return _cached_milli(str(value))
 
 
-def whole(value: Number) -> int:
+def to_whole_units(value: Number) -> int:
     """The amount in whole units, rounded up: `0.5` is 1. Raises as parse_quantity does."""
-    return _whole(str(value))
+    return _cached_whole_units(str(value))
 
 
 def canonical_quantity(value: Number) -> str:
@@ -61,12 +61,12 @@ def canonical_quantity(value: Number) -> str:
 
     `0.5` is `500m`, `1024Mi` is `1Gi`. Raises as parse_quantity does.
     """
-    return _print(*_parse(str(value)))
+    return _format_quantity(*_parse_with_notation(str(value)))
 
 
-def quantity_like(amount: Fraction, example: Number) -> str:
+def format_in_notation_of(amount: Fraction, example: Number) -> str:
     """`amount` in canonical form, in the notation of the quantity `example`."""
-    return _print(amount, _parse(str(example))[1])
+    return _format_quantity(amount, _parse_with_notation(str(example))[1])
 
 
 def canonical_amount(value: Number) -> str:
@@ -74,44 +74,44 @@ def canonical_amount(value: Number) -> str:
 
     Source: kubernetes, SetDefaults_ResourceList.
     """
-    return _canonical_amount(str(value))
+    return _cached_canonical_amount(str(value))
 
 
-@lru_cache(maxsize=_CACHED)
-def _milli(text: str) -> int:
-    return _ceiling(_parse(text)[0] * 1000)
+@lru_cache(maxsize=_CACHE_SIZE)
+def _cached_milli(text: str) -> int:
+    return _ceiling(_parse_with_notation(text)[0] * 1000)
 
 
-@lru_cache(maxsize=_CACHED)
-def _whole(text: str) -> int:
-    return _ceiling(_parse(text)[0])
+@lru_cache(maxsize=_CACHE_SIZE)
+def _cached_whole_units(text: str) -> int:
+    return _ceiling(_parse_with_notation(text)[0])
 
 
-@lru_cache(maxsize=_CACHED)
-def _canonical_amount(text: str) -> str:
-    amount, notation = _parse(text)
-    return _print(Fraction(_away_from_zero(amount * 1000), 1000), notation)
+@lru_cache(maxsize=_CACHE_SIZE)
+def _cached_canonical_amount(text: str) -> str:
+    amount, notation = _parse_with_notation(text)
+    return _format_quantity(Fraction(_round_away_from_zero(amount * 1000), 1000), notation)
 
 
-@lru_cache(maxsize=_CACHED)
-def _parse(text: str) -> tuple[Fraction, _Notation]:
-    match = _SHAPE.fullmatch(text)
+@lru_cache(maxsize=_CACHE_SIZE)
+def _parse_with_notation(text: str) -> tuple[Fraction, _Notation]:
+    match = _QUANTITY_PATTERN.fullmatch(text)
     if match is None:
         raise ValueError(FORMAT_WRONG)
     sign, digits, suffix = match.groups()
     integer, _, fraction = digits.partition(".")
     if "." in fraction or not integer + fraction:
         raise ValueError(FORMAT_WRONG)
-    factor, notation = _interpret(suffix)
+    factor, notation = _parse_suffix(suffix)
     number = _read_number(digits + suffix if notation is _Notation.EXPONENT else digits)
     amount = min(Fraction(min(number, _LARGEST)) * factor, Fraction(_LARGEST))
-    amount = Fraction(_away_from_zero(amount * 10**_NANO), 10**_NANO)
+    amount = Fraction(_round_away_from_zero(amount * 10**_NANO), 10**_NANO)
     if notation is _Notation.BINARY and 0 < amount < 1:
         notation = _Notation.DECIMAL
     return (-amount if sign == "-" else amount), notation
 
 
-def _interpret(suffix: str) -> tuple[Fraction, _Notation]:
+def _parse_suffix(suffix: str) -> tuple[Fraction, _Notation]:
     if suffix in _DECIMAL:
         return Fraction(10) ** _DECIMAL[suffix], _Notation.DECIMAL
     if suffix in _BINARY:
@@ -121,15 +121,15 @@ def _interpret(suffix: str) -> tuple[Fraction, _Notation]:
     return Fraction(1), _Notation.EXPONENT  # the exponent is read with the number
 
 
-def _print(amount: Fraction, notation: _Notation) -> str:
+def _format_quantity(amount: Fraction, notation: _Notation) -> str:
     if amount == 0:
         return "0"
     if notation is _Notation.BINARY and abs(amount) >= 1024 and amount.denominator == 1:
-        return _print_binary(amount.numerator)
-    return _print_decimal(amount, notation)
+        return _format_binary(amount.numerator)
+    return _format_decimal(amount, notation)
 
 
-def _print_binary(amount: int) -> str:
+def _format_binary(amount: int) -> str:
     power = 0
     while amount % 1024 == 0 and power < max(_BINARY_SUFFIX):
         amount //= 1024
@@ -137,7 +137,7 @@ def _print_binary(amount: int) -> str:
     return f"{amount}{_BINARY_SUFFIX[power] if power else ''}"
 
 
-def _print_decimal(amount: Fraction, notation: _Notation) -> str:
+def _format_decimal(amount: Fraction, notation: _Notation) -> str:
     number, power = (amount * 10**_NANO).numerator, -_NANO
     largest = max(_DECIMAL_SUFFIX) if notation is not _Notation.EXPONENT else None
     while number % 1000 == 0 and power != largest:
@@ -148,7 +148,7 @@ def _print_decimal(amount: Fraction, notation: _Notation) -> str:
     return f"{number}{_DECIMAL_SUFFIX[power]}"
 
 
-def _away_from_zero(amount: Fraction) -> int:
+def _round_away_from_zero(amount: Fraction) -> int:
     return _ceiling(amount) if amount >= 0 else -_ceiling(-amount)
 
 

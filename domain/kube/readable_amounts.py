@@ -2,36 +2,36 @@
 
 from ganger.domain.kube.gpu_names import is_accelerator
 from ganger.domain.kube.quantities import parse_quantity
-from ganger.domain.kube.resources import CPU, Amount, is_in_bytes, quantity_of
+from ganger.domain.kube.resources import CPU, Amount, is_in_bytes, to_quantity
 
 _DIGITS = 4
-"""Fractions are rounded to so many digits. Whole numbers keep all of theirs."""
+"""Fractions are rounded to so many digits. Whole numbers retain all of theirs."""
 
 _UNITS = (("GiB", 2**30), ("MiB", 2**20), ("KiB", 2**10))
 
 
-def readable(resource: str, amount: Amount) -> str:
+def format_amount(resource: str, amount: Amount) -> str:
     """`amount` of `resource` without its name: `191.2` of cpu, `1956 GiB` of memory."""
     whole = int(amount)
     if resource == CPU:
-        return _rounded(whole, 1000)
+        return _format_rounded(whole, 1000)
     if not is_in_bytes(resource):
         return str(whole)
     unit, size = next((each for each in _UNITS if whole >= each[1]), ("bytes", 1))
-    return f"{_rounded(whole, size)} {unit}" if whole else "0"
+    return f"{_format_rounded(whole, size)} {unit}" if whole else "0"
 
 
-def readable_pair(resource: str, one: Amount, other: Amount) -> tuple[str, str]:
-    """Two amounts that are compared. They are exact if they would look equal and are not."""
-    texts = readable(resource, one), readable(resource, other)
+def format_amount_pair(resource: str, one: Amount, other: Amount) -> tuple[str, str]:
+    """Format two amounts that are compared. They are exact if they would look equal and are not."""
+    texts = format_amount(resource, one), format_amount(resource, other)
     if texts[0] == texts[1] and int(one) != int(other):
-        return quantity_of(resource, one), quantity_of(resource, other)
+        return to_quantity(resource, one), to_quantity(resource, other)
     return texts
 
 
 def readable_quantity(resource: str, quantity: str) -> str:
-    """As `readable`, for a Kubernetes quantity."""
-    return readable(resource, int(parse_quantity(quantity) * (1000 if resource == CPU else 1)))
+    """As `format_amount`, for a Kubernetes quantity."""
+    return format_amount(resource, int(parse_quantity(quantity) * (1000 if resource == CPU else 1)))
 
 
 def round_quota(resource: str, amount: int) -> int:
@@ -40,7 +40,7 @@ def round_quota(resource: str, amount: int) -> int:
     return -(-amount // unit) * unit
 
 
-def scarce_first(resource: str) -> tuple[int, str]:
+def gpus_first_key(resource: str) -> tuple[int, str]:
     """The sort key by which GPUs and the like come first, then other extended resources, then cpu and
     memory."""
     if is_accelerator(resource):
@@ -48,7 +48,7 @@ def scarce_first(resource: str) -> tuple[int, str]:
     return (1 if "/" in resource else 2), resource
 
 
-def _rounded(amount: int, unit: int) -> str:
+def _format_rounded(amount: int, unit: int) -> str:
     """`amount / unit`, half rounded up, without zeros at the end."""
     decimals = max(_DIGITS - len(str(amount // unit)), 0)
     scaled = (amount * 10**decimals + unit // 2) // unit

@@ -6,7 +6,7 @@ Amounts are whole numbers without an upper limit: cpu in millicores, all others 
 from collections.abc import Iterable, Mapping
 from typing import Any, TypeAlias
 
-from ganger.domain.kube.quantities import Number, canonical_quantity, milli
+from ganger.domain.kube.quantities import Number, canonical_quantity, to_milli
 
 PODS = "pods"
 GPU_DEVICES = "GPU devices"
@@ -21,8 +21,8 @@ Amount: TypeAlias = int | str
 `int(amount)` reads either.
 """
 
-UNSTATED = {CPU: "100m", MEMORY: "200Mi"}
-"""What scores count for a container that requests none of these.
+DEFAULT_SCORED_REQUESTS = {CPU: "100m", MEMORY: "200Mi"}
+"""The requests that scores count for a container that has none.
 
 Source: kube-scheduler 1.37, DefaultMilliCPURequest and DefaultMemoryRequest.
 """
@@ -33,60 +33,61 @@ _LARGEST_INTEGER = 2**63 - 1
 Quantities: TypeAlias = Mapping[str, Number]
 
 
-def at_rest(amount: int) -> Amount:
-    """`amount` as it is stored."""
+def to_stored_amount(amount: int) -> Amount:
     return amount if amount <= _LARGEST_INTEGER else str(amount)
 
 
-def shortage(resource: str) -> str:
+def insufficient_text(resource: str) -> str:
     """Kubernetes' text for a node without enough of `resource`."""
     return "Too many pods" if resource == PODS else f"Insufficient {resource}"
 
 
-def amounts_of(quantities: Quantities) -> dict[str, int]:
+def parse_amounts(quantities: Quantities) -> dict[str, int]:
     """A resource list in base units, sorted by name, fractions rounded up."""
-    return _in_base_units(_thousandths(quantities))
+    return _in_base_units(_to_milli_amounts(quantities))
 
 
 def effective_requests(spec: Mapping[str, Any], *, unstated: Quantities | None = None) -> dict[str, int]:
-    """What a Pod with `spec` requests, by resource in base units, sorted by name, without zeros.
+    """Return the requests of a Pod with `spec`, by resource in base units, sorted, without zeros.
 
     Containers and sidecars run together. Before that, each ordinary init container runs with the sidecars
     listed before it. The larger of the two counts. Requests of the Pod itself replace it, and overhead is
     added. `unstated` has the amounts for containers that do not request a resource. Sources:
     k8s.io/component-helpers, PodRequests; KEP-753 (sidecars); KEP-2837 (pod level).
     """
-    defaults = _thousandths(unstated or {})
-    running = _sum({}, (defaults | _requests(container) for container in spec.get("containers") or ()))
+    defaults = _to_milli_amounts(unstated or {})
+    running = _sum_resources(
+        {}, (defaults | _milli_requests(container) for container in spec.get("containers") or ())
+    )
     sidecars: dict[str, int] = {}
     peak: dict[str, int] = {}
     for container in spec.get("initContainers") or ():
-        asked = defaults | _requests(container)
+        requests = defaults | _milli_requests(container)
         if is_sidecar(container):
-            running = _sum(running, [asked])
-            sidecars = _sum(sidecars, [asked])
-            peak = _larger(peak, sidecars)
+            running = _sum_resources(running, [requests])
+            sidecars = _sum_resources(sidecars, [requests])
+            peak = _max_per_resource(peak, sidecars)
         else:
-            peak = _larger(peak, _sum(asked, [sidecars]))
-    total = _larger(running, peak)
-    total |= {name: asked for name, asked in _requests(spec).items() if _is_pod_level(name)}
-    total = _sum(total, [_thousandths(spec.get("overhead") or {})])
+            peak = _max_per_resource(peak, _sum_resources(requests, [sidecars]))
+    total = _max_per_resource(running, peak)
+    total |= {name: asked for name, asked in _milli_requests(spec).items() if _is_pod_level(name)}
+    total = _sum_resources(total, [_to_milli_amounts(spec.get("overhead") or {})])
     return {name: amount for name, amount in _in_base_units(total).items() if amount}
 
 
 def is_sidecar(container: Mapping[str, Any]) -> bool:
-    """Whether an init container keeps running with the containers (KEP-753)."""
+    """Whether an init container goes on running with the containers (KEP-753)."""
     return container.get("restartPolicy") == "Always"
 
 
-def _requests(holder: Mapping[str, Any]) -> dict[str, int]:
+def _milli_requests(owner: Mapping[str, Any]) -> dict[str, int]:
     """The requests of a container, or those of a Pod itself, in thousandths."""
-    return _thousandths((holder.get("resources") or {}).get("requests") or {})
+    return _to_milli_amounts((owner.get("resources") or {}).get("requests") or {})
 
 
-def _thousandths(quantities: Quantities) -> dict[str, int]:
+def _to_milli_amounts(quantities: Quantities) -> dict[str, int]:
     """A resource list in thousandths of a unit, which is as fine as stored ones are."""
-    return {name: milli(quantity) for name, quantity in quantities.items()}
+    return {name: to_milli(quantity) for name, quantity in quantities.items()}
 
 
 def _in_base_units(thousandths: Mapping[str, int]) -> dict[str, int]:
@@ -95,7 +96,7 @@ def _in_base_units(thousandths: Mapping[str, int]) -> dict[str, int]:
     }
 
 
-def _sum(first: Mapping[str, int], others: Iterable[Mapping[str, int]]) -> dict[str, int]:
+def _sum_resources(first: Mapping[str, int], others: Iterable[Mapping[str, int]]) -> dict[str, int]:
     total = dict(first)
     for other in others:
         for name, amount in other.items():
@@ -103,7 +104,7 @@ def _sum(first: Mapping[str, int], others: Iterable[Mapping[str, int]]) -> dict[
     return total
 
 
-def _larger(one: Mapping[str, int], other: Mapping[str, int]) -> dict[str, int]:
+def _max_per_resource(one: Mapping[str, int], other: Mapping[str, int]) -> dict[str, int]:
     return {name: max(one.get(name, 0), other.get(name, 0)) for name in {**one, **other}}
 
 
@@ -116,7 +117,7 @@ def is_in_bytes(resource: str) -> bool:
     return resource in _BYTES or resource.startswith("hugepages-")
 
 
-def quantity_of(resource: str, amount: Amount) -> str:
+def to_quantity(resource: str, amount: Amount) -> str:
     """`amount` of `resource` as a Kubernetes quantity: `96` and `1500m` of cpu, `16Gi` of memory."""
     whole = int(amount)
     if resource == CPU:

@@ -1,4 +1,4 @@
-"""Taints, tolerations, and what a taint says about its node or device."""
+"""Taints and tolerations, and whether a taint reports a fault of its node or device."""
 
 import re
 from collections.abc import Iterable, Mapping
@@ -19,7 +19,7 @@ COMPARISONS = ("Gt", "Lt")
 
 _DECIMAL = re.compile(r"0|-?[1-9][0-9]{0,18}")
 
-_OF_CONDITIONS: Final = (
+_CONDITION_TAINTS: Final = (
     *NOT_READY_TAINTS,
     "node.kubernetes.io/disk-pressure",
     "node.kubernetes.io/memory-pressure",
@@ -28,7 +28,7 @@ _OF_CONDITIONS: Final = (
     "node.cloudprovider.kubernetes.io/shutdown",
     "node.cloudprovider.kubernetes.io/uninitialized",
 )
-_OF_LEAVING_NODES: Final = (
+_LEAVING_NODE_TAINTS: Final = (
     "ToBeDeletedByClusterAutoscaler",
     "cloud.google.com/impending-node-termination",
     "karpenter.sh/disrupted",
@@ -47,7 +47,7 @@ _DOMAIN_OF_CHECKER: Final = r"remediator\..+|(gpu|nvlink|nvswitch)\.health|.*nod
 
 
 class Taint(msgspec.Struct, frozen=True, gc=False, array_like=True, order=True):
-    """Keeps Pods off a node unless they tolerate it."""
+    """A mark that repels Pods from a node unless they tolerate it."""
 
     key: str
     value: str
@@ -55,7 +55,7 @@ class Taint(msgspec.Struct, frozen=True, gc=False, array_like=True, order=True):
 
 
 class Toleration(msgspec.Struct, frozen=True, gc=False, array_like=True, order=True):
-    """What a Pod tolerates. An empty `effect` means every effect, an empty `key` every key."""
+    """A Pod's toleration. An empty `effect` means every effect, an empty `key` every key."""
 
     key: str
     operator: str
@@ -63,16 +63,16 @@ class Toleration(msgspec.Struct, frozen=True, gc=False, array_like=True, order=T
     effect: str
 
 
-def written(taint: Taint) -> str:
+def format_taint(taint: Taint) -> str:
     """`taint` as kubectl writes it: `key=value:NoSchedule`."""
     return f"{taint.key}={taint.value}:{taint.effect}" if taint.value else f"{taint.key}:{taint.effect}"
 
 
-def taint_of(manifest: Mapping[str, Any]) -> Taint:
+def parse_taint(manifest: Mapping[str, Any]) -> Taint:
     return Taint(manifest["key"], manifest.get("value") or "", manifest["effect"])
 
 
-def toleration_of(manifest: Mapping[str, Any]) -> Toleration:
+def parse_toleration(manifest: Mapping[str, Any]) -> Toleration:
     return Toleration(
         key=manifest.get("key") or "",
         operator=manifest.get("operator") or "Equal",
@@ -81,28 +81,28 @@ def toleration_of(manifest: Mapping[str, Any]) -> Toleration:
     )
 
 
-def tolerated(taint: Taint, tolerations: Iterable[Toleration]) -> bool:
+def is_taint_tolerated(taint: Taint, tolerations: Iterable[Toleration]) -> bool:
     """Whether one of `tolerations` covers `taint`. Source: Kubernetes, Toleration.ToleratesTaint."""
-    return any(_covers(toleration, taint) for toleration in tolerations)
+    return any(_tolerates(toleration, taint) for toleration in tolerations)
 
 
-def _covers(toleration: Toleration, taint: Taint) -> bool:
+def _tolerates(toleration: Toleration, taint: Taint) -> bool:
     if toleration.effect not in ("", taint.effect) or toleration.key not in ("", taint.key):
         return False
     if toleration.operator in COMPARISONS:
-        limit, value = number_in(toleration.value), number_in(taint.value)
+        limit, value = parse_int64(toleration.value), parse_int64(taint.value)
         if limit is None or value is None:
             return False
         return value > limit if toleration.operator == "Gt" else value < limit
     return toleration.operator == "Exists" or toleration.value == taint.value
 
 
-def number_in(value: str) -> int | None:
+def parse_int64(value: str) -> int | None:
     """`value` as a number of 64 bits without leading zeros; None if it is none."""
     return int(value) if _DECIMAL.fullmatch(value) and -(2**63) <= int(value) < 2**63 else None
 
 
-# What a taint says about its node or device: that it has a fault, that it goes away, or neither.
+# The meaning of a taint: its node or device has a fault, or goes away, or neither.
 #
 # No standard names the taints of bad hardware, and most health checkers let their users choose the key. So a
 # fault is known by the words in a taint. The words cover the taints of NVSentinel, NVIDIA's DRA driver, AMD's
@@ -112,9 +112,9 @@ def number_in(value: str) -> int | None:
 def reports_fault(taint: Taint) -> bool:
     """Whether the node or device needs a repair before it should get Pods."""
     domain, _, name = taint.key.rpartition("/")
-    if follows_condition(taint) or re.fullmatch(_DOMAIN_OF_CHECKER, domain):
+    if is_condition_taint(taint) or re.fullmatch(_DOMAIN_OF_CHECKER, domain):
         return True
-    key, value = _words(name), _words(taint.value)
+    key, value = _split_into_words(name), _split_into_words(taint.value)
     if re.search(f"{_FAULT}|{_HEALTH}", key):
         return True
     # The name of a team can have any word in it, as in `dedicated=error-analysis`.
@@ -122,16 +122,16 @@ def reports_fault(taint: Taint) -> bool:
     return match(_FAULT, value) is not None
 
 
-def _words(text: str) -> str:
+def _split_into_words(text: str) -> str:
     """`gpu-XIDError` as `gpu xid error`."""
     return re.sub(r"[-_.]+|(?<=[a-z0-9])(?=[A-Z])|(?<=[A-Z])(?=[A-Z][a-z])", " ", text).lower()
 
 
-def follows_condition(taint: Taint) -> bool:
+def is_condition_taint(taint: Taint) -> bool:
     """Whether Kubernetes sets and removes `taint` by the condition of a node. Source: node controllers."""
-    return taint.key in _OF_CONDITIONS
+    return taint.key in _CONDITION_TAINTS
 
 
-def may_be_tolerated(taint: Taint) -> bool:
-    """Whether a toleration is sound advice: `taint` tells what nodes are for, not what state they are in."""
-    return taint.key not in (CORDON_KEY, *_OF_LEAVING_NODES) and not reports_fault(taint)
+def is_safe_to_tolerate(taint: Taint) -> bool:
+    """Return True if a toleration is sound advice: `taint` marks a node's purpose, not its state."""
+    return taint.key not in (CORDON_KEY, *_LEAVING_NODE_TAINTS) and not reports_fault(taint)

@@ -26,7 +26,7 @@ _NANOS = {
     "m": 60 * 10**9,
     "h": 3600 * 10**9,
 }
-WITH_DAYS = {**_NANOS, "d": 86_400 * 10**9, "w": 7 * 86_400 * 10**9}
+UNITS_WITH_DAYS = {**_NANOS, "d": 86_400 * 10**9, "w": 7 * 86_400 * 10**9}
 """The units of a duration that a person gives to ganger."""
 
 
@@ -44,46 +44,46 @@ def rfc3339(at: int) -> str:
 
     A time that RFC 3339 cannot write becomes the nearest one that it can.
     """
-    return _second(_writable(at) // SECOND)
+    return _format_epoch_seconds(_clamp_to_rfc3339(at) // SECOND)
 
 
 @lru_cache(maxsize=4096)
-def _second(seconds: int) -> str:
-    return _written(timedelta(seconds=seconds), "seconds")
+def _format_epoch_seconds(seconds: int) -> str:
+    return _format_utc(timedelta(seconds=seconds), "seconds")
 
 
 def rfc3339_micro(at: int) -> str:
     """The time with its microseconds: `2026-01-01T00:03:10.000000Z`."""
-    return _written(timedelta(microseconds=_writable(at)), "microseconds")
+    return _format_utc(timedelta(microseconds=_clamp_to_rfc3339(at)), "microseconds")
 
 
-def _written(since: timedelta, precision: str) -> str:
-    """Not by strftime, which on some systems writes a year before 1000 with fewer than four digits."""
+def _format_utc(since: timedelta, precision: str) -> str:
+    """Format without strftime, which on some systems writes a year before 1000 with too few digits."""
     return (_EPOCH + since).isoformat(timespec=precision).removesuffix("+00:00") + "Z"
 
 
-def _writable(at: int) -> int:
+def _clamp_to_rfc3339(at: int) -> int:
     return min(max(at, EARLIEST), LATEST)
 
 
-def in_seconds(moment: str) -> str:
+def truncate_to_seconds(moment: str) -> str:
     """An RFC 3339 time in whole seconds. Raises ValueError if it is none."""
     return rfc3339(parse_rfc3339(moment))
 
 
-def without_zeros(moment: str) -> str:
+def strip_zero_micros(moment: str) -> str:
     """An RFC 3339 time without microseconds if these are zero."""
     return moment.replace(".000000Z", "Z")
 
 
-def part_pattern(units: Mapping[str, int]) -> str:
-    """That of one number with its unit, such as `1.5h`."""
+def duration_part_pattern(units: Mapping[str, int]) -> str:
+    """Return the regular expression for one number with its unit, such as `1.5h`."""
     return rf"([0-9]{{1,30}}(?:\.[0-9]{{0,30}})?|\.[0-9]{{1,30}})({'|'.join(units)})"
 
 
-def nanoseconds_in(text: str, units: Mapping[str, int] = _NANOS) -> int | None:
-    """None if `text` is no duration, or one that does not fit 64 bits."""
-    part = part_pattern(units)
+def parse_duration_nanos(text: str, units: Mapping[str, int] = _NANOS) -> int | None:
+    """Parse a Go duration into nanoseconds; None if `text` is none, or does not fit 64 bits."""
+    part = duration_part_pattern(units)
     if not re.fullmatch(f"[+-]?(?:0|(?:{part})+)", text):
         return None
     length = sum(int(Fraction(number) * units[unit]) for number, unit in re.findall(part, text))
@@ -91,8 +91,8 @@ def nanoseconds_in(text: str, units: Mapping[str, int] = _NANOS) -> int | None:
     return nanos if -(2**63) <= nanos < 2**63 else None
 
 
-def go_duration(microseconds: int) -> str:
-    """Exactly, and without the units of which it has none."""
+def format_go_duration(microseconds: int) -> str:
+    """Format a duration exactly, leaving out the units that are zero."""
     text, left = "", microseconds * 1000
     for unit in ("h", "m", "s", "ms", "us"):
         count, left = divmod(left, _NANOS[unit])

@@ -1,4 +1,4 @@
-"""By the rules of which version of Kubernetes a cluster is judged.
+"""Chooses the version of Kubernetes whose rules apply to a cluster.
 
 Most differences follow from the objects: see `alpha_groups`. Only those that do not are here.
 """
@@ -28,7 +28,7 @@ class ClusterVersion(NamedTuple):
     evidence: Evidence = "none"
 
     @property
-    def rules(self) -> int:
+    def rules_minor(self) -> int:
         """The minor version whose rules apply: the nearest one that ganger knows, else the newest."""
         if self.evidence == "notRecorded":
             return DEFAULT
@@ -37,9 +37,9 @@ class ClusterVersion(NamedTuple):
     @property
     def empty_label_is_domain(self) -> bool:
         """Whether nodes with an empty label are a topology domain. Source: k8s.io/api, TopologyConstraint."""
-        return self.rules < 38
+        return self.rules_minor < 38
 
     @property
-    def in_words(self) -> str:
+    def description(self) -> str:
         """`rules of Kubernetes 1.36 (the API server is 1.36)`."""
-        return f"rules of Kubernetes 1.{self.rules} ({_EVIDENCE[self.evidence].format(self.minor)})"
+        return f"rules of Kubernetes 1.{self.rules_minor} ({_EVIDENCE[self.evidence].format(self.minor)})"

@@ -10,11 +10,11 @@ HIDDEN = "(hidden)"
 _SHOWN = 3
 
 LONGEST_TEXT: Final = 2048
-"""The most that a log keeps of a message, and that an answer has of it."""
+"""The most characters of a message that a log stores, and that an answer has."""
 
 _GAP: Final = " … "
 _NO_ERROR: Final = re.compile(r'\s+(?:at |File "|\.\.\. \d+ more)|.{0,40} (?:DEBUG|INFO|WARN) ')
-"""A line of a stack trace, or one of a log that tells of no error."""
+"""A line of a stack trace, or one of a log that reports no error."""
 
 _NUMBERED = re.compile(r"(.*?)(\d+)(\D*)", re.DOTALL)
 
@@ -25,29 +25,29 @@ class HasName(Protocol):
         """Without the namespace."""
 
 
-def pods_named(pods: Iterable[HasName]) -> str:
+def format_pod_names(pods: Iterable[HasName]) -> str:
     """`Pod a`, or `4 Pods (a, b, c and 1 more)`, by name."""
     names = [pod.name for pod in pods]
-    return f"Pod {names[0]}" if len(names) == 1 else f"{len(names)} Pods ({named(names)})"
+    return f"Pod {names[0]}" if len(names) == 1 else f"{len(names)} Pods ({first_few(names)})"
 
 
-def named(names: Iterable[str]) -> str:
+def first_few(names: Iterable[str]) -> str:
     """The first few of `names`, and how many more there are."""
     every = list(names)
     shown = ", ".join(every[:_SHOWN])
     return f"{shown} and {len(every) - _SHOWN} more" if len(every) > _SHOWN else shown
 
 
-def guessed_shares(resources: Iterable[str]) -> str:
+def guessed_shares_note(resources: Iterable[str]) -> str:
     """A sentence about resources whose share of a card is a guess; empty without any."""
-    if not (names := named(sorted(set(resources)))):
+    if not (names := first_few(sorted(set(resources)))):
         return ""
     return f"ganger cannot tell what share of a card is behind {names}, so some numbers of GPUs are guesses."
 
 
-def so_many(count: int, what: str) -> str:
+def count_noun(count: int, what: str) -> str:
     """`1 Pod`, `3 Pods`."""
-    return f"{count} {number_of(count, what, plural(what))}"
+    return f"{count} {by_count(count, what, plural(what))}"
 
 
 def ordinal(number: int) -> str:
@@ -56,21 +56,21 @@ def ordinal(number: int) -> str:
     return f"{number}{suffix}"
 
 
-def gpu_figure(cards: float) -> str:
+def format_gpus(cards: float) -> str:
     """`8`, `0.14`. A very small part has more decimals, so that it is not 0."""
     return f"{cards:.{6 if 0 < cards < 0.005 else 2}f}".rstrip("0").rstrip(".")
 
 
 def gpu_noun(cards: float) -> str:
-    """The word that follows `gpu_figure`."""
-    return "GPU" if gpu_figure(cards) == "1" else "GPUs"
+    """The word that follows `format_gpus`."""
+    return "GPU" if format_gpus(cards) == "1" else "GPUs"
 
 
-def of_its(count: int, total: int) -> str:
+def its_pods_clause(count: int, total: int) -> str:
     """`2 of its 4 Pods`, `its 4 Pods`, `its Pod`."""
     if count < total:
         return f"{count} of its {total} Pods"
-    return number_of(count, "its Pod", f"its {count} Pods")
+    return by_count(count, "its Pod", f"its {count} Pods")
 
 
 def plural(noun: str) -> str:
@@ -82,12 +82,12 @@ def plural(noun: str) -> str:
     return f"{noun[:-1]}ies" if noun.endswith("y") and noun[-2:-1] not in "aeiou" else f"{noun}s"
 
 
-def number_of(count: int, one: str, many: str) -> str:
-    """`one` or `many`, by `count`."""
+def by_count(count: int, one: str, many: str) -> str:
+    """Return the singular form `one` if `count` is 1, else the plural form `many`."""
     return one if count == 1 else many
 
 
-def cut_message(message: str, most: int) -> str:
+def shorten_message(message: str, most: int) -> str:
     """`message` in `most` characters: its beginning, and its innermost error.
 
     Go programs wrap an error as `outer: inner`, so the cause is at the end. Others add a stack trace.
@@ -103,11 +103,11 @@ def cut_message(message: str, most: int) -> str:
     return message[: most - len(end) - len(_GAP)] + _GAP + end
 
 
-def compressed(names: Iterable[str]) -> tuple[str, ...]:
+def compress_names(names: Iterable[str]) -> tuple[str, ...]:
     """`names`, in order, with consecutive numbers as one item: `gpu-[000-005]`, `n[8-10].east`."""
     runs: list[_NumberRange] = []
     for name in names:
-        if not runs or not runs[-1].goes_on_with(name):
+        if not runs or not runs[-1].try_extend(name):
             runs.append(_NumberRange(name))
     return tuple(run.text for run in runs)
 
@@ -118,10 +118,10 @@ class _NumberRange:
     def __init__(self, first: str) -> None:
         self._first = self._last = first
 
-    def goes_on_with(self, name: str) -> bool:
-        """Add `name` if it is the next one; whether it is."""
+    def try_extend(self, name: str) -> bool:
+        """Add `name` and return True if it is the next name of the range."""
         last = _NUMBERED.fullmatch(self._last)
-        follows = last is not None and name == _next(last)
+        follows = last is not None and name == _increment_name(last)
         if follows:
             self._last = name
         return follows
@@ -136,5 +136,5 @@ class _NumberRange:
         return f"{first[1]}[{first[2]}-{last[2]}]{first[3]}"
 
 
-def _next(name: re.Match[str]) -> str:
+def _increment_name(name: re.Match[str]) -> str:
     return f"{name[1]}{str(int(name[2]) + 1).zfill(len(name[2]))}{name[3]}"

@@ -1,4 +1,4 @@
-"""Which nodes fit a Pod, and which is best: node table, filters, scores, placing.
+"""Finds the nodes that fit a Pod, and the best one: node table, filters, scores, placing.
 
 Start with `node_usage.py`, then `place.py`.
 """

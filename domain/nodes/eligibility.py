@@ -1,4 +1,4 @@
-"""What the facts of nodes alone say about a shape, whatever runs on them."""
+"""The filters and scores for a shape that depend only on the nodes, whatever runs on them."""
 
 from collections.abc import Container
 
@@ -8,13 +8,13 @@ import numpy as np
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import AddedScore
-from ganger.domain.nodes.node_columns import Mask, NodeColumns, Points, compact
+from ganger.domain.nodes.node_columns import Mask, NodeColumns, Points, compress_if_constant
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.plugins.installed import naming, needed
+from ganger.domain.nodes.plugins.installed import require_plugin, wrap_plugin_errors
 from ganger.domain.nodes.plugins.plugin import NodeFilter
-from ganger.domain.nodes.plugins.registry import FACTS_SCORES, HINTS, NODE_FILTERS
+from ganger.domain.nodes.plugins.registry import FACTS_SCORES, NODE_FILTERS, QUEUEING_HINTS
 from ganger.domain.nodes.plugins.score_plugin import NodeScore
-from ganger.domain.nodes.verdict import Verdict, unresolvable_verdict
+from ganger.domain.nodes.verdict import FilterVerdict, unresolvable_verdict
 
 
 class Eligibility(msgspec.Struct, frozen=True):
@@ -28,36 +28,36 @@ class Eligibility(msgspec.Struct, frozen=True):
 
     prefilter: str | None
     prefilter_by: str | None
-    verdicts: tuple[Verdict, ...]
+    verdicts: tuple[FilterVerdict, ...]
     allowed: Mask
     raw: tuple[Points, ...]
     added: tuple[tuple[AddedScore, Points], ...]
     indifferent: bool
 
 
-def eligibility(usage: NodeUsage, shape: PodShape) -> Eligibility:
-    """What the facts of the nodes say about `shape`, by the filters that are on in `usage`.
+def node_eligibility(usage: NodeUsage, shape: PodShape) -> Eligibility:
+    """Run the filters and scores that read only the nodes for `shape`, by the profile of `usage`.
 
-    Remembered as long as the nodes stay as they are. Raises PluginError if a plugin of another package
+    Cached as long as the nodes stay as they are. Raises PluginError if a plugin of another package
     is on and cannot be used.
     """
     profile = usage.profile
     others = (profile.added_filters, profile.added_scores)
-    return usage.columns.remembered(_assess, shape, profile.disabled_filters, *others)
+    return usage.columns.memoized(_compute_eligibility, shape, profile.disabled_filters, *others)
 
 
-def could_have(node: NodeFacts, shape: PodShape, disabled: Container[str] = ()) -> bool:
+def fits_if_empty(node: NodeFacts, shape: PodShape, disabled: Container[str] = ()) -> bool:
     """Whether a Pod of `shape` could be on `node` if nothing else were there, without `disabled` filters.
 
     Filters of other packages are not asked: a log is read without them, too.
     """
-    for name, rules_out in HINTS:  # noqa: SIM110 - asked very often, and all() takes longer
+    for name, rules_out in QUEUEING_HINTS:  # noqa: SIM110 - asked very often, and all() takes longer
         if name not in disabled and rules_out(node, shape):
             return False
     return True
 
 
-def _assess(
+def _compute_eligibility(
     columns: NodeColumns,
     shape: PodShape,
     disabled: tuple[str, ...],
@@ -68,18 +68,20 @@ def _assess(
         # Only plugins of other packages can read requests here, so Pods of all sizes share one result.
         sizeless = msgspec.structs.replace(shape, requests=(), scored_cpu=0, scored_memory=0)
         if sizeless != shape:
-            return columns.remembered(_assess, sizeless, disabled, (), ())
+            return columns.memoized(_compute_eligibility, sizeless, disabled, (), ())
     filters = [plugin for plugin in NODE_FILTERS if plugin.name not in disabled]
-    named = [(plugin, names) for plugin in filters if (names := plugin.only_nodes(shape)) is not None]
+    named = [
+        (plugin, names) for plugin in filters if (names := plugin.prefilter_node_names(shape)) is not None
+    ]
     conflict = next((plugin for plugin, names in named if not names), None)
-    verdicts = [_not_named(columns, plugin.name, names) for plugin, names in named if names]
+    verdicts = [_exclude_unnamed_nodes(columns, plugin.name, names) for plugin, names in named if names]
     verdicts += [plugin.verdict(columns, shape) for plugin in filters]
-    verdicts += [_verdict_of(name, columns, shape) for name in other_filters]
+    verdicts += [_run_external_filter(name, columns, shape) for name in other_filters]
     allowed = np.full(len(columns), conflict is None, dtype=np.bool_)
     for verdict in verdicts:
-        allowed &= ~verdict.refused
-    raw = tuple(compact(plugin.raw(columns, shape)) for plugin in FACTS_SCORES)
-    more = tuple((score, _points_of(score.name, columns, shape)) for score in other_scores)
+        allowed &= ~verdict.refused_nodes
+    raw = tuple(compress_if_constant(plugin.raw_scores(columns, shape)) for plugin in FACTS_SCORES)
+    more = tuple((score, _run_external_score(score.name, columns, shape)) for score in other_scores)
     return Eligibility(
         prefilter=None if conflict is None else conflict.conflict,
         prefilter_by=None if conflict is None else conflict.name,
@@ -91,23 +93,23 @@ def _assess(
     )
 
 
-def _verdict_of(name: str, columns: NodeColumns, shape: PodShape) -> Verdict:
-    """What the filter `name` of another package says. Raises PluginError if it fails."""
-    plugin = needed(name)
-    with naming(name):
+def _run_external_filter(name: str, columns: NodeColumns, shape: PodShape) -> FilterVerdict:
+    """Run the filter `name` of another package. Raises PluginError if it fails."""
+    plugin = require_plugin(name)
+    with wrap_plugin_errors(name):
         assert isinstance(plugin, NodeFilter), "it is no filter"
         return plugin.verdict(columns, shape)
 
 
-def _points_of(name: str, columns: NodeColumns, shape: PodShape) -> Points:
-    """What the score `name` of another package gives. Raises PluginError if it fails."""
-    plugin = needed(name)
-    with naming(name):
+def _run_external_score(name: str, columns: NodeColumns, shape: PodShape) -> Points:
+    """Run the score `name` of another package. Raises PluginError if it fails."""
+    plugin = require_plugin(name)
+    with wrap_plugin_errors(name):
         assert isinstance(plugin, NodeScore), "it is no score"
-        return compact(plugin.raw(columns, shape))
+        return compress_if_constant(plugin.raw_scores(columns, shape))
 
 
-def _not_named(columns: NodeColumns, plugin: str, names: frozenset[str]) -> Verdict:
+def _exclude_unnamed_nodes(columns: NodeColumns, plugin: str, names: frozenset[str]) -> FilterVerdict:
     """Rule out all nodes but those with one of `names`, before any filter looks at them.
 
     Source: kube-scheduler 1.37, PreFilterResult.

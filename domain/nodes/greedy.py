@@ -6,7 +6,7 @@ each node has a fixed sequence of scores, for its first Pod, its second, and so 
 the best head of all sequences.
 
 When the loop takes a node at score m, no other node has more than m. If the next score of that node is m or
-higher, the loop takes it at once. So a step waits for the *lowest* score before it in its sequence, itself
+higher, the loop takes it at once. So a step ranks by the *lowest* score before it in its sequence, itself
 included, and the order of the loop is the sort by
 
     (lowest score so far, highest first; node; step)
@@ -45,21 +45,21 @@ def greedy_order(
     `count` if no more fit.
     """
     total = len(heads)
-    nodes = _best(heads, count)
+    nodes = _best_head_nodes(heads, count)
     limits = np.minimum(capacity(nodes), count)
     lowest = heads[nodes]
     # The steps found so far, one a column: rank, node, step.
-    found = np.stack([_rank(lowest, nodes, total), nodes, np.zeros_like(nodes)])
+    best = np.stack([_rank_key(lowest, nodes, total), nodes, np.zeros_like(nodes)])
     depth = 1
     while True:
-        # Keep the `count` best steps. The worst of them is what a deeper step must reach.
-        ranks = found[0]
+        # Retain the `count` best steps. The worst of them is what a deeper step must reach.
+        ranks = best[0]
         cut = max(len(ranks) - count, 0)
         threshold = np.partition(ranks, cut)[cut]
-        found = found[:, ranks >= threshold]
-        deeper = (limits > depth) & (_rank(lowest, nodes, total) >= threshold)
+        best = best[:, ranks >= threshold]
+        deeper = (limits > depth) & (_rank_key(lowest, nodes, total) >= threshold)
         if not deeper.any():
-            return _in_order(found, count)
+            return _sort_steps_by_rank(best, count)
         # Go on with the nodes of which the last known step reaches it: no other can have a better one.
         nodes, limits, lowest = nodes[deeper], limits[deeper], lowest[deeper]
         steps = np.arange(depth, depth * _GROWTH)
@@ -69,25 +69,25 @@ def greedy_order(
         scores[exists] = score(nodes[which], steps[step])
         lowest_so_far = np.minimum.accumulate(np.column_stack([lowest, scores]), axis=1)[:, 1:]
         lowest = lowest_so_far[:, -1]
-        new = np.stack([_rank(lowest_so_far[exists], nodes[which], total), nodes[which], steps[step]])
-        found = np.concatenate([found, new], axis=1)
+        new = np.stack([_rank_key(lowest_so_far[exists], nodes[which], total), nodes[which], steps[step]])
+        best = np.concatenate([best, new], axis=1)
         depth *= _GROWTH
 
 
-def _rank(scores: Numbers, nodes: Numbers, total: int) -> Numbers:
+def _rank_key(scores: Numbers, nodes: Numbers, total: int) -> Numbers:
     """Score and node as one number to sort by: larger for a better score, then for a smaller node."""
     return scores * total + (total - 1 - nodes)
 
 
-def _best(heads: Numbers, count: int) -> Numbers:
+def _best_head_nodes(heads: Numbers, count: int) -> Numbers:
     """The nodes with the best `count` heads, in any order: no other node can have one of the first Pods."""
     nodes = np.arange(len(heads))
     if count >= len(heads):
         return nodes
-    return np.argpartition(_rank(heads, nodes, len(heads)), -count)[-count:]
+    return np.argpartition(_rank_key(heads, nodes, len(heads)), -count)[-count:]
 
 
-def _in_order(found: Numbers, count: int) -> tuple[Numbers, Numbers]:
+def _sort_steps_by_rank(found: Numbers, count: int) -> tuple[Numbers, Numbers]:
     """Nodes and steps, best rank first. Equal ranks are steps of one node, which stand in order already."""
     order = np.argsort(-found[0], kind="stable")[:count]
     return found[1, order], found[2, order]

@@ -1,7 +1,7 @@
 """The facts of all nodes as columns: one numpy array for each, with one element a node.
 
 Nodes are sorted by name, so that the first of equal scores is that of the smallest name. A NodeColumns never
-changes; when a node does, the node table makes another one. So it can keep what was computed from it.
+changes; when a node does, the node table makes another one. So it can cache what was computed from it.
 """
 
 from collections.abc import Callable, Hashable, Iterable, Sequence
@@ -19,12 +19,12 @@ from ganger.domain.kube.resources import CPU, MEMORY, PODS
 from ganger.domain.kube.taints import Taint
 
 Mask: TypeAlias = NDArray[np.bool_]
-Whole: TypeAlias = NDArray[np.int64] | NDArray[np.object_]
-"""Whole numbers: int64, or Python integers where an amount is larger than `LARGEST`."""
+AmountArray: TypeAlias = NDArray[np.int64] | NDArray[np.object_]
+"""Whole numbers: int64, or Python integers where an amount is larger than `MAX_INT64_AMOUNT`."""
 Rows: TypeAlias = NDArray[np.intp]
 Points: TypeAlias = NDArray[np.int64]
 
-LARGEST = 2**56
+MAX_INT64_AMOUNT = 2**56
 """Columns with larger amounts hold Python integers, exact and slow. A hundred times this fits int64."""
 
 NO_DOMAIN = -1
@@ -34,36 +34,36 @@ CPU_AND_MEMORY = slice(1, 3)
 """Their columns: resources begin with pods, cpu and memory."""
 
 _LARGEST_IN_KUBERNETES = 2**63 - 1
-_REMEMBERED = 512
+_MAX_MEMOIZED = 512
 
 T = TypeVar("T")
 Element = TypeVar("Element", bound=np.generic)
 
 
-def whole_numbers(numbers: Sequence[int] | Sequence[Sequence[int]]) -> Whole:
-    """`numbers`, none of them negative, as an array."""
+def amount_array(numbers: Sequence[int] | Sequence[Sequence[int]]) -> AmountArray:
+    """Return non-negative `numbers` as int64, or as Python integers if one is too large."""
     try:
         narrow = np.array(numbers, dtype=np.int64)
     except OverflowError:
         return np.array(numbers, dtype=np.object_)
-    return np.array(numbers, dtype=np.object_) if narrow.max(initial=0) > LARGEST else narrow
+    return np.array(numbers, dtype=np.object_) if narrow.max(initial=0) > MAX_INT64_AMOUNT else narrow
 
 
-def floating(amounts: Whole) -> NDArray[np.float64]:
+def to_float_array(amounts: AmountArray) -> NDArray[np.float64]:
     """`amounts` in floating point, cut to int64 as in Kubernetes."""
     if amounts.dtype == np.object_:
         amounts = np.minimum(amounts, _LARGEST_IN_KUBERNETES)
     return amounts.astype(np.float64)
 
 
-def compact(column: NDArray[Element]) -> NDArray[Element]:
+def compress_if_constant(column: NDArray[Element]) -> NDArray[Element]:
     """`column`, read-only and in the memory of one element if all are equal."""
     if len(column) and np.all(column == column[0]):
         return np.broadcast_to(column[0], column.shape)
     return column
 
 
-class Labels(NamedTuple):
+class LabelColumn(NamedTuple):
     """One label of all nodes: `codes` are indices into `values`, -1 for nodes without the label."""
 
     values: list[str]
@@ -90,22 +90,22 @@ class Domains(msgspec.Struct, frozen=True):
         end = self.starts[domain + 1] if domain + 1 < len(self) else len(self.rows)
         return self.rows[self.starts[domain] : end]
 
-    def sums(self, column: Whole) -> Whole:
+    def sum_by_domain(self, column: AmountArray) -> AmountArray:
         """`column`, with one element a node and none negative, added up by domain: shape (D,), exact."""
-        if column.dtype != np.object_ and int(column.max()) * len(column) > LARGEST:
+        if column.dtype != np.object_ and int(column.max()) * len(column) > MAX_INT64_AMOUNT:
             column = column.astype(np.object_)
-        sums: Whole = np.add.reduceat(column.take(self.rows), self.starts)
+        sums: AmountArray = np.add.reduceat(column.take(self.rows), self.starts)
         return sums
 
 
-class Images:
-    """Which images are on how many of the nodes of a cluster."""
+class ImageSpread:
+    """Counts how many nodes of a cluster have each image."""
 
     def __init__(self, cluster: Sequence[NodeFacts]) -> None:
         self._cluster = cluster
         self._holders: dict[str, int] = {}
 
-    def spread(self, size: int, image: str) -> int:
+    def scaled_size(self, size: int, image: str) -> int:
         """`size` times the share of nodes that have `image`, cut as Kubernetes cuts it in floating point."""
         holders = self._holders.get(image)
         if holders is None:
@@ -113,10 +113,10 @@ class Images:
         return int(float(size) * (holders / len(self._cluster)))
 
 
-class Shares(NamedTuple):
-    """What scores divide cpu and memory by: see `Load`, for all nodes."""
+class ScoreDivisors(NamedTuple):
+    """The divisors of cpu and memory in scores, for all nodes. See `ScoreInput`."""
 
-    divisor: Whole
+    divisor: AmountArray
     both: NDArray[np.int64]
 
 
@@ -132,7 +132,7 @@ class NodeColumns:
         self,
         nodes: Iterable[NodeFacts],
         resources: list[str] | None = None,
-        images: Images | None = None,
+        images: ImageSpread | None = None,
         *,
         empty_is_domain: bool = True,
         gpu_resources: tuple[str, ...] = (),
@@ -142,19 +142,19 @@ class NodeColumns:
         self.facts = sorted(nodes, key=lambda facts: facts.name)
         self.names = [facts.name for facts in self.facts]
         self.row = {name: row for row, name in enumerate(self.names)}
-        self.resources = _resources(self.facts) if resources is None else resources
+        self.resources = _resource_names(self.facts) if resources is None else resources
         self.column = {resource: column for column, resource in enumerate(self.resources)}
-        self.allocatable: Whole = np.array(
+        self.allocatable: AmountArray = np.array(
             [
-                whole_numbers([int(facts.allocatable.get(resource, 0)) for facts in self.facts])
+                amount_array([int(facts.allocatable.get(resource, 0)) for facts in self.facts])
                 for resource in self.resources
             ]
         )
         cpu, memory = self.allocatable[CPU_AND_MEMORY]
-        self.shares = Shares(
+        self.shares = ScoreDivisors(
             np.maximum(self.allocatable[CPU_AND_MEMORY], 1), ((cpu > 0) & (memory > 0)).astype(np.int64)
         )
-        self.images = Images(self.facts) if images is None else images
+        self.images = ImageSpread(self.facts) if images is None else images
         self.cordoned = np.array([facts.unschedulable for facts in self.facts], dtype=np.bool_)
         """Whether each node is unschedulable."""
         self.stocked = [row for row, facts in enumerate(self.facts) if facts.images]
@@ -165,9 +165,9 @@ class NodeColumns:
         )
         self._taints = list(numbers)
         """The distinct taints of nodes, to which `_tainted` has an index for each node."""
-        self._labels: dict[str, Labels] = {}
+        self._labels: dict[str, LabelColumn] = {}
         self._domains: dict[str, Domains] = {}
-        self._offered: dict[str, Whole] = {}
+        self._offered: dict[str, AmountArray] = {}
         self._parts: dict[tuple[str, int], NodeColumns] = {}
         self._remembered: dict[Hashable, Any] = {}
 
@@ -179,11 +179,11 @@ class NodeColumns:
         gpus = self.allocatable[[is_gpu(each, self.gpu_resources) for each in self.resources]]
         return np.asarray((gpus > 0).any(axis=0), dtype=np.bool_)
 
-    def labels(self, key: str) -> Labels:
+    def labels(self, key: str) -> LabelColumn:
         """The label `key` of every node."""
         labels = self._labels.get(key)
         if labels is None:
-            labels = self._labels[key] = _labels([facts.labels.get(key) for facts in self.facts])
+            labels = self._labels[key] = _encode_label_column([facts.labels.get(key) for facts in self.facts])
         return labels
 
     def domains(self, key: str) -> Domains:
@@ -192,27 +192,29 @@ class NodeColumns:
         if domains is None:
             labels = self.labels(key)
             if not self._empty_is_domain and "" in labels.values:
-                labels = _labels([facts.labels.get(key) or None for facts in self.facts])
-            domains = self._domains[key] = _domains(labels)
+                labels = _encode_label_column([facts.labels.get(key) or None for facts in self.facts])
+            domains = self._domains[key] = _group_into_domains(labels)
         return domains
 
-    def offered(self, key: str) -> Whole:
+    def allocatable_by_domain(self, key: str) -> AmountArray:
         """`allocatable`, added up by `domains(key)`: shape (R, D)."""
         offered = self._offered.get(key)
         if offered is None:
             domains = self.domains(key)
-            offered = self._offered[key] = np.array([domains.sums(column) for column in self.allocatable])
+            offered = self._offered[key] = np.array(
+                [domains.sum_by_domain(column) for column in self.allocatable]
+            )
         return offered
 
-    def part(self, key: str, domain: int) -> "NodeColumns":
+    def for_domain(self, key: str, domain: int) -> "NodeColumns":
         """The nodes of one of `domains(key)`, in the same order and with the same resources."""
         part = self._parts.get((key, domain))
         if part is None:
-            part = self._parts[key, domain] = self.among(self.domains(key).rows_of(domain))
+            part = self._parts[key, domain] = self.for_rows(self.domains(key).rows_of(domain))
         return part
 
-    def among(self, rows: Rows) -> "NodeColumns":
-        """`part` for any `rows`, in ascending order. It is not cached."""
+    def for_rows(self, rows: Rows) -> "NodeColumns":
+        """Return the columns of the nodes in `rows`, which must be ascending. The result is not cached."""
         facts = [self.facts[row] for row in rows.tolist()]
         return NodeColumns(
             facts,
@@ -222,14 +224,14 @@ class NodeColumns:
             gpu_resources=self.gpu_resources,
         )
 
-    def remembered(self, what: Callable[..., T], shape: PodShape, *more: Hashable) -> T:
-        """`what(self, shape, *more)`, which may depend on nothing else, from a cache of a few hundred."""
-        key = (what, shape, *more)
+    def memoized(self, compute: Callable[..., T], shape: PodShape, *more: Hashable) -> T:
+        """Return `compute(self, shape, *more)` from a small cache. It must depend on nothing else."""
+        key = (compute, shape, *more)
         found: T | None = self._remembered.get(key)
         if found is None:
-            if len(self._remembered) >= _REMEMBERED:
+            if len(self._remembered) >= _MAX_MEMOIZED:
                 del self._remembered[next(iter(self._remembered))]
-            found = self._remembered[key] = what(self, shape, *more)
+            found = self._remembered[key] = compute(self, shape, *more)
         return found
 
     def mask(self, names: Iterable[str]) -> Mask:
@@ -238,26 +240,26 @@ class NodeColumns:
         mask[[self.row[name] for name in names if name in self.row]] = True
         return mask
 
-    def by_taints(self, judge: Callable[[tuple[Taint, ...]], int], dtype: type[Element]) -> NDArray[Element]:
+    def map_taints(self, judge: Callable[[tuple[Taint, ...]], int], dtype: type[Element]) -> NDArray[Element]:
         """`judge(taints)` of each node, called once for all nodes with the same taints."""
         return np.array([judge(taints) for taints in self._taints], dtype=dtype)[self._tainted]
 
 
-def _resources(nodes: Iterable[NodeFacts]) -> list[str]:
+def _resource_names(nodes: Iterable[NodeFacts]) -> list[str]:
     first = [PODS, CPU, MEMORY]  # as CPU_AND_MEMORY has it
     offered = {resource for facts in nodes for resource in facts.allocatable}
     return [*first, *sorted(offered.difference(first))]
 
 
-def _labels(values: list[str | None]) -> Labels:
+def _encode_label_column(values: list[str | None]) -> LabelColumn:
     codes: dict[str, int] = {}
     column = np.array(
         [-1 if value is None else codes.setdefault(value, len(codes)) for value in values], dtype=np.intp
     )
-    return Labels(list(codes), column)
+    return LabelColumn(list(codes), column)
 
 
-def _domains(labels: Labels) -> Domains:
+def _group_into_domains(labels: LabelColumn) -> Domains:
     by_name = sorted(range(len(labels.values)), key=labels.values.__getitem__)
     rank = np.empty(len(by_name) + 1, dtype=np.intp)
     rank[by_name] = np.arange(len(by_name))

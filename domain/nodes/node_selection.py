@@ -1,4 +1,4 @@
-"""Which nodes a Pod selects by labels and names, and which it does not tolerate.
+"""Masks of the nodes that a Pod selects by labels and names, or whose taints it does not tolerate.
 
 The plugins NodeAffinity and TaintToleration filter by this, and spread constraints count by it.
 Source: k8s.io/component-helpers, nodeaffinity.
@@ -8,65 +8,63 @@ from collections.abc import Callable
 
 import numpy as np
 
-from ganger.domain.kube.node_selectors import NODE_NAME_FIELD, Requirement, Term, is_larger
+from ganger.domain.kube.node_selectors import NODE_NAME_FIELD, Requirement, SelectorTerm, is_larger_integer
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, Taint, tolerated
+from ganger.domain.kube.taints import NO_EXECUTE, NO_SCHEDULE, Taint, is_taint_tolerated
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
 
 
-def selected(columns: NodeColumns, shape: PodShape) -> Mask:
+def selected_nodes(columns: NodeColumns, shape: PodShape) -> Mask:
     """Return the nodes that have the labels which `shape` selects, and meet one of its required terms."""
     fit = np.ones(len(columns), dtype=np.bool_)
     for key, value in shape.node_selector:
-        fit &= with_label(columns, Requirement(key, "In", (value,)))
+        fit &= nodes_matching_label(columns, Requirement(key, "In", (value,)))
     if shape.required is not None:
-        fit &= any_matching(columns, shape.required)
+        fit &= nodes_matching_any_term(columns, shape.required)
     return fit
 
 
-def untolerated(columns: NodeColumns, shape: PodShape) -> Mask:
+def untolerated_nodes(columns: NodeColumns, shape: PodShape) -> Mask:
     """Return the nodes with a NoSchedule or NoExecute taint that `shape` does not tolerate."""
-    return columns.by_taints(lambda taints: repelled(taints, shape), np.bool_)
+    return columns.map_taints(lambda taints: has_untolerated_taint(taints, shape), np.bool_)
 
 
-def any_matching(columns: NodeColumns, terms: tuple[Term, ...]) -> Mask:
+def nodes_matching_any_term(columns: NodeColumns, terms: tuple[SelectorTerm, ...]) -> Mask:
     fit = np.zeros(len(columns), dtype=np.bool_)
     for term in terms:
-        fit |= matching(columns, term)
+        fit |= nodes_matching_term(columns, term)
     return fit
 
 
-def repelled(taints: tuple[Taint, ...], shape: PodShape) -> bool:
+def has_untolerated_taint(taints: tuple[Taint, ...], shape: PodShape) -> bool:
     return any(
-        taint.effect in (NO_SCHEDULE, NO_EXECUTE) and not tolerated(taint, shape.tolerations)
+        taint.effect in (NO_SCHEDULE, NO_EXECUTE) and not is_taint_tolerated(taint, shape.tolerations)
         for taint in taints
     )
 
 
-def matching(columns: NodeColumns, term: Term) -> Mask:
+def nodes_matching_term(columns: NodeColumns, term: SelectorTerm) -> Mask:
     """The nodes that meet all of `term`; none if it requires nothing."""
     if not (term.labels or term.fields):
         return np.zeros(len(columns), dtype=np.bool_)
     mask = np.ones(len(columns), dtype=np.bool_)
     for requirement in term.labels:
-        mask &= with_label(columns, requirement)
+        mask &= nodes_matching_label(columns, requirement)
     for requirement in term.fields:
-        mask &= _with_field(columns, requirement)
+        mask &= _nodes_matching_field(columns, requirement)
     return mask
 
 
-def with_label(columns: NodeColumns, requirement: Requirement) -> Mask:
-    """The nodes whose labels meet `requirement`."""
+def nodes_matching_label(columns: NodeColumns, requirement: Requirement) -> Mask:
     values, codes = columns.labels(requirement.key)
-    accepts = _acceptance(requirement)
+    accepts = _label_value_predicate(requirement)
     without_label = requirement.operator in ("NotIn", "DoesNotExist")
     # The last element stands for nodes without the label: their code is -1.
     accepted = np.array([*map(accepts, values), without_label], dtype=np.bool_)
     return accepted[codes]
 
 
-def _acceptance(requirement: Requirement) -> Callable[[str], bool]:
-    """Tells which values of the label meet `requirement`."""
+def _label_value_predicate(requirement: Requirement) -> Callable[[str], bool]:
     operands = frozenset(requirement.values)
     match requirement.operator:
         case "In":
@@ -76,14 +74,14 @@ def _acceptance(requirement: Requirement) -> Callable[[str], bool]:
         case "Exists":
             return lambda _: True
         case "Gt":
-            return lambda value: is_larger(value, requirement.values[0])
+            return lambda value: is_larger_integer(value, requirement.values[0])
         case "Lt":
-            return lambda value: is_larger(requirement.values[0], value)
+            return lambda value: is_larger_integer(requirement.values[0], value)
         case _:
             return lambda _: False
 
 
-def _with_field(columns: NodeColumns, requirement: Requirement) -> Mask:
+def _nodes_matching_field(columns: NodeColumns, requirement: Requirement) -> Mask:
     """The nodes whose fields meet `requirement`; the only field is the name."""
     named = columns.mask(requirement.values)
     match requirement.key, requirement.operator:

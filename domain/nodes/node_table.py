@@ -1,8 +1,9 @@
 """The node table: the nodes of a State, and what the Pods on them use.
 
 The reducer counts one Pod at a time, a cycle reads columns of all nodes. So a change only marks its node as
-stale, and `arrange` computes the columns of all stale nodes together, when a cycle asks for them. What is
-counted for each node is how many Pods of each shape it has: on a large cluster, far fewer shapes than Pods.
+stale, and `update_columns` computes the columns of all stale nodes together, when a cycle asks for them. What
+is counted for each node is how many Pods of each shape it has: on a large cluster, far fewer shapes than
+Pods.
 """
 
 from collections.abc import Mapping
@@ -17,11 +18,11 @@ from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile
 from ganger.domain.kube.resources import CPU, GPU_DEVICES, MEMORY, PODS
-from ganger.domain.nodes.node_columns import NodeColumns, Whole, whole_numbers
+from ganger.domain.nodes.node_columns import AmountArray, NodeColumns, amount_array
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.pods_on_nodes import PodsOnNodes
 
-_TOUCHED = 4
+_MAX_TOUCHES_PER_NODE = 4
 """A NodeUsage is replaced once each node was touched so many times on average, as its list only grows."""
 
 
@@ -43,7 +44,7 @@ class NodeTable:
         """How many GPU_DEVICES each node has. Only the columns have this resource, not the facts."""
         self._outdated = False
         """Whether `_facts` have changed since `_columns` was made of them."""
-        self._used: Whole = _nothing_used(self._columns)
+        self._used: AmountArray = _zero_usage(self._columns)
         """As `NodeUsage.used`, for the rows of `_columns`; outdated for the nodes in `_stale`."""
         self._stale: set[str] = set()
         self._usages: dict[Profile, NodeUsage] = {}
@@ -60,15 +61,15 @@ class NodeTable:
         return sorted(self._facts)
 
     def facts(self, name: str) -> NodeFacts:
-        """Raises KeyError if there is no node of this name."""
+        """Return the facts of the node `name`. Raises KeyError if there is none."""
         return self._facts[name]
 
-    def count_empty_labels(self, *, as_domain: bool) -> None:
-        """Say whether the nodes with an empty label are a topology domain of groups."""
+    def set_empty_label_rule(self, *, as_domain: bool) -> None:
+        """Set whether the nodes with an empty label value form a topology domain for groups."""
         self._outdated |= as_domain != self._empty_is_domain
         self._empty_is_domain = as_domain
 
-    def count_as_gpus(self, resources: tuple[str, ...]) -> None:
+    def set_gpu_resources(self, resources: tuple[str, ...]) -> None:
         self._outdated |= resources != self._gpu_resources
         self._gpu_resources = resources
 
@@ -87,7 +88,7 @@ class NodeTable:
         del self._facts[name]
         self._outdated = True
 
-    def take(self, node: str, shape: PodShape, peer: Peer | None = None, count: int = 1) -> None:
+    def add_pods(self, node: str, shape: PodShape, peer: Peer | None = None, count: int = 1) -> None:
         """Count `count` Pods of `shape` on `node`, whether there is such a node or not.
 
         `peer` is what rules of other Pods see of each; None for one that no rule can see.
@@ -98,12 +99,12 @@ class NodeTable:
         pods[shape] = pods.get(shape, 0) + count
         self._stale.add(node)
         if shape.host_ports:
-            self._ports.take(node, shape.host_ports, count)
+            self._ports.reserve(node, shape.host_ports, count)
         if peer is not None:
-            self.pods_on_nodes.take(node, peer, count)
+            self.pods_on_nodes.add_pods(node, peer, count)
 
-    def give_back(self, node: str, shape: PodShape, peer: Peer | None = None) -> None:
-        """Undo `take`. Raises CorruptLog if no Pod of `shape` is on `node`."""
+    def remove_pod(self, node: str, shape: PodShape, peer: Peer | None = None) -> None:
+        """Undo `add_pods`. Raises CorruptLog if no Pod of `shape` is on `node`."""
         pods = self._pods.get(node, {})
         left = pods.get(shape, 0) - 1
         if left > 0:
@@ -116,30 +117,33 @@ class NodeTable:
             raise CorruptLog(f"no Pod of this shape is on node {node!r}: {shape}")
         self._stale.add(node)
         if shape.host_ports:
-            self._ports.give_back(node, shape.host_ports)
+            self._ports.release(node, shape.host_ports)
         if peer is not None:
-            self.pods_on_nodes.give_back(node, peer)
+            self.pods_on_nodes.remove_pod(node, peer)
 
     def pods(self, node: str) -> Mapping[PodShape, int]:
-        """How many Pods of each shape are on `node`."""
+        """Return the number of Pods of each shape on `node`."""
         return self._pods.get(node, {})
 
     def used(self, node: str) -> dict[str, int]:
-        """What the Pods on `node` use, by resource in base units, `pods` first."""
-        used = self._with_gpu_devices(node)
+        """Return the requests of the Pods on `node`, by resource in base units, `pods` first."""
+        used = self._used_with_gpu_devices(node)
         used.pop(GPU_DEVICES, None)
         return used
 
     def free(self, node: str) -> dict[str, int]:
-        """What is left of each resource that `node` has, GPU_DEVICES included. It can be negative."""
-        used, has = self._with_gpu_devices(node), self._for_columns(self._facts[node]).allocatable
+        """Return the free amount, maybe negative, of each resource of `node`, GPU_DEVICES included."""
+        used, has = (
+            self._used_with_gpu_devices(node),
+            self._facts_with_gpu_devices(self._facts[node]).allocatable,
+        )
         return {name: int(amount) - used.get(name, 0) for name, amount in has.items()}
 
-    def _for_columns(self, facts: NodeFacts) -> NodeFacts:
+    def _facts_with_gpu_devices(self, facts: NodeFacts) -> NodeFacts:
         count = self.gpu_devices.get(facts.name)
         return replace(facts, allocatable={**facts.allocatable, GPU_DEVICES: count}) if count else facts
 
-    def _with_gpu_devices(self, node: str) -> dict[str, int]:
+    def _used_with_gpu_devices(self, node: str) -> dict[str, int]:
         used = {PODS: 0, CPU: 0, MEMORY: 0}
         for shape, count in self.pods(node).items():
             used[PODS] += count
@@ -148,35 +152,35 @@ class NodeTable:
         return used
 
     def totals(self) -> dict[str, tuple[int, int]]:
-        """What all nodes together have, and what the Pods on them use, by resource in base units."""
-        self.arrange()
+        """Return the allocatable and used amounts of all nodes together, by resource in base units."""
+        self.update_columns()
         columns = self._columns
         pairs = zip(columns.resources, columns.allocatable, self._used, strict=False)  # that has two more
         return {
             name: (sum(has.tolist()), sum(used.tolist())) for name, has, used in pairs if name != GPU_DEVICES
         }
 
-    def for_cycle(self, profile: Profile = DEFAULT_PROFILE) -> NodeUsage:
+    def usage_for_cycle(self, profile: Profile = DEFAULT_PROFILE) -> NodeUsage:
         """The usage of all nodes now, for one cycle by `profile` to change as it likes."""
-        self.arrange()
+        self.update_columns()
         usage = self._usages.get(profile)
         if usage is None:
             usage = self._usages[profile] = NodeUsage(
                 self._columns, self._used, self._ports, self.pods_on_nodes, profile
             )
-        return usage.for_cycle()
+        return usage.copy_for_cycle()
 
-    def arranged(self) -> NodeColumns:
+    def current_columns(self) -> NodeColumns:
         """The columns. They stay the same object for as long as no node changes."""
         if self._outdated:
-            self._rearrange()
+            self._rebuild_columns()
         return self._columns
 
-    def arrange(self) -> None:
+    def update_columns(self) -> None:
         """Bring the columns up to date, so that the next cycle need not."""
         if self._outdated:
-            self._rearrange()
-        self._refresh()
+            self._rebuild_columns()
+        self._recompute_stale_usage()
 
     def copy(self) -> "NodeTable":
         copy = NodeTable()
@@ -192,28 +196,27 @@ class NodeTable:
         copy._stale = self._stale.copy()
         return copy
 
-    def _rearrange(self) -> None:
+    def _rebuild_columns(self) -> None:
         """Make new columns for the nodes as they are now, with the known usage of those that stay."""
-        old, facts = self._columns, map(self._for_columns, self._facts.values())
+        old, facts = self._columns, map(self._facts_with_gpu_devices, self._facts.values())
         self._columns = NodeColumns(
             facts, empty_is_domain=self._empty_is_domain, gpu_resources=self._gpu_resources
         )
-        kept = np.array([old.row.get(name, -1) for name in self._columns.names], dtype=np.intp)
+        old_rows = np.array([old.row.get(name, -1) for name in self._columns.names], dtype=np.intp)
         if old.resources != self._columns.resources:
-            kept = np.full_like(kept, -1)
-        known = kept >= 0
-        used: Whole = _nothing_used(self._columns)
+            old_rows = np.full_like(old_rows, -1)
+        has_old_row = old_rows >= 0
+        used: AmountArray = _zero_usage(self._columns)
         if self._used.dtype == np.object_:
             used = used.astype(np.object_)
-        if known.any():
-            used[:, known] = self._used[:, kept[known]]
+        if has_old_row.any():
+            used[:, has_old_row] = self._used[:, old_rows[has_old_row]]
         self._used = used
         self._usages.clear()
-        self._stale.update(self._columns.names[row] for row in np.flatnonzero(~known))
+        self._stale.update(self._columns.names[row] for row in np.flatnonzero(~has_old_row))
         self._outdated = False
 
-    def _refresh(self) -> None:
-        """Compute the usage of stale nodes again."""
+    def _recompute_stale_usage(self) -> None:
         row_of = self._columns.row
         empty = [row_of[node] for node in self._stale if node in row_of and node not in self._pods]
         stale = [node for node in self._stale if node in row_of and node in self._pods]
@@ -222,19 +225,19 @@ class NodeTable:
             self._used[:, empty] = 0
         rows = [row_of[node] for node in stale]
         if stale:
-            amounts = whole_numbers([self._amounts(node) for node in stale])
+            amounts = amount_array([self._usage_column(node) for node in stale])
             if amounts.dtype == np.object_:
                 self._used = self._used.astype(np.object_)
             self._used[:, rows] = amounts.T
         for profile, usage in list(self._usages.items()):
-            if len(usage.touched) > _TOUCHED * len(self._columns):
+            if len(usage.touched) > _MAX_TOUCHES_PER_NODE * len(self._columns):
                 del self._usages[profile]
             elif empty or rows:
-                usage.follow(self._used, [*empty, *rows])
+                usage.replace_used(self._used, [*empty, *rows])
 
-    def _amounts(self, node: str) -> list[int]:
+    def _usage_column(self, node: str) -> list[int]:
         """The column of `node` in `NodeUsage.used`. Running Pods can have more shapes than a cache holds."""
-        used = self._with_gpu_devices(node)
+        used = self._used_with_gpu_devices(node)
         cpu = memory = 0
         for shape, count in self.pods(node).items():
             cpu += count * int(shape.scored_cpu)
@@ -242,5 +245,5 @@ class NodeTable:
         return [*[used.get(resource, 0) for resource in self._columns.resources], cpu, memory]
 
 
-def _nothing_used(columns: NodeColumns) -> Whole:
+def _zero_usage(columns: NodeColumns) -> AmountArray:
     return np.zeros((len(columns.resources) + 2, len(columns)), dtype=np.int64)

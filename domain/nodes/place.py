@@ -5,12 +5,12 @@ start again with the next Pod. The result here is exactly that of the loop, with
 by name; a property test compares them. There are three ways to it, by what one placement can change:
 
 - **Many Pods, no rules about other Pods.** A placement changes only its own node, so that one look at all
-  nodes gives a whole run of placements (`greedy`). It ends early where a placement would change the scores of
-  other nodes (`_valid`); the next run begins with new scores.
-- **Few Pods, no rules about other Pods.** The scores of all nodes are kept for each shape, and updated for
-  the nodes that have changed (`Ranking`).
-- **Rules about other Pods.** A placement can change every node. The loop runs, but it keeps what only a
-  node's own Pods can change (`_place_among_rules`).
+  nodes gives a whole run of placements (`greedy_order`). It ends early where a placement would change the
+  scores of other nodes (`_count_valid_placements`); the next run begins with new scores.
+- **Few Pods, no rules about other Pods.** The scores of all nodes are cached for each shape, and updated for
+  the nodes that have changed (`NodeRanking`).
+- **Rules about other Pods.** A placement can change every node. The loop runs, but it caches what only a
+  node's own Pods can change (`_place_with_inter_pod_rules`).
 
 A Pod with volumes or devices has a shape of its own, and takes one step of the plain loop.
 """
@@ -21,24 +21,31 @@ import numpy as np
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import Weights
-from ganger.domain.nodes.eligibility import Eligibility, eligibility
-from ganger.domain.nodes.filter import allowed_by_other_pods, feasible
+from ganger.domain.nodes.eligibility import Eligibility, node_eligibility
+from ganger.domain.nodes.filter import feasible_nodes, nodes_passing_pod_rules
 from ganger.domain.nodes.greedy import Numbers, greedy_order
 from ganger.domain.nodes.node_columns import Mask, Points, Rows
 from ganger.domain.nodes.node_usage import NodeCache, NodeUsage
 from ganger.domain.nodes.plugins.registry import FACTS_SCORES, TOPOLOGY_SCORES
-from ganger.domain.nodes.score import by_claims, by_facts, by_resources, by_resources_at, score, weight_of
-from ganger.domain.nodes.topology_counts import TopologyCounts, topology_counts
+from ganger.domain.nodes.score import (
+    score_by_claims,
+    score_by_facts,
+    score_by_usage,
+    score_by_usage_at,
+    score_nodes,
+    weight_of,
+)
+from ganger.domain.nodes.topology_counts import TopologyCounts, relevant_topology_counts
 
-_SHORT = 16
+_MAX_PLACED_SINGLY = 16
 """Up to so many Pods are placed faster one by one than by sorting."""
 
-_FEW = 4
+_GATHER_RATIO = 4
 """Only for less than one node in so many does it pay to gather their columns before scoring."""
 
-_LEVELS = 8
+_LOOKAHEAD_PODS = 8
 """Scores are computed for all nodes together up to so many Pods on each."""
-_GROWTH = 4
+_LOOKAHEAD_GROWTH = 4
 """Beyond that they are computed for one node at a time, up to so many times the Pods that it has."""
 
 _DOES_NOT_FIT: Final = -1
@@ -48,20 +55,20 @@ _FEW_NODES: Final = 16
 """Up to so many nodes, plain Python is faster than numpy."""
 
 
-def place(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
+def place_pods(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
     """Assume up to `count` Pods of `shape` in `usage` and return the row of each, in order.
 
     There are fewer rows if no more Pods fit.
     """
     if usage.claims is not None and shape.claimant is not None:
-        return _place_one(usage, shape) if count else []
-    if (counts := topology_counts(usage, shape)) is not None:
-        return _place_among_rules(usage, shape, counts, count)
-    if count <= _SHORT and len(usage) and not shape.host_ports:
-        return _place_in_turn(usage, shape, count)
+        return _place_pod_with_claims(usage, shape) if count else []
+    if (counts := relevant_topology_counts(usage, shape)) is not None:
+        return _place_with_inter_pod_rules(usage, shape, counts, count)
+    if count <= _MAX_PLACED_SINGLY and len(usage) and not shape.host_ports:
+        return _place_one_by_one(usage, shape, count)
     placed: list[int] = []
     while len(placed) < count:
-        rows = _run(usage, shape, count - len(placed))
+        rows = _next_placements(usage, shape, count - len(placed))
         if not rows:
             break
         usage.assume_all(rows, shape)
@@ -69,64 +76,67 @@ def place(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
     return placed
 
 
-def _place_one(usage: NodeUsage, shape: PodShape) -> list[int]:
-    rows = np.flatnonzero(feasible(usage, shape))
+def _place_pod_with_claims(usage: NodeUsage, shape: PodShape) -> list[int]:
+    rows = np.flatnonzero(feasible_nodes(usage, shape))
     if len(rows) == 0:
         return []
     plain = shape.without_claims
-    if shape.host_ports or topology_counts(usage, plain) is not None:
-        totals = score(usage, shape, rows).total
+    if shape.host_ports or relevant_topology_counts(usage, plain) is not None:
+        totals = score_nodes(usage, shape, rows).total
     else:  # the members of a gang differ only in their claims, so one ranking serves all
-        totals = usage.cached(Ranking, plain).totals(rows) + by_claims(usage, shape, rows)
+        totals = usage.cached(NodeRanking, plain).total_scores(rows) + score_by_claims(usage, shape, rows)
     row = int(rows[totals.argmax()])
     usage.assume(row, shape)
     return [row]
 
 
-def _place_in_turn(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
-    """`place` for a few Pods, one by one. The ranking stays for the next time that the shape is tried."""
-    ranking = usage.cached(Ranking, shape)
+def _place_one_by_one(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
+    """`place_pods` for a few Pods, one by one.
+
+    The ranking stays for the next time that the shape is tried.
+    """
+    ranking = usage.cached(NodeRanking, shape)
     placed: list[int] = []
-    while len(placed) < count and (row := ranking.best()) is not None:
+    while len(placed) < count and (row := ranking.best_row()) is not None:
         usage.assume(row, shape)
         ranking.catch_up(usage)
         placed.append(row)
     return placed
 
 
-def _run(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
+def _next_placements(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
     """The rows of the next placements, as many as follow from one look at the nodes; none if none fits."""
-    rows = np.flatnonzero(feasible(usage, shape))
+    rows = np.flatnonzero(feasible_nodes(usage, shape))
     if len(rows) == 0 or (len(rows) == 1 and count == 1):
         return list(map(int, rows))
-    eligible = eligibility(usage, shape)
-    facts = by_facts(eligible, rows, usage.profile.weights)
-    heads = facts + _resources_now(usage, shape, rows)
+    eligible = node_eligibility(usage, shape)
+    facts = score_by_facts(eligible, rows, usage.profile.weights)
+    heads = facts + _resource_scores(usage, shape, rows)
     if count == 1:
         return [int(rows[np.argmax(heads)])]
 
-    def capacity(nodes: Numbers) -> Numbers:
-        return usage.capacity(shape, rows[nodes], limit=count)
+    def count_fitting_pods(nodes: Numbers) -> Numbers:
+        return usage.count_fitting_pods(shape, rows[nodes], limit=count)
 
     def points(nodes: Numbers, steps: Numbers) -> Numbers:
-        return facts[nodes] + by_resources(usage, shape, rows[nodes], placed=steps)
+        return facts[nodes] + score_by_usage(usage, shape, rows[nodes], placed=steps)
 
-    nodes, steps = greedy_order(heads, capacity, points, count)
+    nodes, steps = greedy_order(heads, count_fitting_pods, points, count)
     if not eligible.indifferent:
-        fills = steps + 1 == capacity(nodes)  # the last Pod that fits on its node
-        nodes = nodes[: _valid(eligible, rows, nodes, fills)]
+        fills = steps + 1 == count_fitting_pods(nodes)  # the last Pod that fits on its node
+        nodes = nodes[: _count_valid_placements(eligible, rows, nodes, fills)]
     return list(map(int, rows[nodes]))
 
 
-def _resources_now(usage: NodeUsage, shape: PodShape, rows: Rows) -> Numbers:
-    """`by_resources` for the next Pod on `rows`."""
-    if len(rows) * _FEW < len(usage):
-        return by_resources(usage, shape, rows)
-    return by_resources(usage, shape)[rows]
+def _resource_scores(usage: NodeUsage, shape: PodShape, rows: Rows) -> Numbers:
+    """`score_by_usage` for the next Pod on `rows`."""
+    if len(rows) * _GATHER_RATIO < len(usage):
+        return score_by_usage(usage, shape, rows)
+    return score_by_usage(usage, shape)[rows]
 
 
-def _valid(eligible: Eligibility, rows: Rows, nodes: Numbers, fills: Mask) -> int:
-    """How many of the placements on `nodes` are made before the scores of other nodes change.
+def _count_valid_placements(eligible: Eligibility, rows: Rows, nodes: Numbers, fills: Mask) -> int:
+    """Count the placements on `nodes` that are made before the scores of other nodes change.
 
     Scores for taints and node affinity are relative to the highest raw score of all nodes on which the Pod
     fits. That changes when the last node with this raw score is full. `fills` says which placements fill
@@ -152,31 +162,33 @@ def _valid(eligible: Eligibility, rows: Rows, nodes: Numbers, fills: Mask) -> in
 #
 # - What a node's own Pods decide (whether one more fits, and what cpu and memory score) changes only on the
 #   node that got the Pod. `_LookAhead` computes it for the next Pods of all nodes in one go.
-# - What depends on the set of feasible nodes, such as the weight of each domain, is kept until that set
+# - What depends on the set of feasible nodes, such as the weight of each domain, is cached until that set
 #   changes (`_FeasibleNodes`).
 # - The topology counts are updated for the one Pod, not counted again.
 
 
-def _place_among_rules(usage: NodeUsage, shape: PodShape, counts: TopologyCounts, count: int) -> list[int]:
+def _place_with_inter_pod_rules(
+    usage: NodeUsage, shape: PodShape, counts: TopologyCounts, count: int
+) -> list[int]:
     """Assume up to `count` Pods of `shape` in `usage` and return the row of each, in order.
 
     `counts` are the topology counts for `shape`. They are updated at each step, `usage` once at the end.
     """
     assert shape.peer is not None
-    eligible, weights = eligibility(usage, shape), usage.profile.weights
+    eligible, weights = node_eligibility(usage, shape), usage.profile.weights
     ahead = _LookAhead(usage, shape, eligible.allowed, count)
     feasible = _FeasibleNodes(eligible, counts, np.zeros(len(usage), dtype=np.bool_), weights)
     placed: list[int] = []
     while len(placed) < count:
-        mask = ahead.open & allowed_by_other_pods(counts, usage)
+        mask = ahead.open & nodes_passing_pod_rules(counts, usage)
         if not np.array_equal(mask, feasible.mask):
             feasible = _FeasibleNodes(eligible, counts, mask, weights)
         if len(feasible.rows) == 0:
             break
-        row = feasible.best(ahead.points)
+        row = feasible.best_row(ahead.points)
         counts.note(shape.peer, row, 1)
         placed.append(row)
-        ahead.step(row)
+        ahead.record_placement(row)
     usage.assume_all(placed, shape, informed=counts)
     return placed
 
@@ -187,14 +199,14 @@ class _FeasibleNodes:
     def __init__(self, eligible: Eligibility, counts: TopologyCounts, mask: Mask, weights: Weights) -> None:
         self.mask = mask
         self.rows = np.flatnonzero(mask)
-        self._facts = None if eligible.indifferent else by_facts(eligible, self.rows, weights)
+        self._facts = None if eligible.indifferent else score_by_facts(eligible, self.rows, weights)
         self._topology = [
-            (plugin.among(counts, self.rows), weight)
+            (plugin.make_scorer(counts, self.rows), weight)
             for plugin in TOPOLOGY_SCORES
             if (weight := weight_of(plugin, weights))
         ]
 
-    def best(self, points: Numbers) -> int:
+    def best_row(self, points: Numbers) -> int:
         """The row with the best total score; `points` are those for resources, of all nodes."""
         if len(self.rows) == 1:
             return int(self.rows[0])
@@ -208,7 +220,7 @@ class _FeasibleNodes:
 
 
 class _LookAhead:
-    """What the resources of each node say about the next Pod of a shape.
+    """Precomputed resource fit and scores of each node, for the next Pods of a shape.
 
     `open` are the nodes of `allowed` on which one more fits, `points` its scores there.
     """
@@ -216,46 +228,46 @@ class _LookAhead:
     def __init__(self, usage: NodeUsage, shape: PodShape, allowed: Mask, count: int) -> None:
         self._usage, self._shape = usage, shape
         self._every = np.arange(len(usage))
-        self._left = np.where(allowed, usage.capacity(shape, self._every, limit=count), 0)
+        self._left = np.where(allowed, usage.count_fitting_pods(shape, self._every, limit=count), 0)
         self.open: Mask = self._left > 0
-        self.points = by_resources(usage, shape)
+        self.points = score_by_usage(usage, shape)
         self._placed: dict[int, int] = {}
         self._levels: list[Numbers] = [self.points.copy()]
         """The scores of Pod number 0, 1, … on every node."""
         self._deeper: dict[int, Numbers] = {}
-        """By row, the scores of the Pods from number _LEVELS on, as far as they are known."""
+        """By row, the scores of the Pods from number `_LOOKAHEAD_PODS` on, as far as they are known."""
 
-    def step(self, row: int) -> None:
+    def record_placement(self, row: int) -> None:
         """Update `open` and `points` after a Pod was put on the node in `row`."""
         self._left[row] -= 1
         if self._left[row] == 0:
             self.open[row] = False
             return
         placed = self._placed[row] = self._placed.get(row, 0) + 1
-        if placed < _LEVELS:
+        if placed < _LOOKAHEAD_PODS:
             if placed == len(self._levels):
                 self._levels.append(self._scores(self._every, np.full_like(self._every, placed)))
             self.points[row] = self._levels[placed][row]
             return
         deeper = self._deeper.get(row, self.points[:0])
-        if placed - _LEVELS == len(deeper):
-            steps = np.arange(placed, _GROWTH * placed)
+        if placed - _LOOKAHEAD_PODS == len(deeper):
+            steps = np.arange(placed, _LOOKAHEAD_GROWTH * placed)
             deeper = self._deeper[row] = np.concatenate(
                 [deeper, self._scores(np.full_like(steps, row), steps)]
             )
-        self.points[row] = deeper[placed - _LEVELS]
+        self.points[row] = deeper[placed - _LOOKAHEAD_PODS]
 
     def _scores(self, rows: Rows, steps: Numbers) -> Numbers:
         """The score of Pod number `steps`, from 0, on the nodes in `rows`."""
-        return by_resources(self._usage, self._shape, rows, placed=steps)
+        return score_by_usage(self._usage, self._shape, rows, placed=steps)
 
 
 # The best node for the next Pod of a shape, kept up to date while Pods are placed.
 #
 # Members of a group can differ in shape, and are tried in turn: a, b, a, b. Then each shape has one Pod to
-# place at a time, and there is nothing to sort (`greedy`). A Ranking keeps the total score of every node for
-# one shape. When this shape comes up again, only nodes that got Pods since are scored again, and the best
-# node is one argmax away.
+# place at a time, and there is nothing to sort (`greedy_order`). A Ranking caches the total score of every
+# node for one shape. When this shape comes up again, only nodes that got Pods since are scored again, and the
+# best node is one argmax away.
 #
 # This is right as long as no rules about other Pods apply: then a Pod changes what fits, and what cpu and
 # memory score, on its own node only. One thing remains. Scores for taints and for node affinity are relative
@@ -263,7 +275,7 @@ class _LookAhead:
 # (`_score_all`).
 
 
-class Ranking(NodeCache):
+class NodeRanking(NodeCache):
     """The scores of the nodes of `usage`, at least one, for Pods of `shape`, which has no host ports.
 
     Rules about other Pods are never looked at, even if some apply now: a ranking can be handed on to a
@@ -273,26 +285,26 @@ class Ranking(NodeCache):
     def __init__(self, usage: NodeUsage, shape: PodShape) -> None:
         super().__init__(usage)
         self._shape, self._weights = shape, usage.profile.weights
-        self._eligible = eligibility(usage, shape)
+        self._eligible = node_eligibility(usage, shape)
         outer = usage.unchanged_outer()
         if outer is None:
-            self._fits = self._eligible.allowed & (usage.capacity(shape, slice(None), limit=1) > 0)
-            self._points = by_resources(usage, shape)
+            self._fits = self._eligible.allowed & (usage.count_fitting_pods(shape, slice(None), limit=1) > 0)
+            self._points = score_by_usage(usage, shape)
         else:
             outer_usage, rows = outer
-            whole = outer_usage.cached(Ranking, shape)
+            whole = outer_usage.cached(NodeRanking, shape)
             self._fits, self._points = whole._fits[rows], whole._points[rows]
             self._seen = 0  # what was touched here is not in `whole`
         self._score_all()
 
-    def best(self) -> int | None:
+    def best_row(self) -> int | None:
         """The row of the best node, of equal ones the first; None if the Pod fits on none."""
         row = int(self._total.argmax())
         return row if self._total[row] > _DOES_NOT_FIT else None
 
-    def totals(self, rows: Rows) -> Points:
+    def total_scores(self, rows: Rows) -> Points:
         """The scores of `rows`, if other filters leave only these of the nodes on which the Pod fits."""
-        return self._points[rows] + by_facts(self._eligible, rows, self._weights)
+        return self._points[rows] + score_by_facts(self._eligible, rows, self._weights)
 
     def _score_all(self) -> None:
         """Compute the total scores of all nodes: for resources, and for facts such as taints."""
@@ -300,23 +312,23 @@ class Ranking(NodeCache):
         total = self._points
         if not self._eligible.indifferent:
             self._facts: Points = np.zeros_like(self._points)
-            self._facts[rows] = by_facts(self._eligible, rows, self._weights)
+            self._facts[rows] = score_by_facts(self._eligible, rows, self._weights)
             total = self._points + self._facts
         self._total: Points = np.where(self._fits, total, _DOES_NOT_FIT)
 
-    def _own_arrays(self) -> None:
+    def _unshare_arrays(self) -> None:
         self._fits, self._points, self._total = self._fits.copy(), self._points.copy(), self._total.copy()
 
     def _update(self, usage: NodeUsage, touched: list[int]) -> None:
         if len(touched) <= _FEW_NODES:
-            self._update_each(usage, touched)
+            self._update_node_by_node(usage, touched)
             return
         rows, shape = np.array(touched), self._shape
-        fits = self._eligible.allowed[rows] & (usage.capacity(shape, rows, limit=1) > 0)
+        fits = self._eligible.allowed[rows] & (usage.count_fitting_pods(shape, rows, limit=1) > 0)
         indifferent = self._eligible.indifferent
         same_set = indifferent or np.array_equal(fits, self._fits[rows])
         self._fits[rows] = fits
-        self._points[rows] = total = by_resources(usage, shape, rows)
+        self._points[rows] = total = score_by_usage(usage, shape, rows)
         if not indifferent:
             if not same_set:
                 self._score_all()
@@ -324,15 +336,14 @@ class Ranking(NodeCache):
             total = total + self._facts[rows]
         self._total[rows] = np.where(fits, total, _DOES_NOT_FIT)
 
-    def _update_each(self, usage: NodeUsage, rows: list[int]) -> None:
-        """The same, node by node."""
+    def _update_node_by_node(self, usage: NodeUsage, rows: list[int]) -> None:
         shape, indifferent = self._shape, self._eligible.indifferent
         same_set = True
         for row in rows:
-            fits = bool(self._eligible.allowed[row]) and usage.capacity_at(shape, row, limit=1) > 0
+            fits = bool(self._eligible.allowed[row]) and usage.count_fitting_pods_at(shape, row, limit=1) > 0
             same_set = same_set and (indifferent or fits == self._fits[row])
             self._fits[row] = fits
-            self._points[row] = total = by_resources_at(usage, shape, row)
+            self._points[row] = total = score_by_usage_at(usage, shape, row)
             if not indifferent:
                 total += int(self._facts[row])
             self._total[row] = total if fits else _DOES_NOT_FIT

@@ -1,4 +1,4 @@
-"""Which Pods are on which nodes, counted by what affinity and spread rules of other Pods see of them.
+"""The Pods on each node, counted by what affinity and spread rules of other Pods see of them.
 
 Pods of one template are the same Peer, so that a rule is compared with few Peers, not with all Pods.
 """
@@ -13,7 +13,7 @@ from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.nodes.node_columns import NodeColumns, Rows
 
 
-class Places(NamedTuple):
+class PodCountsByRow(NamedTuple):
     """The rows of the nodes on which some Pods are, and how many are on each."""
 
     rows: Rows
@@ -32,19 +32,16 @@ class PodsOnNodes:
         self._nodes: dict[Peer, dict[str, int] | str] = {}
         """Counts by node, or the node of the only Pod: each Pod of an Indexed Job is a Peer of its own."""
         self._with_terms: dict[Peer, None] = {}
-        self._places: dict[Peer, tuple[NodeColumns, Places]] = {}
+        self._places: dict[Peer, tuple[NodeColumns, PodCountsByRow]] = {}
 
     @property
-    def has_terms(self) -> bool:
-        """Whether some Pod on a node has affinity rules."""
+    def has_affinity_terms(self) -> bool:
         return bool(self._with_terms)
 
-    def terms_on(self, node: str) -> bool:
-        """Whether some Pod on `node` has affinity rules."""
-        return any(node in self._counts(peer) for peer in self._with_terms)
+    def has_affinity_terms_on(self, node: str) -> bool:
+        return any(node in self._counts_by_node(peer) for peer in self._with_terms)
 
-    def take(self, node: str, peer: Peer, count: int = 1) -> None:
-        """Count `count` Pods like `peer` on `node`."""
+    def add_pods(self, node: str, peer: Peer, count: int = 1) -> None:
         nodes = self._nodes.get(peer)
         if nodes is None:
             self._nodes[peer] = node if count == 1 else {node: count}
@@ -56,9 +53,8 @@ class PodsOnNodes:
         nodes[node] = nodes.get(node, 0) + count
         self._places.pop(peer, None)
 
-    def give_back(self, node: str, peer: Peer) -> None:
-        """Undo `take`."""
-        nodes = self._counts(peer)
+    def remove_pod(self, node: str, peer: Peer) -> None:
+        nodes = self._counts_by_node(peer)
         nodes[node] -= 1
         if not nodes[node]:
             del nodes[node]
@@ -71,11 +67,11 @@ class PodsOnNodes:
         """Every Peer of a Pod on some node, or only those with affinity rules."""
         return iter(self._with_terms if with_terms else self._nodes)
 
-    def places(self, peer: Peer, columns: NodeColumns) -> Places:
-        """Where in `columns` Pods like `peer` are, cached until that changes."""
+    def counts_by_row(self, peer: Peer, columns: NodeColumns) -> PodCountsByRow:
+        """Return the rows of `columns` that have Pods like `peer`, with their counts. It is cached."""
         known = self._places.get(peer)
         if known is None or known[0] is not columns:
-            known = self._places[peer] = (columns, _places(self._counts(peer), columns))
+            known = self._places[peer] = (columns, _to_counts_by_row(self._counts_by_node(peer), columns))
         return known[1]
 
     def copy(self) -> "PodsOnNodes":
@@ -86,15 +82,15 @@ class PodsOnNodes:
         copy._with_terms = self._with_terms.copy()
         return copy
 
-    def _counts(self, peer: Peer) -> dict[str, int]:
+    def _counts_by_node(self, peer: Peer) -> dict[str, int]:
         nodes = self._nodes[peer]
         return {nodes: 1} if isinstance(nodes, str) else nodes
 
 
-def _places(nodes: Mapping[str, int], columns: NodeColumns) -> Places:
+def _to_counts_by_row(nodes: Mapping[str, int], columns: NodeColumns) -> PodCountsByRow:
     row = columns.row
     found = [(row[node], count) for node, count in nodes.items() if node in row]
-    return Places(
+    return PodCountsByRow(
         np.array([row for row, _ in found], dtype=np.intp),
         np.array([count for _, count in found], dtype=np.int64),
     )

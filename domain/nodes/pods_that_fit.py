@@ -1,6 +1,6 @@
-"""How many equal Pods fit into given amounts, and what one node adds to the room of its topology domain.
+"""Counts the equal Pods that fit into given amounts, and the room that a node adds to its domain.
 
-For what the filters allow, ask `NodeUsage.capacity`.
+For what the filters allow, ask `NodeUsage.count_fitting_pods`.
 """
 
 from collections.abc import Iterable
@@ -10,23 +10,25 @@ import numpy as np
 from numpy.typing import NDArray
 
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.nodes.node_columns import Whole
+from ganger.domain.nodes.node_columns import AmountArray
 
 
 def pods_that_fit(resources: Iterable[tuple[int, int]]) -> int:
-    """On one node. Each resource is a pair of what is free and what a Pod requests; one must be requested."""
+    """Count the Pods that fit on one node, by pairs of free amount and request. One must be requested."""
     return max(min(free // request for free, request in resources if request), 0)
 
 
-def pods_that_fit_each(resources: Iterable[tuple[Whole, int]], limits: Whole) -> NDArray[np.int64]:
-    """The same for many nodes, but no more than their `limits`."""
+def pods_that_fit_each(
+    resources: Iterable[tuple[AmountArray, int]], limits: AmountArray
+) -> NDArray[np.int64]:
+    """Count the Pods that fit on each of many nodes, up to their `limits`."""
     for free, request in resources:
         limits = np.minimum(limits, free // request)
     return np.maximum(limits, 0).astype(np.int64)
 
 
 class NodeRoom(NamedTuple):
-    """For how many equal Pods `node` has resources. If it `is_closed`, a taint or a cordon keeps them off."""
+    """The number of equal Pods that fit on `node`. If it `is_closed`, a taint or a cordon bars them."""
 
     node: NodeFacts
     domain: str

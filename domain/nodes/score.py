@@ -1,4 +1,4 @@
-"""How good each feasible node is for one more Pod of a shape.
+"""Scores each feasible node for one more Pod of a shape.
 
 Scores are whole numbers. Where Kubernetes cuts them from floating point, so does this, with the same
 operations in the same order: the quotient that should be 29 can come out just below it, and then counts 28.
@@ -13,9 +13,9 @@ import numpy as np
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import Profile, Weights
-from ganger.domain.nodes.eligibility import Eligibility, eligibility
+from ganger.domain.nodes.eligibility import Eligibility, node_eligibility
 from ganger.domain.nodes.node_columns import Points, Rows
-from ganger.domain.nodes.node_usage import LoadAt, NodeUsage
+from ganger.domain.nodes.node_usage import NodeUsage, ScoreInputAt
 from ganger.domain.nodes.plugins import gpu_packing
 from ganger.domain.nodes.plugins.registry import (
     CLAIM_SCORES,
@@ -25,7 +25,7 @@ from ganger.domain.nodes.plugins.registry import (
     USAGE_SCORES,
 )
 from ganger.domain.nodes.plugins.score_plugin import Score
-from ganger.domain.nodes.topology_counts import topology_counts
+from ganger.domain.nodes.topology_counts import relevant_topology_counts
 
 
 class Scores(msgspec.Struct, frozen=True):
@@ -40,33 +40,32 @@ class Scores(msgspec.Struct, frozen=True):
 
 
 _POINTS_AT = tuple((plugin.points_at, attrgetter(plugin.weight)) for plugin in USAGE_SCORES)
-"""How a score rates one node, and how its weight is read: this is called for each Pod that is placed."""
+"""Each usage score's `points_at` and weight getter, bound once: they run for every placed Pod."""
 
 
 def weight_of(plugin: Score, weights: Weights) -> int:
-    """What a point of `plugin` counts in the total."""
     weight: int = getattr(weights, plugin.weight)
     return weight
 
 
-def score(usage: NodeUsage, shape: PodShape, rows: Rows) -> Scores:
+def score_nodes(usage: NodeUsage, shape: PodShape, rows: Rows) -> Scores:
     """Score `rows`, which must be all feasible nodes: some plugins weigh them against each other."""
-    found = _claim_points(usage, shape, rows)
+    by_plugin = _claim_points(usage, shape, rows)
     shape = shape.without_claims
-    eligible, around = eligibility(usage, shape), topology_counts(usage, shape)
-    load, ask = usage.load(shape, rows), usage.ask(shape)
+    eligible, around = node_eligibility(usage, shape), relevant_topology_counts(usage, shape)
+    load, ask = usage.score_input(shape, rows), usage.request_vector(shape)
     for facts, raw in zip(FACTS_SCORES, eligible.raw, strict=True):
-        found[facts.name] = facts.points(raw[rows])
+        by_plugin[facts.name] = facts.points(raw[rows])
     for use in USAGE_SCORES:
-        found[use.name] = use.points(load, ask, usage.profile).astype(np.int64)
+        by_plugin[use.name] = use.points(load, ask, usage.profile).astype(np.int64)
     for topology in TOPOLOGY_SCORES:
-        near = None if around is None else topology.among(around, rows)()
-        found[topology.name] = np.zeros(len(rows), dtype=np.int64) if near is None else near
+        near = None if around is None else topology.make_scorer(around, rows)()
+        by_plugin[topology.name] = np.zeros(len(rows), dtype=np.int64) if near is None else near
     total = np.zeros(len(rows), dtype=np.int64)
-    scoring = [plugin for plugin in SCORES if plugin.name in found]
+    scoring = [plugin for plugin in SCORES if plugin.name in by_plugin]
     for plugin in scoring:
-        total += found[plugin.name] * weight_of(plugin, usage.profile.weights)
-    in_order = {plugin.name: found[plugin.name] for plugin in scoring}
+        total += by_plugin[plugin.name] * weight_of(plugin, usage.profile.weights)
+    in_order = {plugin.name: by_plugin[plugin.name] for plugin in scoring}
     for other, points in eligible.added:
         in_order[other.name] = points[rows]
         total += in_order[other.name] * other.weight
@@ -84,19 +83,19 @@ def _claim_points(usage: NodeUsage, shape: PodShape, rows: Rows) -> dict[str, Po
     return {plugin.name: plugin.points(raw[plugin.name]) for plugin in CLAIM_SCORES if plugin.name in raw}
 
 
-def by_claims(usage: NodeUsage, shape: PodShape, rows: Rows) -> Points:
+def score_by_claims(usage: NodeUsage, shape: PodShape, rows: Rows) -> Points:
     """The part of the total that depends on volumes and devices, for all feasible nodes `rows`."""
     found, weights = _claim_points(usage, shape, rows), usage.profile.weights
     weighted = (found[each.name] * weight_of(each, weights) for each in CLAIM_SCORES if each.name in found)
     return sum(weighted, np.zeros(len(rows), dtype=np.int64))
 
 
-def by_resources(
+def score_by_usage(
     usage: NodeUsage, shape: PodShape, rows: Rows | slice = slice(None), placed: Points | int = 0
 ) -> Points:
     """The part of the total that depends on what is in use, for one more Pod on each of `rows` after
     `placed` more."""
-    load, ask, profile = usage.load(shape, rows, placed), usage.ask(shape), usage.profile
+    load, ask, profile = usage.score_input(shape, rows, placed), usage.request_vector(shape), usage.profile
     first, *others = USAGE_SCORES
     points = first.points(load, ask, profile) * weight_of(first, profile.weights)
     for plugin in others:
@@ -106,17 +105,19 @@ def by_resources(
     return points.astype(np.int64, copy=False)
 
 
-def by_resources_at(usage: NodeUsage, shape: PodShape, row: int) -> int:
-    """`by_resources` of one node, for which Python's integers cost a tenth of what arrays do."""
-    points = None if usage.is_wide else _points_at(usage.load_at(shape, row), usage.profile)
+def score_by_usage_at(usage: NodeUsage, shape: PodShape, row: int) -> int:
+    """`score_by_usage` of one node, for which Python's integers cost a tenth of what arrays do."""
+    points = (
+        None if usage.uses_big_ints else _sum_usage_scores_at(usage.score_input_at(shape, row), usage.profile)
+    )
     if points is None:
-        return int(by_resources(usage, shape, np.array([row]))[0])
+        return int(score_by_usage(usage, shape, np.array([row]))[0])
     if usage.profile.packs_gpus:
         points += gpu_packing.points_at(usage, shape, row) * gpu_packing.WEIGHT
     return points
 
 
-def _points_at(load: LoadAt, profile: Profile) -> int | None:
+def _sum_usage_scores_at(load: ScoreInputAt, profile: Profile) -> int | None:
     """The total of one node; None if a score of this profile needs arrays."""
     total, weights = 0, profile.weights
     for points_at, weight in _POINTS_AT:
@@ -127,7 +128,7 @@ def _points_at(load: LoadAt, profile: Profile) -> int | None:
     return total
 
 
-def by_facts(eligible: Eligibility, rows: Rows, weights: Weights) -> Points:
+def score_by_facts(eligible: Eligibility, rows: Rows, weights: Weights) -> Points:
     """The part of the total that stays as long as the same nodes are feasible, for `rows`."""
     if eligible.indifferent:
         alike = sum(plugin.if_alike * weight_of(plugin, weights) for plugin in FACTS_SCORES)

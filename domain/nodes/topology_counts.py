@@ -20,15 +20,15 @@ from ganger.domain.kube.pod_affinity import (
     PodTerm,
     PodTerms,
     SpreadConstraint,
-    near,
-    spread_over,
+    counts_for_spread,
+    term_selects_peer,
 )
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile
 from ganger.domain.nodes.node_columns import Mask, NodeColumns, Rows
-from ganger.domain.nodes.node_selection import selected, untolerated
+from ganger.domain.nodes.node_selection import selected_nodes, untolerated_nodes
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.pods_on_nodes import Places, PodsOnNodes
+from ganger.domain.nodes.pods_on_nodes import PodCountsByRow, PodsOnNodes
 
 HOSTNAME = "kubernetes.io/hostname"
 
@@ -37,24 +37,24 @@ _NO_TERMS = PodTerms()
 Numbers = NDArray[np.int64]
 
 
-def topology_counts(usage: NodeUsage, shape: PodShape) -> "TopologyCounts | None":
+def relevant_topology_counts(usage: NodeUsage, shape: PodShape) -> "TopologyCounts | None":
     """The counts for `shape` in `usage`; None if no rule about other Pods makes a difference to it."""
     if shape.peer is None:
         return None
     found = topology_counts_of(usage, shape)
-    return found if found.matters or found.is_affected_by_any(usage.expected) else None
+    return found if found.affects_placement or found.is_affected_by_any(usage.expected) else None
 
 
 def topology_counts_of(usage: NodeUsage, shape: PodShape) -> "TopologyCounts":
-    """The counts for `shape`, which must have a peer. `usage` keeps them up to date."""
-    return usage.listener(_count, shape)
+    """Return the counts for `shape`, which must have a peer. `usage` updates them as Pods are placed."""
+    return usage.get_or_add_listener(_build_topology_counts, shape)
 
 
-def _count(usage: NodeUsage, shape: PodShape) -> "TopologyCounts":
+def _build_topology_counts(usage: NodeUsage, shape: PodShape) -> "TopologyCounts":
     if usage.outer is None:
         return TopologyCounts(usage.columns, usage.pods_on_nodes, shape, usage.profile)
     outer, rows = usage.outer
-    return topology_counts_of(outer, shape).part(rows)
+    return topology_counts_of(outer, shape).for_rows(rows)
 
 
 class DomainCounts:
@@ -70,8 +70,8 @@ class DomainCounts:
         self._sums = np.zeros(size + 1, dtype=np.int64)  # the last is for nodes in no domain, and stays 0
         self._around: Numbers | None = None
 
-    def part(self, rows: Rows) -> "DomainCounts":
-        """The same counts, also of Pods elsewhere, for the nodes in `rows` alone."""
+    def for_rows(self, rows: Rows) -> "DomainCounts":
+        """Return a copy for the nodes in `rows` alone. Pods on other nodes still count."""
         part = copy(self)
         part.domains, part._target = self.domains[rows], self._target[rows]
         part._sums, part._around = self._sums.copy(), None
@@ -79,24 +79,24 @@ class DomainCounts:
 
     @property
     def by_domain(self) -> Numbers:
-        """Shape (D,)."""
+        """The count of each domain: shape (D,)."""
         return self._sums[:-1]
 
     @property
-    def around(self) -> Numbers:
-        """The number of each node's domain, 0 for nodes in none: shape (N,), read-only."""
+    def by_node(self) -> Numbers:
+        """The count of each node's domain, 0 for nodes in none: shape (N,), read-only."""
         if self._around is None:
             self._around = self._sums.take(self.domains)
         return self._around
 
-    def add(self, places: Places, weight: int) -> None:
-        """Count what is at `places`, each Pod with `weight`."""
+    def add(self, places: PodCountsByRow, weight: int) -> None:
+        """Count the Pods at `places`, each with `weight`."""
         np.add.at(self._sums, self._target[places.rows], places.counts * weight)
         self._sums[-1] = 0
         self._around = None
 
-    def at(self, row: int) -> int:
-        """The number of the domain of the node in `row`."""
+    def count_at(self, row: int) -> int:
+        """Return the count of the domain of the node in `row`."""
         return int(self._sums[self.domains[row]])
 
     def add_one(self, row: int, amount: int) -> None:
@@ -118,9 +118,8 @@ class SpreadCounts(NamedTuple):
     eligible: NDArray[np.intp]
     own: int
 
-    def part(self, rows: Rows) -> "SpreadCounts":
-        """The same for the nodes in `rows` alone."""
-        return self._replace(tally=self.tally.part(rows), keyed=self.keyed[rows])
+    def for_rows(self, rows: Rows) -> "SpreadCounts":
+        return self._replace(tally=self.tally.for_rows(rows), keyed=self.keyed[rows])
 
 
 class TopologyCounts:
@@ -128,7 +127,8 @@ class TopologyCounts:
 
     - `needed`, `avoided`: Pods that match each required affinity term, or anti-affinity term, of the shape.
     - `hard`, `soft`: Pods that each of its spread constraints counts.
-    - `repelled`: by topology key, the required anti-affinity terms of other Pods that match the shape.
+    - `has_untolerated_taint`: by topology key, the required anti-affinity terms of other Pods that match the
+      shape.
     - `preferred_counts`: by topology key, the weights of all preferences that match, of the shape and of
       others.
     - `first`: whether the shape matches its own affinity terms, so that a first Pod fits without any near it.
@@ -155,23 +155,25 @@ class TopologyCounts:
         if not self._keeps_off:
             self._terms = replace(self._terms, affinity=(), anti_affinity=())
         spreads = profile.checks_spreading
-        self.needed = [self._by_key(term.topology_key) for term in self._terms.affinity]
-        self.avoided = [self._by_key(term.topology_key) for term in self._terms.anti_affinity]
+        self.needed = [self._new_domain_counts(term.topology_key) for term in self._terms.affinity]
+        self.avoided = [self._new_domain_counts(term.topology_key) for term in self._terms.anti_affinity]
         self.repelled: dict[str, DomainCounts] = {}
         self.preferred_counts: dict[str, DomainCounts] = {}
-        self.hard = _spread_tallies(columns, shape, [one for one in shape.spread if one.hard and spreads])
-        self.soft = _spread_tallies(columns, shape, [one for one in shape.spread if not one.hard])
-        self.first = self._all_near(self._terms.affinity, shape.peer)
+        self.hard = _build_spread_counts(
+            columns, shape, [one for one in shape.spread if one.hard and spreads]
+        )
+        self.soft = _build_spread_counts(columns, shape, [one for one in shape.spread if not one.hard])
+        self.first = self._matches_all_terms(self._terms.affinity, shape.peer)
         self._shares: dict[Peer, list[tuple[DomainCounts, int]]] = {}
         looks_at_all = bool(shape.spread) or shape.peer.terms is not None
         for peer in pods_on_nodes.peers(with_terms=not looks_at_all):
-            shares = self._share(peer)
+            shares = self._increments_for(peer)
             if shares:
-                places = pods_on_nodes.places(peer, columns)
+                places = pods_on_nodes.counts_by_row(peer, columns)
                 for tally, weight in shares:
                     tally.add(places, weight)
 
-    def part(self, rows: Rows) -> "TopologyCounts":
+    def for_rows(self, rows: Rows) -> "TopologyCounts":
         """The same counts for the nodes in `rows` alone, which then are rows 0, 1, …
 
         Pods on other nodes still count. Source: kube-scheduler 1.37, PodTopologySpread and InterPodAffinity
@@ -179,36 +181,38 @@ class TopologyCounts:
         """
         part = copy(self)
         part._rows = rows if self._rows is None else self._rows[rows]
-        part.needed = [tally.part(rows) for tally in self.needed]
-        part.avoided = [tally.part(rows) for tally in self.avoided]
-        part.repelled = {key: tally.part(rows) for key, tally in self.repelled.items()}
-        part.preferred_counts = {key: tally.part(rows) for key, tally in self.preferred_counts.items()}
-        part.hard = [spread.part(rows) for spread in self.hard]
-        part.soft = [spread.part(rows) for spread in self.soft]
+        part.needed = [tally.for_rows(rows) for tally in self.needed]
+        part.avoided = [tally.for_rows(rows) for tally in self.avoided]
+        part.repelled = {key: tally.for_rows(rows) for key, tally in self.repelled.items()}
+        part.preferred_counts = {key: tally.for_rows(rows) for key, tally in self.preferred_counts.items()}
+        part.hard = [spread.for_rows(rows) for spread in self.hard]
+        part.soft = [spread.for_rows(rows) for spread in self.soft]
         part._shares = {}
         return part
 
     def note(self, peer: Peer, row: int, times: int) -> None:
         """Count `times` more Pods like `peer` on the node in `row`."""
-        for tally, weight in self._share(peer):
+        for tally, weight in self._increments_for(peer):
             tally.add_one(row, weight * times)
 
     def is_affected_by(self, peer: Peer) -> bool:
         """Whether a Pod like `peer` changes any of the counts."""
-        return bool(self._share(peer))
+        return bool(self._increments_for(peer))
 
     def is_affected_by_any(self, expected: Mapping[int, Iterable[Peer]]) -> bool:
         """Whether one of the Pods in `expected`, by row, changes any of the counts."""
         return any(self.is_affected_by(peer) for peers in expected.values() for peer in peers)
 
     @property
-    def matters(self) -> bool:
+    def affects_placement(self) -> bool:
         """Whether the counts can change what is feasible or best, now or after a placement of the shape."""
         tallies = [*self.repelled.values(), *self.preferred_counts.values()]
         own = bool(self.hard or self.soft or self.needed or self.avoided)
-        return own or any(tally.by_domain.any() for tally in tallies) or bool(self._share(self._peer))
+        return (
+            own or any(tally.by_domain.any() for tally in tallies) or bool(self._increments_for(self._peer))
+        )
 
-    def _share(self, peer: Peer) -> list[tuple[DomainCounts, int]]:
+    def _increments_for(self, peer: Peer) -> list[tuple[DomainCounts, int]]:
         """The counts that a Pod like `peer` changes, and by how much."""
         shares = self._shares.get(peer)
         if shares is None:
@@ -219,48 +223,49 @@ class TopologyCounts:
         return shares
 
     def _counts_for_own_rules(self, peer: Peer) -> Iterator[tuple[DomainCounts, int]]:
-        """`_share` by the rules of this shape."""
+        """`_increments_for` by the rules of this shape."""
         terms = self._terms
-        if terms.affinity and self._all_near(terms.affinity, peer):
+        if terms.affinity and self._matches_all_terms(terms.affinity, peer):
             yield from ((tally, 1) for tally in self.needed)
         for term, tally in zip(terms.anti_affinity, self.avoided, strict=True):
-            if near(term, peer, self._namespaces):
+            if term_selects_peer(term, peer, self._namespaces):
                 yield tally, 1
         for preference in terms.preferred:
-            if near(preference.term, peer, self._namespaces):
-                yield self._of(self.preferred_counts, preference.term), preference.weight
+            if term_selects_peer(preference.term, peer, self._namespaces):
+                yield self._get_or_add_counts(self.preferred_counts, preference.term), preference.weight
         for constraint, tally, *_ in (*self.hard, *self.soft):
-            if spread_over(constraint, self._peer.namespace, peer):
+            if counts_for_spread(constraint, self._peer.namespace, peer):
                 yield tally, 1
 
     def _counts_for_rules_of_others(self, peer: Peer) -> Iterator[tuple[DomainCounts, int]]:
-        """`_share` by the rules of `peer`. A required affinity term about this shape counts as a preference
+        """`_increments_for` by the rules of `peer`. A required affinity term about this shape counts as a
+        preference
         with the weight hardPodAffinityWeight."""
         terms = peer.terms or _NO_TERMS
         weighted = [(self._hard_weight, term) for term in terms.affinity if self._hard_weight]
         weighted += [(preference.weight, preference.term) for preference in terms.preferred]
         for weight, term in weighted:
-            if near(term, self._peer, self._namespaces):
-                yield self._of(self.preferred_counts, term), weight
+            if term_selects_peer(term, self._peer, self._namespaces):
+                yield self._get_or_add_counts(self.preferred_counts, term), weight
         for term in terms.anti_affinity if self._keeps_off else ():
-            if near(term, self._peer, self._namespaces):
-                yield self._of(self.repelled, term), 1
+            if term_selects_peer(term, self._peer, self._namespaces):
+                yield self._get_or_add_counts(self.repelled, term), 1
 
-    def _all_near(self, terms: Iterable[PodTerm], peer: Peer) -> bool:
-        return all(near(term, peer, self._namespaces) for term in terms)
+    def _matches_all_terms(self, terms: Iterable[PodTerm], peer: Peer) -> bool:
+        return all(term_selects_peer(term, peer, self._namespaces) for term in terms)
 
-    def _of(self, tallies: dict[str, DomainCounts], term: PodTerm) -> DomainCounts:
+    def _get_or_add_counts(self, tallies: dict[str, DomainCounts], term: PodTerm) -> DomainCounts:
         tally = tallies.get(term.topology_key)
         if tally is None:
-            tally = tallies[term.topology_key] = self._by_key(term.topology_key)
+            tally = tallies[term.topology_key] = self._new_domain_counts(term.topology_key)
         return tally
 
-    def _by_key(self, key: str) -> DomainCounts:
+    def _new_domain_counts(self, key: str) -> DomainCounts:
         values, codes = self._columns.labels(key)
         return DomainCounts(codes if self._rows is None else codes[self._rows], len(values))
 
 
-def _spread_tallies(
+def _build_spread_counts(
     columns: NodeColumns, shape: PodShape, constraints: list[SpreadConstraint]
 ) -> list[SpreadCounts]:
     """Counts for `constraints`, which are all the hard or all the soft ones of `shape`.
@@ -277,14 +282,14 @@ def _spread_tallies(
         values, codes = columns.labels(constraint.topology_key)
         counted = keyed.copy()
         if constraint.honors_affinity:
-            counted &= selected(columns, shape)
+            counted &= selected_nodes(columns, shape)
         if constraint.honors_taints:
-            counted &= ~untolerated(columns, shape)
+            counted &= ~untolerated_nodes(columns, shape)
         if not constraint.hard and constraint.topology_key == HOSTNAME:
             tally = DomainCounts(np.where(codes >= 0, np.arange(len(columns)), -1), len(columns))
         else:
             tally = DomainCounts(codes, len(values), counted)
         eligible = np.unique(codes[counted])
-        own = int(spread_over(constraint, shape.peer.namespace, shape.peer))
+        own = int(counts_for_spread(constraint, shape.peer.namespace, shape.peer))
         tallies.append(SpreadCounts(constraint, tally, keyed, eligible, own))
     return tallies

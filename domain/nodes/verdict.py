@@ -5,10 +5,10 @@ from collections.abc import Mapping
 import msgspec
 import numpy as np
 
-from ganger.domain.nodes.node_columns import Mask, compact
+from ganger.domain.nodes.node_columns import Mask, compress_if_constant
 
 
-class Verdict(msgspec.Struct, frozen=True):
+class FilterVerdict(msgspec.Struct, frozen=True):
     """The nodes that one filter rules out, and why.
 
     `reasons` maps Kubernetes' texts to the nodes that they are about, masks of shape (N,); a node can have
@@ -20,23 +20,22 @@ class Verdict(msgspec.Struct, frozen=True):
     unresolvable: Mask
 
     @property
-    def refused(self) -> Mask:
+    def refused_nodes(self) -> Mask:
         """The nodes that are ruled out, for any reason."""
         refused = np.zeros_like(self.unresolvable)
         for nodes in self.reasons.values():
             refused |= nodes
         return refused
 
-    def among(self, nodes: Mask) -> "Verdict":
-        """The same verdict on `nodes` only."""
-        return Verdict(
+    def restricted_to(self, nodes: Mask) -> "FilterVerdict":
+        return FilterVerdict(
             self.filter,
             {reason: refused & nodes for reason, refused in self.reasons.items()},
             self.unresolvable & nodes,
         )
 
 
-def unresolvable_verdict(name: str, reason: str, refused: Mask) -> Verdict:
+def unresolvable_verdict(name: str, reason: str, refused: Mask) -> FilterVerdict:
     """The verdict of filter `name` where it gives one reason and preemption helps nowhere."""
-    refused = compact(refused)
-    return Verdict(name, {reason: refused}, refused)
+    refused = compress_if_constant(refused)
+    return FilterVerdict(name, {reason: refused}, refused)

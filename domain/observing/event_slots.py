@@ -1,4 +1,4 @@
-"""Chooses the Kubernetes Events that a log keeps, and says when a repetition is worth an event."""
+"""Chooses the Kubernetes Events that a log stores, and decides when a repetition is logged again."""
 
 from collections.abc import Callable, Iterator
 from typing import Final, NamedTuple
@@ -23,20 +23,20 @@ from ganger.domain.workloads.reporters.kubelet import PULLED, PULLING, STARTED
 from ganger.domain.workloads.trimming.observed_manifests import digest_of, validate_name
 from ganger.domain.workloads.trimming.trimmed_objects import Reference, TrimmedEvent
 
-MOST_OF_REASON: Final = 3
+MAX_SLOTS_PER_REASON: Final = 3
 """Slots of an object that one reason may take, so that a flood does not push out the others."""
-MOST_OBJECTS: Final = 50_000
+MAX_OBJECTS: Final = 50_000
 
-_SOONEST_US: Final = 60 * SECOND
-_LATEST_US: Final = 3600 * SECOND
-_LONGEST_WORD: Final = 128
+_MIN_REPEAT_US: Final = 60 * SECOND
+_MAX_REPEAT_US: Final = 3600 * SECOND
+_MAX_REASON_LENGTH: Final = 128
 _AUTOSCALERS: Final = ("cluster-autoscaler", "karpenter")
-_OF_CORE: Final = frozenset({"PersistentVolumeClaim", "Pod", "ReplicationController"})
-_OF_SECRETS: Final = ("Certificate", "Secret")
+_CORE_KINDS: Final = frozenset({"PersistentVolumeClaim", "Pod", "ReplicationController"})
+_SECRET_KIND_WORDS: Final = ("Certificate", "Secret")
 
 
 class _Slot(NamedTuple):
-    """What the log has of the Event with the key `event`. The names and types are in users' stores."""
+    """The logged state of the Event with the key `event`. The names and types are in users' stores."""
 
     number: int
     event: str
@@ -47,12 +47,12 @@ class _Slot(NamedTuple):
     last: int
 
 
-def is_kept(event: TrimmedEvent) -> bool:
+def is_worth_storing(event: TrimmedEvent) -> bool:
     """Whether `event` is from an autoscaler, or a warning or an eviction of a Pod, a claim or a job.
 
     Any custom resource may be a job. A scheduler's refusal is in the log already, as a verdict.
     """
-    about = _about(event)
+    about = _involved_object(event)
     # Kubernetes lets a user write an Event about an object of another namespace.
     if not about.name or not about.namespace or event.metadata.namespace not in (None, about.namespace):
         return False
@@ -64,21 +64,21 @@ def is_kept(event: TrimmedEvent) -> bool:
     if is_routine or event.reason == "FailedScheduling":
         return False
     if about.api_version == "v1":
-        return about.kind in _OF_CORE
+        return about.kind in _CORE_KINDS
     group = about.api_version.rpartition("/")[0]
     makes_no_pods = group in ("autoscaling", "policy") or group.endswith(
         ("networking.k8s.io", "discovery.k8s.io")
     )
-    return not makes_no_pods and not any(word in about.kind for word in _OF_SECRETS)
+    return not makes_no_pods and not any(word in about.kind for word in _SECRET_KIND_WORDS)
 
 
-def may_be_kept(event: TrimmedEvent) -> bool:
-    """Return whether `event` is kept at least if its object has a warning, or is a Pod that waits."""
-    return is_kept(event) or event.reason in (*SUCCESSES, PULLING, STARTED)
+def may_be_worth_storing(event: TrimmedEvent) -> bool:
+    """Return whether `event` is stored at least if its object has a warning, or is a Pod that waits."""
+    return is_worth_storing(event) or event.reason in (*SUCCESSES, PULLING, STARTED)
 
 
-def _about(event: TrimmedEvent) -> Reference:
-    """A NodeClaim is kept under its name, since the Event of a Pod tells no more of it."""
+def _involved_object(event: TrimmedEvent) -> Reference:
+    """Return the object of `event`. A NodeClaim goes by its name, which is all that a Pod's Event has."""
     about = event.about
     if about.namespace or not is_failed_launch(about.kind, event.reason):
         return about
@@ -86,32 +86,32 @@ def _about(event: TrimmedEvent) -> Reference:
 
 
 class EventSlots:
-    """The kept Events of all objects. `subjects_of` gives those whose history has the Events about one."""
+    """The stored Events of all objects. `subjects_of` gives the objects whose history shows an Event."""
 
     def __init__(self, journal: Journal, subjects_of: Callable[[Reference], tuple[str, ...]]) -> None:
         self._subjects_of = subjects_of
         self._slots = journal.open("eventSlots", tuple[str, str], tuple[_Slot, ...])
         """By namespace and uid of the object."""
         self._about = journal.open("eventAbout", str, tuple[str, str])
-        """That object, by the key of a kept Event."""
+        """That object, by the key of a stored Event."""
 
     def __iter__(self) -> Iterator[str]:
         return iter(self._about)
 
     def ends_warning(self, event: TrimmedEvent) -> bool:
-        """Whether `event` tells of a success, and its object has a kept Event that this may end."""
+        """Whether `event` reports a success, and its object has a stored Event that this may end."""
         about = event.about
         if event.reason not in SUCCESSES or event.metadata.namespace not in (None, about.namespace):
             return False
         return bool(self._slots.get((about.namespace, about.uid or about.key), ()))
 
     def put(self, event: TrimmedEvent, at: int) -> Iterator[ObjectObserved | ObjectGone]:
-        """Keep `event`, unless all its slots have newer ones. `at` stands for a time that it lacks."""
-        about, name = _about(event), validate_name(event.metadata.key)
+        """Store `event`, unless all its slots have newer ones. `at` is its time if it has none."""
+        about, name = _involved_object(event), validate_name(event.metadata.key)
         place = about.namespace, about.uid or about.key
         for each in (slot_key(*place, 0), f"{about.kind}/{about.key}", event.metadata.uid):
             validate_name(each)
-        reason, message = event.reason[:_LONGEST_WORD], trim_message(event.message or event.note)
+        reason, message = event.reason[:_MAX_REASON_LENGTH], trim_message(event.message or event.note)
         first = event.first_time or event.last_time or event.metadata.creation_timestamp
         since = parse_rfc3339(first) if first else at
         last = max(since, parse_rfc3339(event.last_time)) if event.last_time else since
@@ -125,7 +125,7 @@ class EventSlots:
             return
         digest = digest_of(ascii((reason, message)).encode())
         new = _Slot(0, name, event.metadata.uid, reason, digest, since, last)
-        number = _slot_for(new, slots)
+        number = _choose_slot(new, slots)
         if number is None:
             return
         key = slot_key(*place, number)
@@ -152,12 +152,12 @@ class EventSlots:
         yield ObjectObserved(
             about=subjects, key=key, kind=KUBE_EVENT.name, object=msgspec.Raw(body), uid=new.uid
         )
-        if len(self._slots) > MOST_OBJECTS:
+        if len(self._slots) > MAX_OBJECTS:
             for oldest in self._slots[next(iter(self._slots))]:
                 yield from self.drop(oldest.event)
 
     def drop(self, name: str) -> Iterator[ObjectGone]:
-        """The Event with the key `name` is gone, if it was kept."""
+        """Remove the Event with the key `name`, and yield ObjectGone if it was stored."""
         place = self._about.pop(name)
         if place is None:
             return
@@ -170,18 +170,18 @@ class EventSlots:
         yield ObjectGone(key=slot_key(*place, gone.number), kind=KUBE_EVENT.name, uid=gone.uid)
 
 
-def _slot_for(new: _Slot, slots: tuple[_Slot, ...]) -> int | None:
+def _choose_slot(new: _Slot, slots: tuple[_Slot, ...]) -> int | None:
     """The slot that `new` takes; None if the log needs no event for it.
 
-    A repetition is told once the Event is twice as old as when it was told last: after a minute at the
+    A repetition is logged once the Event is twice as old as when it was last logged: after a minute at the
     soonest, and after an hour at the latest. Other words in the same Event wait for a minute.
     """
-    if told := next((each for each in slots if each.event == new.event), None):
-        age = told.last - told.since if told.digest == new.digest else 0
-        is_due = new.last - told.last >= min(max(age, _SOONEST_US), _LATEST_US)
-        return told.number if is_due or (told.uid, told.reason) != (new.uid, new.reason) else None
+    if logged := next((each for each in slots if each.event == new.event), None):
+        age = logged.last - logged.since if logged.digest == new.digest else 0
+        is_due = new.last - logged.last >= min(max(age, _MIN_REPEAT_US), _MAX_REPEAT_US)
+        return logged.number if is_due or (logged.uid, logged.reason) != (new.uid, new.reason) else None
     rivals = tuple(each for each in slots if each.reason == new.reason)
-    if len(rivals) < MOST_OF_REASON:
+    if len(rivals) < MAX_SLOTS_PER_REASON:
         if len(slots) < len(SLOTS):
             return min(set(SLOTS).difference(each.number for each in slots))
         rivals = slots

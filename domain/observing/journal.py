@@ -13,7 +13,7 @@ import msgspec
 Key = TypeVar("Key")
 Value = TypeVar("Value")
 
-SLACK: Final = 5_000
+COMPACTION_SLACK: Final = 5_000
 """Changes and pages beyond twice the number of entries, after which a page with all entries is due."""
 
 _decode_page: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
@@ -26,7 +26,7 @@ class JournalPage(NamedTuple):
     complete: bool
 
 
-class Journaled(Generic[Key, Value]):
+class JournaledDict(Generic[Key, Value]):
     """A dictionary that notes its changes in `changes`, if that is a list. A removal has the value None.
 
     Values must be replaced, never changed in place.
@@ -56,7 +56,7 @@ class Journaled(Generic[Key, Value]):
         self._entries[key] = value
 
     def pop(self, key: Key) -> Value | None:
-        """Remove `key`; its value, None if it had none."""
+        """Remove `key` and return its value; None if it had none."""
         value = self._entries.pop(key, None)
         if value is not None and self._changes is not None:
             self._changes.append((key, None))
@@ -86,8 +86,8 @@ class Journal:
     def __len__(self) -> int:
         return sum(map(len, self._entries.values()))
 
-    def open(self, name: str, keys: type[Key], values: type[Value]) -> Journaled[Key, Value]:
-        """The dictionary `name`. Raises msgspec.DecodeError if the pages have other types."""
+    def open(self, name: str, keys: type[Key], values: type[Value]) -> JournaledDict[Key, Value]:
+        """Return the dictionary `name`. Raises msgspec.DecodeError if the pages have other types."""
         entries = self._entries[name] = {}
         form: Any = list[tuple[keys, values | None]]  # type: ignore[valid-type]
         for changes in self._unread.pop(name, ()):
@@ -97,13 +97,13 @@ class Journal:
                     entries.pop(key, None)
                 else:
                     entries[key] = value
-        return Journaled(entries, self._changes.setdefault(name, []) if self._notes else None)
+        return JournaledDict(entries, self._changes.setdefault(name, []) if self._notes else None)
 
     def next_page(self) -> JournalPage:
         """The page to store after those so far."""
         page = {name: changes for name, changes in self._changes.items() if changes}
         self._written += 1 + sum(map(len, page.values()))
-        complete = self._written > 2 * len(self) + SLACK
+        complete = self._written > 2 * len(self) + COMPACTION_SLACK
         if complete:
             page = {name: list(entries.items()) for name, entries in self._entries.items()}
             self._written = 1 + len(self)

@@ -1,11 +1,11 @@
-"""What an observer remembers of each object, and the events for one that comes, changes or goes."""
+"""Remembers each observed object, and makes the events for its addition, change or deletion."""
 
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any
 
 import msgspec
 
-from ganger.domain.admission.check_stored import StoredManifests
+from ganger.domain.admission.check_stored import StoredManifestChecker
 from ganger.domain.kube.kinds import (
     Kind,
 )
@@ -22,9 +22,11 @@ from ganger.domain.workloads.trimming.observed_manifests import (
 from ganger.domain.workloads.trimming.verdicts import ReportedVerdict
 
 
-class Known(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """What an object last looked like: a digest of what is kept, and what schedulers say, once for each
-    condition. The other fields are a Pod's."""
+class KnownObject(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """An object's last state: a digest of its trimmed body, and one verdict for each condition.
+
+    The other fields are set only for a Pod.
+    """
 
     uid: str
     body: bytes
@@ -39,15 +41,15 @@ class Known(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class KnownObjects:
-    """`known` is by kind and key. `on_gone` gives the events that come before the deletion of an object."""
+    """The observed objects, `known` by kind and key. `on_gone` gives the events before a deletion."""
 
     def __init__(self, journal: Journal, on_gone: Callable[[Kind, str], Iterable[Payload]]) -> None:
-        self.known = journal.open("known", tuple[str, str], Known)
+        self.known = journal.open("known", tuple[str, str], KnownObject)
         self._on_gone = on_gone
-        self.manifests = StoredManifests()
+        self.manifests = StoredManifestChecker()
 
     def record(self, kind: Kind, key: str, uid: str, body: msgspec.Raw) -> Iterator[Payload]:
-        """The event for an object that is new or has changed."""
+        """Yield the event for an object that is new or has changed."""
         known = self.known.get((kind.name, key))
         if known is not None and known.uid != uid:
             yield from self.forget(kind, key)
@@ -55,14 +57,14 @@ class KnownObjects:
         digest = digest_of(body)
         if known is not None and known.body == digest:
             return
-        self.check(kind, key, body)
+        self.validate_manifest(kind, key, body)
         word = "Added" if known is None else "Updated"
         told = () if known is None else known.verdicts
-        self.known[kind.name, key] = Known(uid, digest, verdicts=told)
+        self.known[kind.name, key] = KnownObject(uid, digest, verdicts=told)
         fields: dict[str, Any] = {"key": key, "object": body}
         yield PAYLOADS[f"{kind.name}{word}"](**fields)
 
-    def check(self, kind: Kind, key: str, body: msgspec.Raw) -> None:
+    def validate_manifest(self, kind: Kind, key: str, body: msgspec.Raw) -> None:
         self.manifests.check(kind.name, validate_name(key), body)
         check_readable(kind, key, body)
 

@@ -1,4 +1,4 @@
-"""What a log has of an observed Pod: its manifest, the resources of its devices, and its times.
+"""The logged form of an observed Pod: its manifest, the resources of its devices, and its times.
 
 Most observations are of Pods, and most of those change no manifest. So the digest comes first, and a manifest
 is made and checked only if the log needs it. The spec is checked once for all Pods of a template.
@@ -10,13 +10,13 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.admission.check_stored import StoredManifests
+from ganger.domain.admission.check_stored import StoredManifestChecker
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.resources import amounts_of, quantity_of
+from ganger.domain.kube.resources import parse_amounts, to_quantity
 from ganger.domain.kube.times import parse_rfc3339, rfc3339
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import PodTimes
-from ganger.domain.observing.known_objects import Known
+from ganger.domain.observing.known_objects import KnownObject
 from ganger.domain.state.objects import POD_SCHEDULED, TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import read_template
 from ganger.domain.workloads.read_kinds.field_selection import as_json
@@ -30,7 +30,7 @@ from ganger.domain.workloads.trimming.trimmed_objects import (
     decode_whole,
 )
 
-_AROUND_SPEC: Final = (
+_DUMMY_POD_JSON: Final = (
     b'{"apiVersion":"v1","kind":"Pod","metadata":{"name":"a","namespace":"a","uid":"a"},"spec":%b}'
 )
 
@@ -56,7 +56,7 @@ _decode_fields: Final = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
 class EncodedPod:
     """The parts of the manifest of `pod`. `digest` shows a change of all but its node and its status.
 
-    Digests are in users' stores. With another formula, a recorder would tell each Pod again.
+    Digests are in users' stores. With another formula, a recorder would log each Pod again.
     """
 
     __slots__ = ("_metadata", "_pod", "_template", "digest")
@@ -68,7 +68,7 @@ class EncodedPod:
         sent = _encode(spec)
         spec.node_name, spec.scheduling_group = node, group
         self._pod = pod
-        self._template = _template_of(sent)
+        self._template = _parse_template(sent)
         self._metadata = canonical_json(pod.metadata)
         self.digest = digest_of(b"[%b,%b]%b" % (self._metadata, _encode(group), self._template.body))
 
@@ -88,15 +88,15 @@ class EncodedPod:
             "status": msgspec.structs.replace(pod.status, conditions=None),
         }
         body = msgspec.Raw(canonical_json(manifest))
-        if not _is_ordinary(pod):
-            StoredManifests().check(POD.name, pod.metadata.key, body)
-        _check_once(template.without_images)
+        if not _is_well_formed(pod):
+            StoredManifestChecker().check(POD.name, pod.metadata.key, body)
+        _validate_template_once(template.without_images)
         return body
 
 
 @lru_cache(maxsize=1024)
-def _template_of(sent: bytes) -> _Template:
-    """Parts of `sent` can be as the API server wrote them, with fields that are not kept."""
+def _parse_template(sent: bytes) -> _Template:
+    """Parse and trim a Pod spec. Parts of `sent` can be as the API server wrote them, untrimmed."""
     spec = _decode_spec(b'{"spec":%b}' % sent).spec  # so that an error has the whole path
     body = canonical_json(spec)
     for container in (*(spec.containers or ()), *(spec.init_containers or ())):
@@ -105,13 +105,13 @@ def _template_of(sent: bytes) -> _Template:
 
 
 @lru_cache(maxsize=4096)
-def _check_once(template: bytes) -> None:
-    StoredManifests().check(POD.name, "a/a", msgspec.Raw(_AROUND_SPEC % template))
+def _validate_template_once(template: bytes) -> None:
+    StoredManifestChecker().check(POD.name, "a/a", msgspec.Raw(_DUMMY_POD_JSON % template))
     read_template(template)
 
 
 @lru_cache(maxsize=256)
-def status_of(phase: str, start_time: str | None) -> msgspec.Raw:
+def encode_status(phase: str, start_time: str | None) -> msgspec.Raw:
     """The status for the log. Raises ValueError if `start_time` is no time."""
     if start_time is None:
         return msgspec.Raw(canonical_json({"phase": phase}))
@@ -119,7 +119,7 @@ def status_of(phase: str, start_time: str | None) -> msgspec.Raw:
     return msgspec.Raw(canonical_json({"phase": phase, "startTime": start_time}))
 
 
-def _is_ordinary(pod: TrimmedPod) -> bool:
+def _is_well_formed(pod: TrimmedPod) -> bool:
     """Whether all but the template is as API servers write it, so that it needs no further check."""
     metadata, group = pod.metadata, pod.spec.scheduling_group
     return bool(
@@ -129,14 +129,14 @@ def _is_ordinary(pod: TrimmedPod) -> bool:
         and (group is None or group.pod_group_name)
         and 0 <= (metadata.generation or 0) < 2**63
         and 0 <= (metadata.deletion_grace_period_seconds or 0) < 2**63
-        and _is_ordinary_time(metadata.creation_timestamp)
-        and _is_ordinary_time(metadata.deletion_timestamp)
-        and _is_ordinary_time(pod.status.start_time)
+        and _is_canonical_time(metadata.creation_timestamp)
+        and _is_canonical_time(metadata.deletion_timestamp)
+        and _is_canonical_time(pod.status.start_time)
     )
 
 
 @lru_cache(maxsize=4096)
-def _is_ordinary_time(text: str | None) -> bool:
+def _is_canonical_time(text: str | None) -> bool:
     try:
         return text is None or rfc3339(parse_rfc3339(text)) == text
     except ValueError:
@@ -152,7 +152,7 @@ def _is_ordinary_time(text: str | None) -> bool:
 # ganger reads only the spec, so the log has these amounts in `spec.overhead`.
 
 
-def with_extra_resources(pod: TrimmedPod, source: Source) -> dict[str, Any] | None:
+def with_device_overhead(pod: TrimmedPod, source: Source) -> dict[str, Any] | None:
     """`source`, which is `pod`, with what its devices take as overhead; None if they take nothing."""
     entries = pod.status.extra_node_allocatable_resources
     if not entries or not pod.spec.node_name:
@@ -161,15 +161,15 @@ def with_extra_resources(pod: TrimmedPod, source: Source) -> dict[str, Any] | No
     spec = manifest["spec"]
     total = next((each.requests for each in entries if not each.container_name), None)
     included = spec.get("resources", {}).get("requests", {})
-    overhead = amounts_of(spec.get("overhead", {}))
-    for name, amount in amounts_of({name: str(each) for name, each in (total or {}).items()}).items():
+    overhead = parse_amounts(spec.get("overhead", {}))
+    for name, amount in parse_amounts({name: str(each) for name, each in (total or {}).items()}).items():
         if name not in included:
-            spec.setdefault("overhead", {})[name] = quantity_of(name, overhead.get(name, 0) + amount)
+            spec.setdefault("overhead", {})[name] = to_quantity(name, overhead.get(name, 0) + amount)
     del manifest["status"]["extraNodeAllocatableResources"]
     return manifest
 
 
-# When a Pod got its node, and when it ended. Its conditions and its containers tell that.
+# When a Pod got its node, and when it ended. Its conditions and its containers show that.
 
 
 class _Terminated(Trimmed):
@@ -197,10 +197,10 @@ class _Pod(Trimmed):
 _decode = msgspec.json.Decoder(_Pod).decode
 
 
-def new_times(
-    pod: TrimmedPod, source: Source, known: Known | None, *, has_conditions: bool
+def unlogged_pod_times(
+    pod: TrimmedPod, source: Source, known: KnownObject | None, *, has_conditions: bool
 ) -> PodTimes | None:
-    """The times that the log lacks of `source`, which is `pod`. Most changes are not decoded for this.
+    """Return when `pod` was scheduled and finished, if the log lacks that. Decodes `source` if needed.
 
     `has_conditions` is false if the reader of `pod` may have left them out.
     """
@@ -212,14 +212,16 @@ def new_times(
     try:
         lacks_conditions = status.conditions is None and not has_conditions
         whole = _decode(as_json(source)).status if has_ended or lacks_conditions else None
-        finished = _finished(whole) if has_ended and whole else None
-        scheduled = _scheduled((whole or status).conditions or (), status.start_time) if is_late else None
+        finished = _finished_time(whole) if has_ended and whole else None
+        scheduled = (
+            _scheduled_time((whole or status).conditions or (), status.start_time) if is_late else None
+        )
     except (ValueError, msgspec.DecodeError):
-        return None  # a time that cannot be read tells nothing, and is no reason to leave the Pod out
+        return None  # a time that cannot be read is ignored, and is no reason to leave the Pod out
     return PodTimes(finished=finished, scheduled=scheduled) if finished or scheduled else None
 
 
-def _scheduled(conditions: Iterable[TrimmedCondition], start_time: str | None) -> int | None:
+def _scheduled_time(conditions: Iterable[TrimmedCondition], start_time: str | None) -> int | None:
     for each in conditions:
         if each.type == POD_SCHEDULED and each.status == "True":
             time = each.last_transition_time
@@ -227,8 +229,8 @@ def _scheduled(conditions: Iterable[TrimmedCondition], start_time: str | None) -
     return None
 
 
-def _finished(status: _Status) -> int | None:
-    """None if a container that has ended lacks its `finishedAt`."""
+def _finished_time(status: _Status) -> int | None:
+    """Return when the last container ended; None if one that has ended lacks its `finishedAt`."""
     containers = (*(status.init_container_statuses or ()), *(status.container_statuses or ()))
     ends = [each.state.terminated for each in containers if each.state and each.state.terminated]
     times = [parse_rfc3339(each.finished_at) if each.finished_at else 0 for each in ends]

@@ -1,6 +1,6 @@
-"""Since when each Pod that ganger is to place has waited, by what the cluster tells.
+"""Determines since when each Pod that ganger is to place has waited.
 
-The cluster tells when a Pod and a Workload of Kueue were created, but not when gates were removed: the
+The cluster reports when a Pod and a Workload of Kueue were created, but not when gates were removed: the
 condition PodScheduled stays False and keeps its time, and `managedFields` has no entry for a removal. So a
 Pod that may have had gates counts from the first moment at which it is known to have had none. A time that
 is too late only delays a hold. A time that is too early would take nodes from other jobs.
@@ -26,37 +26,39 @@ _KUEUE: Final = Kueue()
 _PATH_OF_REASON: Final = ("fieldsV1", "f:status", "f:conditions", 'k:{"type":"PodScheduled"}', "f:reason")
 
 
-class _Pending(NamedTuple):
-    """`names` are the key and the owners that its Workload can have. `own` is its wait without Kueue, and
-    `told` that in the log; both are None while it has gates."""
+class _PendingPod(NamedTuple):
+    """A pending Pod. `names` are the key and the owners that its Workload can have.
+
+    `own` is its wait without Kueue, and `told` that in the log; both are None while it has gates.
+    """
 
     names: tuple[str, ...]
     own: Wait | None
     told: Wait | None
 
 
-class _Admitted(NamedTuple):
-    """A Workload. `names` are its key, and the uids of its owners."""
+class _AdmittedWorkload(NamedTuple):
+    """`names` are the key of the Workload, and the uids of its owners."""
 
     names: tuple[str, ...]
     created: str | None
 
 
 class ObservedWaits:
-    """`schedules` gives the scheduler names for which ganger decides."""
+    """Tracks the waits of pending Pods. `schedules` gives the scheduler names for which ganger decides."""
 
     def __init__(self, journal: Journal, schedules: Callable[[], Sequence[str]]) -> None:
         self._schedules = schedules
-        self._pods = journal.open("waits", str, _Pending)
-        self._workloads = journal.open("admittedWorkloads", str, _Admitted)
-        self._pods_with, self._workloads_with = _ByName(), _ByName()
+        self._pods = journal.open("waits", str, _PendingPod)
+        self._workloads = journal.open("admittedWorkloads", str, _AdmittedWorkload)
+        self._pods_with, self._workloads_with = _NameIndex(), _NameIndex()
         for key, pod in self._pods.items():
             self._pods_with.add(key, pod.names)
         for key, workload in self._workloads.items():
             self._workloads_with.add(key, workload.names)
 
     def put_pod(self, key: str, pod: TrimmedPod, source: Source, at: int) -> Wait | None:
-        """The wait of `pod`, if that is news."""
+        """Record `pod`, and return its wait if that has changed."""
         spec, before = pod.spec, self._pods.get(key)
         is_pending = not spec.node_name and pod.status.phase not in TERMINAL_PHASES
         if not is_pending or (spec.scheduler_name or DEFAULT_SCHEDULER) not in self._schedules():
@@ -65,7 +67,7 @@ class ObservedWaits:
         if spec.scheduling_gates:
             own = None
         elif before is None:
-            own = _at_first_sight(pod, source, at)
+            own = _initial_wait(pod, source, at)
         else:
             own = before.own or Wait(since=at, ungated=True)
         named = _KUEUE.gang_name_of(pod)
@@ -73,21 +75,21 @@ class ObservedWaits:
         if before is not None:
             self._pods_with.remove(key, before.names)
         self._pods_with.add(key, names)
-        return self._news(key, _Pending(names, own, before and before.told), at)
+        return self._update_wait(key, _PendingPod(names, own, before and before.told), at)
 
     def drop_pod(self, key: str) -> None:
         if (before := self._pods.pop(key)) is not None:
             self._pods_with.remove(key, before.names)
 
     def put_workload(
-        self, key: str, found: tuple[TrimmedMetadata, ForeignGang] | None, at: int
+        self, key: str, workload: tuple[TrimmedMetadata, ForeignGang] | None, at: int
     ) -> Iterator[tuple[str, Wait]]:
-        """The Pods whose wait changes with a Workload of Kueue. `found` is None if it is gone."""
+        """Record a Workload of Kueue, None if it is gone, and yield the Pods whose wait changes."""
         before, now = self._workloads.get(key), None
-        if found is not None:
-            metadata, gang = found
+        if workload is not None:
+            metadata, gang = workload
             if any((each.condition, each.status) == (ADMITTED, "True") for each in gang.verdicts):
-                now = _Admitted((key, *gang.owners), metadata.creation_timestamp)
+                now = _AdmittedWorkload((key, *gang.owners), metadata.creation_timestamp)
         if now == before:
             return
         old, new = (() if each is None else each.names for each in (before, now))
@@ -98,21 +100,21 @@ class ObservedWaits:
         else:
             self._workloads[key] = now
         for pod in self._pods_with.find((*old, *new)):
-            if (wait := self._news(pod, self._pods[pod], at)) is not None:
+            if (wait := self._update_wait(pod, self._pods[pod], at)) is not None:
                 yield pod, wait
 
-    def _news(self, key: str, pod: _Pending, at: int) -> Wait | None:
-        """Remember `pod`; its wait, unless the log has that."""
+    def _update_wait(self, key: str, pod: _PendingPod, at: int) -> Wait | None:
+        """Store `pod`, and return its wait if that differs from the logged one."""
         wait = pod.own
         if wait is not None and (workloads := self._workloads_with.find(pod.names)):
             # A finished Workload of the same job can stay beside the present one.
-            created = max(_believed(self._workloads[each].created, at) for each in workloads)
+            created = max(_parse_plausible_time(self._workloads[each].created, at) for each in workloads)
             wait = Wait(admitted=wait.since, since=min(created, wait.since))
         self._pods[key] = pod._replace(told=wait)
         return None if wait == pod.told else wait
 
 
-class _ByName:
+class _NameIndex:
     """The keys of objects, by each of their names."""
 
     def __init__(self) -> None:
@@ -132,20 +134,20 @@ class _ByName:
         return sorted({key for name in names for key in self._keys.get(name, ())})
 
 
-def _at_first_sight(pod: TrimmedPod, source: Source, at: int) -> Wait:
+def _initial_wait(pod: TrimmedPod, source: Source, at: int) -> Wait:
     """The wait of a Pod that has no gates now, and of whose past nothing was observed."""
-    generation, created = pod.metadata.generation, _believed(pod.metadata.creation_timestamp, at)
+    generation, created = pod.metadata.generation, _parse_plausible_time(pod.metadata.creation_timestamp, at)
     if generation == 1:  # its spec has never changed
         return Wait(since=created)
     reason = next((each.reason for each in pod.status.conditions or () if each.type == POD_SCHEDULED), None)
     if not generation and reason is None:  # Pods of older clusters have no generation; gates leave a reason
         return Wait(since=created)
-    tried = None if reason in (None, GATED) else _last_refusal(source)
-    return Wait(since=max(created, _believed(tried, at)), ungated=True)
+    tried = None if reason in (None, GATED) else _last_refusal_time(source)
+    return Wait(since=max(created, _parse_plausible_time(tried, at)), ungated=True)
 
 
-def _last_refusal(source: Source) -> str | None:
-    """When the scheduler that wrote the reason of PodScheduled last wrote. It tries no Pod with gates."""
+def _last_refusal_time(source: Source) -> str | None:
+    """Return when a scheduler last wrote the reason of PodScheduled. It tries no Pod with gates."""
     for entry in decode_whole(source)["metadata"].get("managedFields", ()):
         fields = entry
         for step in _PATH_OF_REASON:
@@ -155,7 +157,7 @@ def _last_refusal(source: Source) -> str | None:
     return None
 
 
-def _believed(text: str | None, at: int) -> int:
+def _parse_plausible_time(text: str | None, at: int) -> int:
     """The time in `text`; `at` if there is none, or if it is in the future or absurdly old."""
     try:
         moment = parse_rfc3339(text or "")

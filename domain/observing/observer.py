@@ -1,12 +1,12 @@
-"""Turns what an API server says into events, one observation after the other.
+"""Turns the objects that an API server reports into events, one observation after the other.
 
-An observer remembers of each object what it last looked like, in a few bytes, and tells differences only.
-So it bears any order, observations that come twice, and a list after a gap. It has no clock and reads no
+An observer remembers of each object what it last looked like, in a few bytes, and logs differences only.
+So it tolerates any order, observations that come twice, and a list after a gap. It has no clock and reads no
 log: the same observations give the same events. All that it remembers is in a journal, so that another
 process can go on from there. The names and types in the journal are in users' stores.
 
-What scheduling reads of an object is told when it changes. A Pod that only got its node is told in one small
-event, and so is one that began to run, and what a scheduler says of it.
+What scheduling reads of an object is logged when it changes. A Pod that only got its node is logged in one
+small event, and so is one that began to run, and what a scheduler reports of it.
 """
 
 from collections.abc import Callable, Generator, Iterator, Sequence
@@ -43,11 +43,16 @@ from ganger.domain.log.events import (
     VerdictObserved,
     Wait,
 )
-from ganger.domain.observing.event_slots import is_kept
+from ganger.domain.observing.event_slots import is_worth_storing
 from ganger.domain.observing.gangs.observed_gangs import ObservedGang, ObservedGangs
 from ganger.domain.observing.journal import Journal
-from ganger.domain.observing.known_objects import Known, KnownObjects
-from ganger.domain.observing.observed_pods import EncodedPod, new_times, status_of, with_extra_resources
+from ganger.domain.observing.known_objects import KnownObject, KnownObjects
+from ganger.domain.observing.observed_pods import (
+    EncodedPod,
+    encode_status,
+    unlogged_pod_times,
+    with_device_overhead,
+)
 from ganger.domain.observing.observed_waits import ObservedWaits
 from ganger.domain.observing.read_objects import ReadObserver
 from ganger.domain.observing.resized_pods import with_counted_requests
@@ -98,7 +103,7 @@ Change = Literal["ADDED", "MODIFIED", "DELETED"]
 ObjectName: TypeAlias = tuple[str, str, str]
 """API group, kind and key."""
 
-UNREADABLE: Final = (
+PARSE_ERRORS: Final = (
     ArithmeticError,
     AttributeError,
     GangerError,
@@ -107,7 +112,7 @@ UNREADABLE: Final = (
     TypeError,
     ValueError,
 )
-"""What reading an object raises that is not what it should be."""
+"""The exceptions that reading a malformed object can raise."""
 
 
 class Observation(msgspec.Struct, frozen=True, gc=False):
@@ -123,12 +128,11 @@ class Observation(msgspec.Struct, frozen=True, gc=False):
     """The API version in which it was listed: the items of a list do not name it."""
 
 
-_MOST_EARLY: Final = 10_000
-_MOST_EVENTS: Final = 100_000
+_MAX_EARLY_EVENTS: Final = 10_000
+_MAX_EVENTS: Final = 100_000
 
 
-def deletion_of(name: ObjectName) -> Observation:
-    """The observation that an object is gone."""
+def deletion_observation(name: ObjectName) -> Observation:
     api_group, kind, key = name
     namespace, _, own = key.rpartition("/")
     return Observation("DELETED", api_group, kind, {"metadata": {"name": own, "namespace": namespace}})
@@ -157,15 +161,15 @@ class Observer:
         self._gangs = ObservedGangs(journal, self._objects, schedules)
         self._waits = ObservedWaits(journal, schedules)
         self._early = journal.open("early", str, ReportedVerdict)
-        """What Kubernetes Events said last of objects that were not there yet, by `_early_key`."""
+        """The last verdicts of Kubernetes Events about objects that were not there yet, by `_early_key`."""
         self._events = journal.open("events", tuple[str, str, str], bytes)
-        """A digest of what each Kubernetes Event said, so that a list does not say it again."""
+        """A digest of each Kubernetes Event's verdict, so that a list does not log it again."""
         self._unread = journal.open("unread", tuple[str, str, str], bytes)
         """A digest of the error of each object that cannot be read."""
-        self._only_read = ReadObserver(journal, self._parents_of)
+        self._only_read = ReadObserver(journal, self._group_and_owner_of)
 
     def observe(self, seen: Observation, at: int) -> Iterator[Payload]:
-        """What `seen` says that was not known, at a time in microseconds."""
+        """Yield the events for what is new in `seen`. `at` is the time in microseconds."""
         kind, declared = OWN.get((seen.api_group, seen.kind)), DECLARED.get((seen.api_group, seen.kind))
         reader = None if kind else self._readers().get(f"{seen.kind}.{seen.api_group}")
         if kind is None and declared is None:
@@ -173,33 +177,33 @@ class Observer:
         key = ""
         try:
             if seen.change == "DELETED":
-                key = yield from self._deleted(seen, kind, at)
+                key = yield from self._observe_deletion(seen, kind, at)
             elif kind is POD:
-                key = yield from self._pod(seen, at)
+                key = yield from self._observe_pod(seen, at)
             elif kind is not None:
-                key = yield from self._object(seen, kind, at)
+                key = yield from self._observe_object(seen, kind, at)
             elif (adapter := adapter_for_kind(seen.api_group, seen.kind)) is not None:
-                key = yield from self._gang(seen, adapter, at)
+                key = yield from self._observe_gang(seen, adapter, at)
             elif declared is None:
-                key = yield from self._event(seen, at)
+                key = yield from self._observe_kube_event(seen, at)
             if declared is not None and seen.change == "DELETED":
                 yield from self._only_read.drop(declared, key)
                 yield from self._gangs.put_job(declared.name, key, None, None)
             elif declared is not None:  # it may be a gang, too
                 key, job = yield from self._only_read.observe(declared, reader, seen.object, seen.version)
                 yield from self._gangs.put_job(declared.name, key, seen.object, job)
-        except UNREADABLE as error:
-            yield from self.refuse(seen, error)
+        except PARSE_ERRORS as error:
+            yield from self.report_unreadable(seen, error)
             if kind is RESOURCE_SLICE:
-                with suppress(*UNREADABLE):  # the refusal above is all that can be said of it
+                with suppress(*PARSE_ERRORS):  # the refusal above is all that can be logged of it
                     yield from self._objects.record(kind, *slice_without_devices(seen.object))
         else:
             name = seen.api_group, seen.kind, key
             self._unread.pop(name)
             self._on_seen(name)
 
-    def refuse(self, seen: Observation, error: BaseException) -> Iterator[Payload]:
-        """That `seen` cannot be read because of `error`, unless that is known."""
+    def report_unreadable(self, seen: Observation, error: BaseException) -> Iterator[Payload]:
+        """Yield NotUnderstood for `seen`, unless the same `error` is logged already."""
         key, text = best_effort_key(seen.object), " ".join(str(error).split()) or repr(error)
         name, digest = (seen.api_group, seen.kind, key), digest_of(ascii(text).encode())
         self._on_seen(name)
@@ -207,21 +211,23 @@ class Observer:
             self._unread[name] = digest
             yield NotUnderstood(kind=seen.kind, key=key, error=text)
 
-    def keys_of(self, api_group: str, kind: str) -> Iterator[str]:
+    def known_keys(self, api_group: str, kind: str) -> Iterator[str]:
         """The keys of the objects of a kind that are remembered; some of them twice."""
         for names in (self._unread, self._events):
             yield from (name[2] for name in names if name[:2] == (api_group, kind))
-        yield from self._only_read.keys_of(api_group, kind)
+        yield from self._only_read.known_keys(api_group, kind)
         if (own := OWN.get((api_group, kind))) is not None:
             keys = (key for each, key in self._known if each == kind)
-            yield from (key for key in keys if not self._gangs.is_made(own, key))
+            yield from (key for key in keys if not self._gangs.is_derived_group(own, key))
         elif adapter_for_kind(api_group, kind) is not None:
-            yield from self._gangs.keys_of(api_group)
+            yield from self._gangs.gang_keys_of(api_group)
 
     # The methods for an observation return the key of its object.
 
-    def _deleted(self, seen: Observation, kind: Kind | None, at: int) -> Generator[Payload, None, str]:
-        """Only the name is read, so that an object which cannot be read any more goes, too."""
+    def _observe_deletion(
+        self, seen: Observation, kind: Kind | None, at: int
+    ) -> Generator[Payload, None, str]:
+        """Read only the name, so that an object which has become unreadable is deleted, too."""
         key = best_effort_key(seen.object) if seen.pod is None else to_indexable_key(seen.pod.metadata.key)
         if kind is None:
             if (seen.api_group, seen.kind) in EVENTS:
@@ -229,7 +235,7 @@ class Observer:
                 yield from self._only_read.events.drop(key)
             if (adapter := adapter_for_kind(seen.api_group, seen.kind)) is not None:
                 yield from self._gangs.drop_gang(adapter.system, key)
-                yield from self._waits_with(adapter, key, None, at)
+                yield from self._update_workload_waits(adapter, key, None, at)
         elif kind is POD:
             yield from self._forget_pod(key)
         elif kind in GROUP_KINDS:
@@ -240,7 +246,7 @@ class Observer:
 
     # Pods
 
-    def _pod(self, seen: Observation, at: int) -> Generator[Payload, None, str]:
+    def _observe_pod(self, seen: Observation, at: int) -> Generator[Payload, None, str]:
         pod: TrimmedPod = seen.pod or decode_as(seen.object, TrimmedPod)
         key, uid = validate_name(pod.metadata.key), pod.metadata.uid
         node = intern(validate_name(pod.spec.node_name)) if pod.spec.node_name else None
@@ -250,23 +256,25 @@ class Observer:
             yield from self._forget_pod(key)
             known = None
         verdicts = list(verdicts_of_pod(pod)) if pod.status.conditions else None
-        body, digest = self._new_manifest(seen.object, pod, known)
+        body, digest = self._manifest_if_changed(seen.object, pod, known)
         group = None if known is None else known.group
-        if body is not None or self._gangs.lacks_gang(pod, group):
-            group = yield from self._gangs.group_of(pod, key)
-        told = () if known is None else known.verdicts
-        if told and node is not None:
-            told = tuple(each for each in told if each.condition != POD_SCHEDULED)
+        if body is not None or self._gangs.names_missing_gang(pod, group):
+            group = yield from self._gangs.resolve_group(pod, key)
+        logged = () if known is None else known.verdicts
+        if logged and node is not None:
+            logged = tuple(each for each in logged if each.condition != POD_SCHEDULED)
         phase = intern(pod.status.phase or "Pending")
         started = pod.status.start_time and intern(pod.status.start_time)
         owner = controlling_owner(pod.metadata.owner_references)
-        now = Known(uid, digest, told, group, node, pod.spec.priority or 0, phase, started, nominated, owner)
+        now = KnownObject(
+            uid, digest, logged, group, node, pod.spec.priority or 0, phase, started, nominated, owner
+        )
         wait = self._waits.put_pod(key, pod, seen.object, at)
         if wait is not None and known is not None:  # before the manifest that removes its gates
-            yield self._wait_changed(key, wait)
+            yield self._wait_changed_event(key, wait)
         if now != known:
-            times = new_times(pod, seen.object, known, has_conditions=seen.pod is None)
-            yield from _pod_changes(key, known, now, body, wait, times)
+            times = unlogged_pod_times(pod, seen.object, known, has_conditions=seen.pod is None)
+            yield from _pod_change_events(key, known, now, body, wait, times)
             self._known[POD.name, key] = now
         yield from self._gangs.put_pod(key, pod, group)
         if verdicts:
@@ -288,32 +296,32 @@ class Observer:
         self._waits.drop_pod(key)
         yield from self._gangs.drop_pod(key)
 
-    def _waits_with(
+    def _update_workload_waits(
         self, adapter: Adapter, key: str, found: tuple[TrimmedMetadata, ForeignGang] | None, at: int
     ) -> Iterator[Payload]:
         """The events for the Pods whose wait depends on a gang's object. `found` is None if it is gone."""
         if isinstance(adapter, Kueue):
-            yield from starmap(self._wait_changed, self._waits.put_workload(key, found, at))
+            yield from starmap(self._wait_changed_event, self._waits.put_workload(key, found, at))
 
-    def _wait_changed(self, key: str, wait: Wait) -> PodUpdated:
+    def _wait_changed_event(self, key: str, wait: Wait) -> PodUpdated:
         return PodUpdated(key=key, group=self._known[POD.name, key].group, wait=wait)
 
     def _on_gone(self, kind: Kind, key: str) -> Iterator[Payload]:
         return self._gangs.on_gone(kind, key)
 
-    def _parents_of(self, pod: str) -> tuple[str | None, str | None]:
+    def _group_and_owner_of(self, pod: str) -> tuple[str | None, str | None]:
         known = self._known.get((POD.name, pod))
         return (None, None) if known is None else (known.group, known.owner)
 
-    def _new_manifest(
-        self, source: Source, pod: TrimmedPod, known: Known | None
+    def _manifest_if_changed(
+        self, source: Source, pod: TrimmedPod, known: KnownObject | None
     ) -> tuple[msgspec.Raw | None, bytes]:
-        """The manifest for the log, None if the last one is still true; the digest that shows a change."""
-        if known is not None and self._stays_ended(pod, known):
+        """Return the manifest for the log, None if it is unchanged, and the digest that shows a change."""
+        if known is not None and self._is_still_terminal(pod, known):
             return None, known.body
         if (resized := with_counted_requests(pod, source)) is not None:
             source, pod = resized, decode_as(resized, TrimmedPod)
-        if (extended := with_extra_resources(pod, source)) is not None:
+        if (extended := with_device_overhead(pod, source)) is not None:
             source, pod = extended, decode_as(extended, TrimmedPod)
         encoded = EncodedPod(pod)
         written = user_written_fields(source) if self._keeps_all else None
@@ -333,15 +341,15 @@ class Observer:
             self._objects.manifests.check(POD.name, pod.metadata.key, body)
         return body, digest
 
-    def _stays_ended(self, pod: TrimmedPod, known: Known) -> bool:
-        """Scheduling reads nothing of a Pod that has ended, such as the removal of its finalizers."""
+    def _is_still_terminal(self, pod: TrimmedPod, known: KnownObject) -> bool:
+        """Whether `pod` had ended already, so that changes, as of its finalizers, need no logging."""
         if self._keeps_all or known.phase not in TERMINAL_PHASES:
             return False
         return (pod.status.phase, pod.spec.node_name) == (known.phase, known.node)
 
     # Other kinds
 
-    def _object(self, seen: Observation, kind: Kind, at: int) -> Generator[Payload, None, str]:
+    def _observe_object(self, seen: Observation, kind: Kind, at: int) -> Generator[Payload, None, str]:
         conditions: Sequence[TrimmedCondition] = ()
         version = seen.version
         if kind is NODE:
@@ -370,7 +378,7 @@ class Observer:
         yield from self._add_verdicts(kind.name, key, verdicts_of_group(conditions), at)
         return key
 
-    def _gang(self, seen: Observation, adapter: Adapter, at: int) -> Generator[Payload, None, str]:
+    def _observe_gang(self, seen: Observation, adapter: Adapter, at: int) -> Generator[Payload, None, str]:
         metadata: TrimmedMetadata = decode_as(seen.object, TrimmedObject).metadata
         if not metadata.namespace:
             raise ValueError("metadata.namespace: Required value")
@@ -378,15 +386,15 @@ class Observer:
         original = canonical_json(user_written_fields(seen.object)).decode() if self._keeps_all else None
         found = ObservedGang(metadata, gang, seen.api_group, original)
         yield from self._gangs.put_gang(adapter.system, found)
-        yield from self._waits_with(adapter, metadata.key, (metadata, gang), at)
-        root = self._gangs.root_of(adapter.system, metadata.key)
+        yield from self._update_workload_waits(adapter, metadata.key, (metadata, gang), at)
+        root = self._gangs.root_group_of(adapter.system, metadata.key)
         yield from self._add_verdicts(root.kind.name, root.key, gang.verdicts, at)
         yield from self._add_early_event(root.kind.name, root.key, at)
         return metadata.key
 
-    # What schedulers say
+    # What schedulers report
 
-    def _event(self, seen: Observation, at: int) -> Generator[Payload, None, str]:
+    def _observe_kube_event(self, seen: Observation, at: int) -> Generator[Payload, None, str]:
         event: TrimmedEvent = decode_as(seen.object, TrimmedEvent)
         key, verdict = event.metadata.key, verdict_from_event(event)
         # Kubernetes lets a user write an Event about an object of another namespace.
@@ -397,14 +405,18 @@ class Observer:
             )
             if self._events.get(name) != digest:
                 self._events[name] = digest
-                self._events.trim(_MOST_EVENTS)
-                yield from self._said_of(event.about, verdict, at)
-        elif is_kept(event) or self._only_read.events.ends_warning(event) or self._holds_pod(event):
+                self._events.trim(_MAX_EVENTS)
+                yield from self._route_event_verdict(event.about, verdict, at)
+        elif (
+            is_worth_storing(event)
+            or self._only_read.events.ends_warning(event)
+            or self._may_delay_pod_start(event)
+        ):
             yield from self._only_read.events.put(event, at)
         return key
 
-    def _holds_pod(self, event: TrimmedEvent) -> bool:
-        """Whether `event` tells of a pull or a postStart hook that a Pod may still wait for."""
+    def _may_delay_pod_start(self, event: TrimmedEvent) -> bool:
+        """Whether `event` reports a pull or a postStart hook that a Pod may still wait for."""
         about = event.about
         is_hook = event.reason == STARTED and self._only_read.hooked.get(about.key) is not None
         is_own = event.metadata.namespace in (None, about.namespace)
@@ -413,43 +425,43 @@ class Observer:
         pod = self._known.get((about.kind, about.key))
         return pod is not None and pod.phase == "Pending"
 
-    def _said_of(self, about: Reference, verdict: ReportedVerdict, at: int) -> Iterator[Payload]:
-        """What a Kubernetes Event adds to the conditions of an object."""
+    def _route_event_verdict(self, about: Reference, verdict: ReportedVerdict, at: int) -> Iterator[Payload]:
+        """Log the verdict of a Kubernetes Event, or store it until its object is observed."""
         kind, key = POD.name, about.key
         adapter = adapter_for_kind(about.api_version.rpartition("/")[0], about.kind)
         if adapter is not None:
-            key = self._gangs.key_for(adapter.system, about.key)
+            key = self._gangs.log_key_for(adapter.system, about.key)
             kind = next(
                 (each.name for each in GROUP_KINDS if (each.name, key) in self._known), POD_GROUP.name
             )
         known = self._known.get((kind, key))
         if known is None or known.uid != about.uid:
             self._early[_early_key(about.key, about.uid)] = verdict
-            self._early.trim(_MOST_EARLY)  # of objects that are gone
+            self._early.trim(_MAX_EARLY_EVENTS)  # of objects that are gone
         else:
-            yield from self._add_event(kind, key, verdict, at)
+            yield from self._add_event_verdict(kind, key, verdict, at)
 
     def _add_early_event(self, kind: str, key: str, at: int) -> Iterator[Payload]:
-        """What a Kubernetes Event said of an object before it was there."""
+        """Log the verdict of a Kubernetes Event that was seen before its object."""
         verdict = self._early.pop(_early_key(key, self._known[kind, key].uid))
         if verdict is not None:
-            yield from self._add_event(kind, key, verdict, at)
+            yield from self._add_event_verdict(kind, key, verdict, at)
 
-    def _add_event(self, kind: str, key: str, verdict: ReportedVerdict, at: int) -> Iterator[Payload]:
-        """What a Kubernetes Event says, unless something newer says otherwise.
+    def _add_event_verdict(self, kind: str, key: str, verdict: ReportedVerdict, at: int) -> Iterator[Payload]:
+        """Log the verdict of a Kubernetes Event, unless a newer one is known.
 
-        Where a condition says the same, the Event only adds how often. Schedulers write an Event that is
+        Where a condition reports the same, the Event only adds how often. Schedulers write an Event that is
         repeated 25 times at once, then every five minutes, so this cannot fill the log.
         """
-        told = _by_condition(self._known[kind, key]).get(verdict.condition)
-        if told is not None and (verdict.last or 0) < (told.last or 0):
+        logged = _verdicts_by_condition(self._known[kind, key]).get(verdict.condition)
+        if logged is not None and (verdict.last or 0) < (logged.last or 0):
             return  # an older Event, which a list can have after a newer one
         if not verdict.message or verdict.condition == POD_SCHEDULED:
             text = verdict.message.removesuffix(" ...")
-            if told is None or told.status != "False" or not told.message.startswith(text):
+            if logged is None or logged.status != "False" or not logged.message.startswith(text):
                 return
-            verdict = told._replace(attempts=verdict.attempts, last=verdict.last)
-        if told is None or told.status != "True":
+            verdict = logged._replace(attempts=verdict.attempts, last=verdict.last)
+        if logged is None or logged.status != "True":
             yield from self._add_verdicts(kind, key, [verdict], at)
 
     def _add_verdicts(
@@ -458,11 +470,11 @@ class Observer:
         known = self._known.get((kind, key))
         if known is None or not verdicts:
             return
-        told = _by_condition(known)
+        logged = _verdicts_by_condition(known)
         for verdict in verdicts:
-            if not is_new_verdict(verdict, told.get(verdict.condition)):
+            if not is_new_verdict(verdict, logged.get(verdict.condition)):
                 continue
-            told[verdict.condition] = verdict
+            logged[verdict.condition] = verdict
             yield VerdictObserved(
                 attempts=verdict.attempts,
                 condition=verdict.condition,
@@ -476,13 +488,13 @@ class Observer:
                 subject=f"{kind}/{key}",
                 uid=known.uid,
             )
-        self._known[kind, key] = replace(known, verdicts=tuple(told.values()))
+        self._known[kind, key] = replace(known, verdicts=tuple(logged.values()))
 
 
-def _pod_changes(
+def _pod_change_events(
     key: str,
-    known: Known | None,
-    now: Known,
+    known: KnownObject | None,
+    now: KnownObject,
     body: msgspec.Raw | None,
     wait: Wait | None,
     times: PodTimes | None,
@@ -500,15 +512,15 @@ def _pod_changes(
     if node is not None and known.node is None:
         changes.append(PodPlaced(pod=key, uid=now.uid, group=group, node=node))
     if (known.phase, known.start_time) != (now.phase, now.start_time):
-        status = status_of(now.phase, now.start_time)
+        status = encode_status(now.phase, now.start_time)
         changes.append(PodUpdated(key=key, group=group, node=node, status=status, times=times))
     return changes
 
 
 def _early_key(key: str, uid: str) -> str:
-    """`namespace/uid`: an Event can name the uid of an object in another namespace."""
+    """Return `namespace/uid`, since an Event can name the uid of an object in another namespace."""
     return to_indexable_key(f"{key.partition('/')[0]}/{uid}")
 
 
-def _by_condition(known: Known) -> dict[str, ReportedVerdict]:
+def _verdicts_by_condition(known: KnownObject) -> dict[str, ReportedVerdict]:
     return {verdict.condition: verdict for verdict in known.verdicts}

@@ -6,9 +6,9 @@ from typing import Final, NamedTuple
 import msgspec
 
 from ganger.domain.log.events import ObjectGone, ObjectObserved
-from ganger.domain.observing.checking import check_read_object
 from ganger.domain.observing.event_slots import EventSlots
 from ganger.domain.observing.journal import Journal
+from ganger.domain.observing.read_object_check import check_read_object
 from ganger.domain.workloads.jobs.reader import JobReader
 from ganger.domain.workloads.jobs.summaries import ReadJob, read_job
 from ganger.domain.workloads.needed_kinds import EVENTS
@@ -19,23 +19,23 @@ from ganger.domain.workloads.trimming.declaration import ReadKind
 from ganger.domain.workloads.trimming.observed_manifests import digest_of, to_indexable_key
 from ganger.domain.workloads.trimming.trimmed_objects import Reference, Source, TrimmedPod
 
-MOST_OWNERS: Final = 8
-"""Owners can be in a cycle."""
+MAX_OWNER_DEPTH: Final = 8
+"""The limit for an owner chain, which can be a cycle."""
 
 
-class _Told(NamedTuple):
-    """What the log has of an object. The names and types are in users' stores."""
+class _LoggedObject(NamedTuple):
+    """The names and types are in users' stores."""
 
     uid: str
     digest: bytes
 
 
 class ReadObserver:
-    """Tells differences only. `parents_of` gives the group and the owner of the Pod with a key."""
+    """Logs the changes of objects that are only read. `parents_of` gives a Pod's group and owner."""
 
     def __init__(self, journal: Journal, parents_of: Callable[[str], tuple[str | None, str | None]]) -> None:
         self._parents_of = parents_of
-        self._told = journal.open("read", tuple[str, str], _Told)
+        self._told = journal.open("read", tuple[str, str], _LoggedObject)
         """By the name of a declaration, and key."""
         self._owners = journal.open("owners", str, str)
         """`Job/train`, by the subject of an object that it owns."""
@@ -43,7 +43,7 @@ class ReadObserver:
         """The uids of the Pods that wait for a container with a postStart hook, by key."""
         self.events = EventSlots(journal, self._subjects_of)
 
-    def keys_of(self, api_group: str, kind: str) -> Iterator[str]:
+    def known_keys(self, api_group: str, kind: str) -> Iterator[str]:
         """The keys of the objects of a kind that are remembered."""
         if (api_group, kind) in EVENTS:
             yield from self.events
@@ -54,14 +54,14 @@ class ReadObserver:
     def observe(
         self, declared: ReadKind, reader: JobReader | None, source: Source, version: str
     ) -> Generator[ObjectObserved | ObjectGone, None, tuple[str, ReadJob | None]]:
-        """Yield the events for an object.
+        """Yield an object's events; return its key and its `reader`'s result.
 
-        Return its key, and what its `reader` says. Raises as `pick_declared_fields`.
+        Raises as `pick_declared_fields`.
         """
         key, uid, owner, body = pick_declared_fields(declared, source, version)
         job = None if reader is None else read_job(reader, body)
-        if not self._is_told(declared, key, uid, body := job.body if job else body):
-            yield from self._tell(declared, key, uid, body, self._with_owners(key, owner))
+        if not self._is_logged(declared, key, uid, body := job.body if job else body):
+            yield from self._log_object(declared, key, uid, body, self._owner_chain_subjects(key, owner))
             if owner is None:
                 self._owners.pop(f"{declared.kind.name}/{key}")
             else:
@@ -76,14 +76,14 @@ class ReadObserver:
             return
         named = {"name": metadata.name, "namespace": metadata.namespace, "uid": metadata.uid}
         body = encode_within_limit({"metadata": named, "status": status})
-        if not self._is_told(POD_STATUS, key, metadata.uid, body):
+        if not self._is_logged(POD_STATUS, key, metadata.uid, body):
             check_read_object(POD_STATUS.name, key, body)
-            yield from self._tell(POD_STATUS, key, metadata.uid, body, self._of_pod(key))
+            yield from self._log_object(POD_STATUS, key, metadata.uid, body, self._subjects_of_pod(key))
             if HOOK.encode() in body:
                 self.hooked[key] = metadata.uid
 
     def drop(self, declared: ReadKind, key: str) -> Iterator[ObjectGone]:
-        """An object is gone, if it was there."""
+        """Yield ObjectGone for an object, if it is logged."""
         if (told := self._told.pop((declared.name, key))) is not None:
             self._owners.pop(f"{declared.kind.name}/{key}")
             if declared is POD_STATUS:
@@ -93,32 +93,36 @@ class ReadObserver:
     def drop_pod(self, key: str) -> Iterator[ObjectGone]:
         return self.drop(POD_STATUS, key)
 
-    def _is_told(self, declared: ReadKind, key: str, uid: str, body: bytes) -> bool:
+    def _is_logged(self, declared: ReadKind, key: str, uid: str, body: bytes) -> bool:
         return self._told.get((declared.name, key)) == (uid, digest_of(body))
 
-    def _tell(
+    def _log_object(
         self, declared: ReadKind, key: str, uid: str, body: bytes, about: tuple[str, ...]
     ) -> Iterator[ObjectObserved | ObjectGone]:
         if (told := self._told.get((declared.name, key))) is not None and told.uid != uid:
             yield from self.drop(declared, key)
-        self._told[declared.name, key] = _Told(uid, digest_of(body))
+        self._told[declared.name, key] = _LoggedObject(uid, digest_of(body))
         yield ObjectObserved(about=about, key=key, kind=declared.name, object=msgspec.Raw(body), uid=uid)
 
     def _subjects_of(self, about: Reference) -> tuple[str, ...]:
         if about.kind == "Pod":
-            return self._of_pod(about.key)
-        return self._with_owners(about.key, f"{about.kind}/{about.name}")
+            return self._subjects_of_pod(about.key)
+        return self._owner_chain_subjects(about.key, f"{about.kind}/{about.name}")
 
-    def _of_pod(self, key: str) -> tuple[str, ...]:
+    def _subjects_of_pod(self, key: str) -> tuple[str, ...]:
         group, owner = self._parents_of(key)
-        return (f"Pod/{key}", *([f"PodGroup/{group}"] if group else []), *self._with_owners(key, owner))
+        return (
+            f"Pod/{key}",
+            *([f"PodGroup/{group}"] if group else []),
+            *self._owner_chain_subjects(key, owner),
+        )
 
-    def _with_owners(self, key: str, first: str | None) -> tuple[str, ...]:
+    def _owner_chain_subjects(self, key: str, first: str | None) -> tuple[str, ...]:
         """The subjects of `first`, which is in the namespace of `key`, and of its known owners."""
         namespace = key[: key.find("/") + 1]
-        found: list[str] = []
-        while first is not None and len(found) < MOST_OWNERS:
+        subjects: list[str] = []
+        while first is not None and len(subjects) < MAX_OWNER_DEPTH:
             kind, _, name = first.partition("/")
-            found.append(to_indexable_key(f"{kind}/{namespace}{name}"))
-            first = self._owners.get(found[-1])
-        return tuple(dict.fromkeys(found))
+            subjects.append(to_indexable_key(f"{kind}/{namespace}{name}"))
+            first = self._owners.get(subjects[-1])
+        return tuple(dict.fromkeys(subjects))

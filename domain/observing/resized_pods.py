@@ -1,4 +1,4 @@
-"""What a Pod takes of its node while an in-place resize is not done.
+"""The requests that count for a Pod while an in-place resize is not done.
 
 kube-scheduler counts the largest of three amounts: desired (the spec), allocated and actual (the status). It
 leaves out the desired one if the kubelet calls the resize infeasible. Source: k8s.io/component-helpers 0.37,
@@ -13,7 +13,7 @@ from typing import Any, Final, TypeAlias
 
 import msgspec
 
-from ganger.domain.kube.resources import CPU, MEMORY, effective_requests, quantity_of
+from ganger.domain.kube.resources import CPU, MEMORY, effective_requests, to_quantity
 from ganger.domain.workloads.trimming.observed_manifests import decode_as
 from ganger.domain.workloads.trimming.trimmed_objects import (
     Quantity,
@@ -67,7 +67,7 @@ def with_counted_requests(pod: TrimmedPod, source: Source) -> dict[str, Any] | N
     unchanged = 1 if pod.metadata.deletion_timestamp is None else 2
     if not pod.spec.node_name or (pod.metadata.generation or 0) <= unchanged:
         return None
-    counted = _other_than_desired(decode_as(source, SizedPod))
+    counted = _counted_overrides(decode_as(source, SizedPod))
     if not counted:
         return None
     manifest = decode_whole(source)
@@ -75,32 +75,34 @@ def with_counted_requests(pod: TrimmedPod, source: Source) -> dict[str, Any] | N
     return manifest
 
 
-def _other_than_desired(pod: SizedPod) -> dict[str, str]:
-    """The counted amounts that are not those of the spec."""
-    desired = _spec_with(pod, lambda _: None)
-    allocated = _spec_with(pod, lambda status: status.allocated_resources)
-    actual = _spec_with(pod, lambda status: status.requests or status.allocated_resources)
+def _counted_overrides(pod: SizedPod) -> dict[str, str]:
+    """Return the counted requests that differ from those of the spec."""
+    desired = _spec_with_status_requests(pod, lambda _: None)
+    allocated = _spec_with_status_requests(pod, lambda status: status.allocated_resources)
+    actual = _spec_with_status_requests(pod, lambda status: status.requests or status.allocated_resources)
     if desired == allocated == actual:
         return {}
     asked, *amounts = map(effective_requests, (desired, allocated, actual))
     if not any((each.type, each.reason) == _INFEASIBLE for each in pod.status.conditions or ()):
         amounts.append(asked)
     counted = {name: max(each.get(name, 0) for each in amounts) for name in (CPU, MEMORY)}
-    return {name: quantity_of(name, most) for name, most in counted.items() if most != asked.get(name, 0)}
+    return {name: to_quantity(name, most) for name, most in counted.items() if most != asked.get(name, 0)}
 
 
-def _spec_with(pod: SizedPod, reported: Callable[[_Sized], _Requests | None]) -> dict[str, Any]:
+def _spec_with_status_requests(
+    pod: SizedPod, reported: Callable[[_Sized], _Requests | None]
+) -> dict[str, Any]:
     """The spec of `pod`, in which the requests are those that a status has `reported`, if it has any."""
     spec, status = pod.spec, pod.status
     statuses = (*(status.container_statuses or ()), *(status.init_container_statuses or ()))
     by_name = {each.name: reported(each) for each in statuses}
 
-    def container(desired: _Sized) -> dict[str, Any]:
+    def container_spec(desired: _Sized) -> dict[str, Any]:
         requests = by_name.get(desired.name) or desired.requests
         return {"resources": {"requests": requests}, "restartPolicy": desired.restart_policy}
 
     return {
-        "containers": list(map(container, spec.containers or ())),
-        "initContainers": list(map(container, spec.init_containers or ())),
+        "containers": list(map(container_spec, spec.containers or ())),
+        "initContainers": list(map(container_spec, spec.init_containers or ())),
         "resources": {"requests": spec.requests and (reported(status) or spec.requests)},
     }

@@ -13,7 +13,7 @@ import msgspec
 from ganger.domain.kube.alpha_groups import V1ALPHA1, V1ALPHA2
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD_GROUP, SCHEDULING, WORKLOAD
 from ganger.domain.kube.version_rules import NEWEST, ClusterVersion
-from ganger.domain.observing.observer import UNREADABLE, Observation
+from ganger.domain.observing.observer import PARSE_ERRORS, Observation
 from ganger.domain.workloads.trimming.observed_manifests import decode_as
 
 _SERVED_BY: Final = {
@@ -42,14 +42,14 @@ class VersionedObject(msgspec.Struct, rename="camel"):
     status: _VersionInStatus | None = None
 
 
-def minor_in(version: Any) -> int:
-    """36 for `v1.36.2-eks-1a2b3c`; 0 if it is no version of Kubernetes."""
+def parse_minor_version(version: Any) -> int:
+    """Return 36 for `v1.36.2-eks-1a2b3c`; 0 if `version` is no version of Kubernetes."""
     found = _MINOR.match(str(version))
     return 0 if found is None else int(found[1])
 
 
 class VersionInference:
-    """Follows observations. What an API server has `said` of its version counts before them."""
+    """Infers the version from observations. One that the API server has reported takes precedence."""
 
     def __init__(self, said: int = 0) -> None:
         self._said = said
@@ -62,19 +62,19 @@ class VersionInference:
             return ClusterVersion(self._said, "server")
         for seen in observations:
             if seen.kind == NODE.name or seen.api_group == SCHEDULING:
-                self._note(seen)
+                self._update_version_bounds(seen)
         first, last = self._groups
         if first == last >= self._kubelets or first > self._kubelets > 0:
             return ClusterVersion(first, "apiVersions")
         return ClusterVersion(self._kubelets, "kubelets") if self._kubelets else ClusterVersion()
 
-    def _note(self, seen: Observation) -> None:
+    def _update_version_bounds(self, seen: Observation) -> None:
         try:
-            found: VersionedObject = decode_as(seen.object, VersionedObject)
-        except UNREADABLE:  # it shows no version; the observer reports it if scheduling needs it
+            parsed: VersionedObject = decode_as(seen.object, VersionedObject)
+        except PARSE_ERRORS:  # it shows no version; the observer reports it if scheduling needs it
             return
-        if found.status is not None and found.status.node_info is not None:
-            self._kubelets = max(self._kubelets, minor_in(found.status.node_info.kubelet_version))
-        served = _SERVED_BY.get((seen.kind, found.api_version.rpartition("/")[2] or seen.version))
+        if parsed.status is not None and parsed.status.node_info is not None:
+            self._kubelets = max(self._kubelets, parse_minor_version(parsed.status.node_info.kubelet_version))
+        served = _SERVED_BY.get((seen.kind, parsed.api_version.rpartition("/")[2] or seen.version))
         if served is not None:
             self._groups = max(self._groups, served)

@@ -1,4 +1,4 @@
-"""What the model answers, and why, as data. Sentences are made elsewhere."""
+"""The results of the quota model and their reasons, as data. Sentences are made elsewhere."""
 
 from collections.abc import Mapping
 from enum import IntEnum
@@ -7,7 +7,7 @@ from typing import Literal, TypeAlias
 import msgspec
 
 from ganger.domain.kube.taints import Taint
-from ganger.domain.quota.objects import KueueWorkload, Pair, QuotaNode, QuotaObjects
+from ganger.domain.quota.objects import FlavorResource, KueueWorkload, QuotaNode, QuotaObjects
 
 VictimReason: TypeAlias = Literal[
     "InClusterQueue", "InCohortReclamation", "InCohortReclaimWhileBorrowing", "InCohortFairSharing"
@@ -27,7 +27,7 @@ StopCause: TypeAlias = Literal[
     "deactivated",  # spec.active is false
     "keptOut",  # `field` has `value`, so the Workload is in no queue
     "backoff",  # until the Workload's requeue_at_us
-    "checkRefused",  # an AdmissionCheck says `value`: Retry or Rejected
+    "checkRefused",  # an AdmissionCheck reports `value`: Retry or Rejected
     "missing",  # the LocalQueue, ClusterQueue, ResourceFlavor or AdmissionCheck does not exist
     "held",  # the LocalQueue or ClusterQueue has the stopPolicy `value`
     "checkInactive",
@@ -42,7 +42,7 @@ StopCause: TypeAlias = Literal[
 
 
 class QueueStop(msgspec.Struct, frozen=True):
-    """What stops a Workload before any figure counts, and the object at fault ("namespace/name" or name)."""
+    """A reason that stops a Workload whatever the quota, and the object at fault ("ns/name" or name)."""
 
     cause: StopCause
     kind: str
@@ -55,7 +55,7 @@ class QueueStop(msgspec.Struct, frozen=True):
         return self.cause in ("unread", "cycle", "unknownPolicy", "notModelled", "cutOff")
 
 
-class Grade(IntEnum):
+class FitGrade(IntEnum):
     """How well a flavor serves a request; higher is better."""
 
     NO = 0
@@ -81,8 +81,8 @@ class QuotaVictim(msgspec.Struct, frozen=True):
     reason: VictimReason
 
 
-class Protected(msgspec.Struct, frozen=True):
-    """Workloads of one queue that hold what is short, and the rule that keeps them from being victims.
+class ProtectedWorkloads(msgspec.Struct, frozen=True):
+    """Workloads of one queue that use the quota which is short, and the rule that protects them.
 
     Only the policies of the waiting Workload's queue count. `borrowWithinCohort` can lift "mustBorrow".
     """
@@ -99,14 +99,14 @@ class ResourceGrade(msgspec.Struct, frozen=True, kw_only=True):
     `level` is 0 unless it borrows. `protected` is filled for the grades NO and NO_VICTIMS.
     """
 
-    pair: Pair
-    grade: Grade
+    pair: FlavorResource
+    grade: FitGrade
     request: int
     free: int
     most: int
     level: int = 0
     limit: BindingLimit | None = None
-    protected: tuple[Protected, ...] = ()
+    protected: tuple[ProtectedWorkloads, ...] = ()
 
 
 class FlavorGrade(msgspec.Struct, frozen=True, kw_only=True):
@@ -117,7 +117,7 @@ class FlavorGrade(msgspec.Struct, frozen=True, kw_only=True):
 
     pod_set: str
     flavor: str
-    grade: Grade
+    grade: FitGrade
     level: int = 0
     chosen: bool = False
     out: Literal["taint", "nodeSelector", "nodeAffinity", "topology"] | None = None
@@ -131,21 +131,20 @@ class FlavorGrade(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Admission(msgspec.Struct, frozen=True, kw_only=True):
-    """What Kueue would do with a Workload now. "admitted" is: it gets or has quota; `checks` may remain.
+    """Kueue's predicted decision on a Workload. "admitted": it gets or has quota; `checks` may remain.
 
     `flavors` (by pod set, then resource), `counts` and `usage` are empty unless it is admitted or preempts.
     One that waits has `stops`; or `ahead`, a head of its queue that lets none pass; or `blocked_by`, waiting
-    Workloads that keep the quota or get it first; or `uncovered` resources; or `no_topology`. Else `grades`
-    says why.
-    `grades` is for the full counts, and is filled also beside `ahead` and `blocked_by`.
-    `protected` says why there are no victims for the chosen flavors together.
+    Workloads that block the quota or get it first; or `uncovered` resources; or `no_topology`. Else `grades`
+    shows why. `grades` is for the full counts, and is filled also beside `ahead` and `blocked_by`.
+    `protected` shows why there are no victims for the chosen flavors together.
     """
 
     outcome: Literal["admitted", "preempts", "waits", "unknown"]
     cluster_queue: str | None = None
     flavors: Mapping[str, Mapping[str, str]] = {}
     counts: Mapping[str, int] = {}
-    usage: Mapping[Pair, int] = {}
+    usage: Mapping[FlavorResource, int] = {}
     level: int = 0
     victims: tuple[QuotaVictim, ...] = ()
     checks: tuple[str, ...] = ()
@@ -155,7 +154,7 @@ class Admission(msgspec.Struct, frozen=True, kw_only=True):
     uncovered: tuple[str, ...] = ()
     no_topology: bool = False
     grades: tuple[FlavorGrade, ...] = ()
-    protected: tuple[Protected, ...] = ()
+    protected: tuple[ProtectedWorkloads, ...] = ()
 
 
 class QuotaEviction(msgspec.Struct, frozen=True):
@@ -167,9 +166,9 @@ class QuotaEviction(msgspec.Struct, frozen=True):
 
 
 class Settlement(msgspec.Struct, frozen=True, kw_only=True):
-    """What Kueue's cycles lead to, if no job ends and each evicted Workload gives back its quota.
+    """The final state of Kueue's cycles, if no job ends and each evicted Workload gives back its quota.
 
-    `admitted` has, in order, those which gain a reservation and keep it, with their victims. An evicted
+    `admitted` has, in order, those which gain a reservation and retain it, with their victims. An evicted
     Workload can be among them. `unknown` has the waiting Workloads of which the model cannot tell.
     `at_rest` is False if Workloads preempt each other for ever.
     """

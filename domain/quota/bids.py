@@ -1,4 +1,4 @@
-"""What one Workload would get if it were alone in a cycle: flavors, counts and victims.
+"""The bid of one Workload: the flavors, counts and victims that it would get alone in a cycle.
 
 Source: Kueue 0.17, Scheduler.getAssignments and PodSetReducer.
 """
@@ -10,10 +10,10 @@ from typing import NamedTuple
 
 from msgspec import structs
 
-from ganger.domain.quota.answers import Admission, Grade, QuotaVictim, TopologyQuestion
+from ganger.domain.quota.answers import Admission, FitGrade, QuotaVictim, TopologyQuestion
 from ganger.domain.quota.draft import QuotaDraft
-from ganger.domain.quota.flavors import FlavorChoice, FlavorSearch, Resume, find_victims
-from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair
+from ganger.domain.quota.flavors import FlavorChoice, FlavorSearch, ResumeIndexes, find_victims
+from ganger.domain.quota.objects import ClusterQueue, FlavorResource, KueueWorkload
 from ganger.domain.quota.preemption import QuotaNeed, Victims
 
 
@@ -22,16 +22,15 @@ class QuotaBid(NamedTuple):
 
     need: QuotaNeed
     choice: FlavorChoice
-    grade: Grade
+    grade: FitGrade
     victims: Victims
     no_topology: bool = False
 
     @property
     def succeeds(self) -> bool:
-        return self.grade > Grade.NO_VICTIMS
+        return self.grade > FitGrade.NO_VICTIMS
 
-    def granted(self) -> Admission:
-        """The answer for a bid that gets its way."""
+    def granted_admission(self) -> Admission:
         choice, queue = self.choice, self.need.queue
         used = {pair.flavor for pair in choice.usage}
         return Admission(
@@ -48,8 +47,7 @@ class QuotaBid(NamedTuple):
             grades=tuple(choice.grades),
         )
 
-    def waits(self, blocked_by: tuple[str, ...] = ()) -> Admission:
-        """The answer for a bid that does not get its way."""
+    def waiting_admission(self, blocked_by: tuple[str, ...] = ()) -> Admission:
         return Admission(
             outcome="waits",
             cluster_queue=self.need.queue.name,
@@ -61,66 +59,74 @@ class QuotaBid(NamedTuple):
         )
 
 
-def bid_of(draft: QuotaDraft, workload: KueueWorkload, queue: ClusterQueue) -> QuotaBid:
+def compute_bid(draft: QuotaDraft, workload: KueueWorkload, queue: ClusterQueue) -> QuotaBid:
     """The first bid that succeeds, or else the very first.
 
     If an attempt fails whose search had stopped early, Kueue at once makes another from the next flavor on.
     """
     search = FlavorSearch(draft, workload, queue)
     bids: list[QuotaBid] = []
-    starts: list[Resume] = []
-    resume: Resume = {}
+    starts: list[ResumeIndexes] = []
+    resume: ResumeIndexes = {}
     while resume not in starts:
         starts.append(resume)
-        bids.append(_attempt(draft, search, workload, queue, resume))
+        bids.append(_largest_successful_bid(draft, search, workload, queue, resume))
         if bids[-1].succeeds:
             return bids[-1]
         resume = bids[-1].choice.resume
     return bids[0]
 
 
-def _attempt(
-    draft: QuotaDraft, search: FlavorSearch, workload: KueueWorkload, queue: ClusterQueue, resume: Resume
+def _largest_successful_bid(
+    draft: QuotaDraft,
+    search: FlavorSearch,
+    workload: KueueWorkload,
+    queue: ClusterQueue,
+    resume: ResumeIndexes,
 ) -> QuotaBid:
-    """The bid for all Pods, or else for the most that halving finds: partial admission."""
+    """Return the bid for all Pods, or else for the most that bisection finds: partial admission."""
     slack = {one.name: max(0, one.count - (one.min_count or one.count)) for one in workload.pod_sets}
     steps = sum(slack.values())
 
     @cache
-    def with_fewer(step: int) -> QuotaBid:
+    def bid_with_fewer_pods(step: int) -> QuotaBid:
         counts = {one.name: one.count - slack[one.name] * step // (steps or 1) for one in workload.pod_sets}
-        return _judge(draft, workload, queue, search.choose(counts, resume))
+        return _bid_for_flavors(draft, workload, queue, search.choose(counts, resume))
 
-    if with_fewer(0).succeeds:
-        return with_fewer(0)
-    step = bisect_left(range(steps + 1), True, key=lambda one: with_fewer(one).succeeds)
-    return with_fewer(step if step <= steps else 0)
+    if bid_with_fewer_pods(0).succeeds:
+        return bid_with_fewer_pods(0)
+    step = bisect_left(range(steps + 1), True, key=lambda one: bid_with_fewer_pods(one).succeeds)
+    return bid_with_fewer_pods(step if step <= steps else 0)
 
 
-def _judge(draft: QuotaDraft, workload: KueueWorkload, queue: ClusterQueue, choice: FlavorChoice) -> QuotaBid:
+def _bid_for_flavors(
+    draft: QuotaDraft, workload: KueueWorkload, queue: ClusterQueue, choice: FlavorChoice
+) -> QuotaBid:
     request = {pair: amount for pair, amount in choice.usage.items() if amount}
     need = QuotaNeed(workload, queue, request, tuple(choice.short))
-    if choice.grade is Grade.NO:
-        return QuotaBid(need, choice, Grade.NO, [])
-    placed = _by_topology(draft, choice.flavors)
+    if choice.grade is FitGrade.NO:
+        return QuotaBid(need, choice, FitGrade.NO, [])
+    placed = _topology_flavors(draft, choice.flavors)
     if placed:
         need = need._replace(
             topology=TopologyQuestion(workload=workload, flavors=placed, counts=choice.counts)
         )
-    if choice.grade is Grade.FITS and draft.has_room(need.topology):
-        return QuotaBid(need, choice, Grade.FITS, [])
+    if choice.grade is FitGrade.FITS and draft.has_topology_room(need.topology):
+        return QuotaBid(need, choice, FitGrade.FITS, [])
     if need.topology:
-        if not draft.has_room(structs.replace(need.topology, emptied=True)):
-            return QuotaBid(need, choice, Grade.NO, [], no_topology=True)
+        if not draft.has_topology_room(structs.replace(need.topology, emptied=True)):
+            return QuotaBid(need, choice, FitGrade.NO, [], no_topology=True)
         # Whoever uses these flavors can be in the way on the nodes, whatever the quota.
-        pairs = (Pair(flavor, name) for one in placed for name, flavor in choice.flavors[one].items())
+        pairs = (
+            FlavorResource(flavor, name) for one in placed for name, flavor in choice.flavors[one].items()
+        )
         need = need._replace(short=tuple(dict.fromkeys((*need.short, *pairs))))
     if victims := find_victims(draft, need):
-        return QuotaBid(need, choice, Grade.PREEMPTS, victims)
-    return QuotaBid(need, choice, Grade.NO_VICTIMS, [], no_topology=choice.grade is Grade.FITS)
+        return QuotaBid(need, choice, FitGrade.PREEMPTS, victims)
+    return QuotaBid(need, choice, FitGrade.NO_VICTIMS, [], no_topology=choice.grade is FitGrade.FITS)
 
 
-def _by_topology(draft: QuotaDraft, flavors: Mapping[str, Mapping[str, str]]) -> dict[str, str]:
+def _topology_flavors(draft: QuotaDraft, flavors: Mapping[str, Mapping[str, str]]) -> dict[str, str]:
     """For each pod set that has a flavor with a topology, that flavor."""
     return {
         pod_set: flavor

@@ -14,19 +14,19 @@ from typing import NamedTuple
 import msgspec
 from msgspec import structs
 
-from ganger.domain.quota.answers import Admission, Grade, QueueStop, QuotaEviction, Settlement
-from ganger.domain.quota.bids import QuotaBid, bid_of
-from ganger.domain.quota.draft import FitsTopology, QuotaDraft, QuotaHolder
+from ganger.domain.quota.answers import Admission, FitGrade, QueueStop, QuotaEviction, Settlement
+from ganger.domain.quota.bids import QuotaBid, compute_bid
+from ganger.domain.quota.draft import FitsTopology, QuotaDraft, QuotaUser
 from ganger.domain.quota.objects import (
     ClusterQueue,
+    FlavorResource,
     KueueWorkload,
-    Pair,
     QuotaNode,
     QuotaObjects,
     QuotaReservation,
 )
-from ganger.domain.quota.order import Place, in_turn, place_of
-from ganger.domain.quota.stops import eviction_due, queue_of
+from ganger.domain.quota.order import QueueSortKey, heads_in_cycle_order, queue_sort_key
+from ganger.domain.quota.stops import cluster_queue_of, due_eviction_reason
 from ganger.domain.quota.tree import QuotaTree
 
 MOST_STEPS = 3_000_000
@@ -39,7 +39,7 @@ MOST_EVICTIONS = 20
 
 
 class HeadTurn(NamedTuple):
-    """What a cycle did with a head. If a bid that succeeds is not `granted`, it lost to `rivals`."""
+    """The result of a cycle for one head. If a bid that succeeds is not `granted`, it lost to `rivals`."""
 
     bid: QuotaBid
     granted: bool
@@ -53,42 +53,42 @@ class QuotaContest:
         self.draft = draft
         self._clock_us = draft.objects.now_us
 
-    def turns(self, bids: list[QuotaBid]) -> list[HeadTurn]:
+    def resolve_bids(self, bids: list[QuotaBid]) -> list[HeadTurn]:
         """Handle the heads in turn. What preemptors and heads without victims claim lasts for this cycle."""
         draft, tree = self.draft, self.draft.tree
         turns = []
-        claims: list[tuple[QuotaBid, Mapping[Pair, int]]] = []
-        doomed: dict[str, QuotaHolder] = {}
-        for bid in in_turn(draft, bids):
+        claims: list[tuple[QuotaBid, Mapping[FlavorResource, int]]] = []
+        doomed: dict[str, QuotaUser] = {}
+        for bid in heads_in_cycle_order(draft, bids):
             need, granted = bid.need, bid.succeeds and self._still_fits(bid, doomed)
             if granted:
                 claim = need.request
                 doomed |= {holder.key: holder for holder, _ in bid.victims}
             else:
-                claim = self._blocked(bid) if bid.grade is Grade.NO_VICTIMS else {}
-            rivals = _rivals(bid, claims) if bid.succeeds and not granted else ()
+                claim = self._blocked_quota(bid) if bid.grade is FitGrade.NO_VICTIMS else {}
+            rivals = _rival_workloads(bid, claims) if bid.succeeds and not granted else ()
             turns.append(HeadTurn(bid, granted, rivals))
             if granted and not bid.victims:
-                draft.reserve(need.workload, self._reservation(bid))
+                draft.reserve(need.workload, self._new_reservation(bid))
             else:
-                tree.use(need.queue.node, claim)
+                tree.add_usage(need.queue.node, claim)
             claims.append((bid, claim))
         for turn, (bid, claim) in zip(turns, claims, strict=True):
             if bid.victims or not turn.granted:
-                tree.use(bid.need.queue.node, claim, -1)
+                tree.add_usage(bid.need.queue.node, claim, -1)
         return turns
 
-    def _still_fits(self, bid: QuotaBid, doomed: Mapping[str, QuotaHolder]) -> bool:
+    def _still_fits(self, bid: QuotaBid, doomed: Mapping[str, QuotaUser]) -> bool:
         if any(holder.key in doomed for holder, _ in bid.victims):
             return False
         tree, need = self.draft.tree, bid.need
         gone = [*doomed.values(), *(holder for holder, _ in bid.victims)]
-        with tree.without([holder.workload for holder in gone]):
+        with tree.without_usage_of([holder.workload for holder in gone]):
             fits = all(amount <= tree.free(need.queue.node, pair) for pair, amount in need.request.items())
-        return fits and self.draft.has_room(need.topology, gone)
+        return fits and self.draft.has_topology_room(need.topology, gone)
 
-    def _blocked(self, bid: QuotaBid) -> dict[Pair, int]:
-        """What a head without victims keeps from later heads, since it could not take it back from them."""
+    def _blocked_quota(self, bid: QuotaBid) -> dict[FlavorResource, int]:
+        """Return the quota that a head without victims denies later heads: it could not reclaim it."""
         tree, queue = self.draft.tree, bid.need.queue
         if queue.reclaim_within_cohort == "Any":
             return {}
@@ -96,11 +96,11 @@ class QuotaContest:
         for pair, amount in bid.need.request.items():
             quota = tree.quota(queue.node, pair)
             above = quota.borrowing_limit if bid.choice.level else 0
-            room = amount if above is None else quota.nominal + above - tree.used(queue.node, pair)
-            blocked[pair] = max(0, min(amount, room))
+            unused = amount if above is None else quota.nominal + above - tree.used(queue.node, pair)
+            blocked[pair] = max(0, min(amount, unused))
         return blocked
 
-    def _reservation(self, bid: QuotaBid) -> QuotaReservation:
+    def _new_reservation(self, bid: QuotaBid) -> QuotaReservation:
         self._clock_us += 1
         return QuotaReservation(
             cluster_queue=bid.need.queue.name,
@@ -111,7 +111,9 @@ class QuotaContest:
         )
 
 
-def _rivals(bid: QuotaBid, claims: Iterable[tuple[QuotaBid, Mapping[Pair, int]]]) -> tuple[str, ...]:
+def _rival_workloads(
+    bid: QuotaBid, claims: Iterable[tuple[QuotaBid, Mapping[FlavorResource, int]]]
+) -> tuple[str, ...]:
     return tuple(
         other.need.workload.key
         for other, claim in claims
@@ -119,13 +121,13 @@ def _rivals(bid: QuotaBid, claims: Iterable[tuple[QuotaBid, Mapping[Pair, int]]]
     )
 
 
-class _QueueLine:
+class _PendingQueue:
     """The Workloads that wait in one queue. A preemptor stays the head until it is admitted or fails."""
 
     def __init__(self, queue: ClusterQueue) -> None:
         self.queue = queue
-        self.heap: list[tuple[Place, KueueWorkload]] = []
-        self.aside: list[tuple[Place, KueueWorkload]] = []
+        self.heap: list[tuple[QueueSortKey, KueueWorkload]] = []
+        self.aside: list[tuple[QueueSortKey, KueueWorkload]] = []
         self.preemptor: KueueWorkload | None = None
 
     @property
@@ -137,7 +139,7 @@ class _QueueLine:
             heappop(self.heap)
         self.preemptor = None
 
-    def wake(self) -> None:
+    def requeue_all(self) -> None:
         self.heap += self.aside
         self.aside = []
         heapify(self.heap)
@@ -150,7 +152,7 @@ class QuotaCycles:
         self.draft = draft
         self.unknown: dict[str, tuple[QueueStop, ...]] = {}
         self.moved = True
-        self._lines: dict[str, _QueueLine] = {}
+        self._lines: dict[str, _PendingQueue] = {}
         self._left_out: set[str] = set()
         self._returning: list[KueueWorkload] = []
         self._contest = QuotaContest(draft)
@@ -158,72 +160,74 @@ class QuotaCycles:
         self._failed_at = draft.changes
         for workload in waiting:
             self._enqueue(workload)
-        for line in list(self._lines.values()):
+        for pending in list(self._lines.values()):
             # Such a queue is ordered by the past usage of its LocalQueues, with weights that no object has.
-            mode = line.queue.admission_mode
+            mode = pending.queue.admission_mode
             if (
                 mode != "NoAdmissionFairSharing"
-                and len({(one.namespace, one.queue) for _, one in line.heap}) > 1
+                and len({(one.namespace, one.queue) for _, one in pending.heap}) > 1
             ):
                 field = "spec.admissionScope.admissionMode"
-                self._give_up(line, QueueStop("notModelled", "ClusterQueue", line.queue.name, field, mode))
+                self._mark_unknown(
+                    pending, QueueStop("notModelled", "ClusterQueue", pending.queue.name, field, mode)
+                )
 
     def head(self, queue: ClusterQueue) -> KueueWorkload | None:
         return self._lines[queue.name].head if queue.name in self._lines else None
 
-    def leave_out(self, queues: set[str]) -> None:
+    def skip_queues(self, queues: set[str]) -> None:
         """Give no more turns to the Workloads of `queues`."""
         self._left_out |= queues
 
     def _enqueue(self, workload: KueueWorkload) -> None:
-        if stops := self.draft.stops(workload):
+        if stops := self.draft.stop_reasons(workload):
             if all(stop.cannot_tell for stop in stops):
                 self.unknown[workload.key] = stops
-        elif queue := queue_of(self.draft.objects, workload):
+        elif queue := cluster_queue_of(self.draft.objects, workload):
             if queue.name not in self._lines:
-                self._lines[queue.name] = _QueueLine(queue)
-            heappush(self._lines[queue.name].heap, (place_of(workload), workload))
+                self._lines[queue.name] = _PendingQueue(queue)
+            heappush(self._lines[queue.name].heap, (queue_sort_key(workload), workload))
 
-    def _give_up(self, line: _QueueLine, stop: QueueStop) -> None:
-        """Leave out all that still wait in `line`."""
-        while workload := line.head:
+    def _mark_unknown(self, pending: _PendingQueue, stop: QueueStop) -> None:
+        """Move all Workloads that still wait in a queue to `unknown`, with `stop` as the reason."""
+        while workload := pending.head:
             self.unknown[workload.key] = (stop,)
-            line.pop()
+            pending.pop()
 
-    def _cut_off(self) -> None:
+    def _abort_at_step_limit(self) -> None:
         """End the cycles. Nothing is known of those that still wait: a later eviction could wake any."""
         for workload in self._returning:
             self._enqueue(workload)
         for name, line in self._lines.items():
-            line.wake()
-            self._give_up(line, QueueStop("cutOff", "ClusterQueue", name))
+            line.requeue_all()
+            self._mark_unknown(line, QueueStop("cutOff", "ClusterQueue", name))
         self.moved = False
 
-    def run(self) -> list[HeadTurn]:
-        """One cycle. Afterwards `moved` says whether the next one can differ."""
-        lines = (line for name, line in self._lines.items() if name not in self._left_out)
+    def run_cycle(self) -> list[HeadTurn]:
+        """Run one cycle. Afterwards `moved` is whether the next one can differ."""
+        queues = (line for name, line in self._lines.items() if name not in self._left_out)
         bids = []
-        for line in lines:
-            if head := line.head:
+        for pending in queues:
+            if head := pending.head:
                 if self.draft.steps > MOST_STEPS:
-                    self._cut_off()
+                    self._abort_at_step_limit()
                     return []
-                bids.append(self._bid(head, line.queue))
-        turns = self._contest.turns([bid for bid in bids if self._can_judge(bid)])
+                bids.append(self._bid(head, pending.queue))
+        turns = self._contest.resolve_bids([bid for bid in bids if self._check_topology_modelled(bid)])
         self.moved = bool(self._returning)
         for turn in turns:
-            self._follow(turn)
+            self._advance_queue(turn)
         victims = [holder for turn in turns if turn.granted for holder, _ in turn.bid.victims]
         for workload in self._returning:
             self._enqueue(workload)
         self._returning = [self.draft.release(holder.workload) for holder in victims]
         if victims:
-            for line in self._lines.values():
-                line.wake()
+            for pending in self._lines.values():
+                pending.requeue_all()
         return turns
 
     def _bid(self, workload: KueueWorkload, queue: ClusterQueue) -> QuotaBid:
-        """Workloads that are alike fail alike, for as long as the usage stays."""
+        """Compute a bid. A failed one is reused for equal Workloads until the usage changes."""
         self.draft.steps += _STEPS_OF_A_BID
         if self._failed_at != self.draft.changes:
             self._failed, self._failed_at = {}, self.draft.changes
@@ -231,55 +235,55 @@ class QuotaCycles:
         alike = queue.name, workload.priority, age, msgspec.msgpack.encode(workload.pod_sets)
         if failed := self._failed.get(alike):
             return failed._replace(need=failed.need._replace(workload=workload))
-        bid = bid_of(self.draft, workload, queue)
+        bid = compute_bid(self.draft, workload, queue)
         if not bid.succeeds and not bid.need.topology:
             self._failed[alike] = bid
         return bid
 
-    def _can_judge(self, bid: QuotaBid) -> bool:
-        """Without the caller's function, nothing is known of the room in a topology."""
+    def _check_topology_modelled(self, bid: QuotaBid) -> bool:
+        """Return False, and mark its queue unknown, if `bid` needs the missing `fits_topology`."""
         if not (bid.succeeds and bid.need.topology and self.draft.fits_topology is None):
             return True
         flavor = self.draft.objects.flavors[min(bid.need.topology.flavors.values())]
         stop = QueueStop(
             "notModelled", "ResourceFlavor", flavor.name, "spec.topologyName", flavor.topology or ""
         )
-        self._give_up(self._lines[bid.need.queue.name], stop)
+        self._mark_unknown(self._lines[bid.need.queue.name], stop)
         return False
 
-    def _follow(self, turn: HeadTurn) -> None:
-        workload, line = turn.bid.need.workload, self._lines[turn.bid.need.queue.name]
-        strict = line.queue.queueing_strategy == "StrictFIFO"
+    def _advance_queue(self, turn: HeadTurn) -> None:
+        workload, pending = turn.bid.need.workload, self._lines[turn.bid.need.queue.name]
+        strict = pending.queue.queueing_strategy == "StrictFIFO"
         if turn.granted:
             if not (strict and turn.bid.victims):
-                line.pop()
-                line.preemptor = workload if turn.bid.victims else None
+                pending.pop()
+                pending.preemptor = workload if turn.bid.victims else None
             self.moved = True
         elif not strict and not turn.bid.succeeds:
-            line.pop()
-            line.aside.append((place_of(workload), workload))
+            pending.pop()
+            pending.aside.append((queue_sort_key(workload), workload))
             self.moved = True
 
 
 # Where Kueue's cycles lead: who is admitted, and who is evicted by whom.
 
 
-def settle(
+def run_until_settled(
     objects: QuotaObjects, fits_topology: FitsTopology | None = None, *, tree: QuotaTree | None = None
 ) -> Settlement:
     """Run cycles until nothing changes. No job ends and no time passes; the arguments are as for `admit`."""
     draft = QuotaDraft(tree or QuotaTree(objects), fits_topology)
-    evicted = {one.workload: one for one in _evict_stopped(draft)}
+    evicted = {one.workload: one for one in _apply_due_evictions(draft)}
     admitted: dict[str, Admission] = {}
     unknown: dict[str, tuple[QueueStop, ...]] = {}
     at_rest = True
     for _, waiting in sorted(waiting_by_root(draft).items(), key=lambda item: item[0] or ()):
         cycles = QuotaCycles(draft, waiting)
         preempted: dict[str, Admission] = {}
-        for turn in turns_of(cycles):
+        for turn in run_all_turns(cycles):
             if not turn.granted:
                 continue
-            key, admission = turn.bid.need.workload.key, turn.bid.granted()
+            key, admission = turn.bid.need.workload.key, turn.bid.granted_admission()
             for victim in admission.victims:
                 # One that the model itself had admitted loses nothing that it has now.
                 if admitted.pop(victim.workload, None) is None:
@@ -299,12 +303,12 @@ def settle(
     )
 
 
-def turns_of(cycles: QuotaCycles) -> Iterator[HeadTurn]:
-    """The turns of all cycles, until they rest or go in a circle."""
+def run_all_turns(cycles: QuotaCycles) -> Iterator[HeadTurn]:
+    """Run cycles and yield their turns, until they rest or preempt in a circle."""
     evictions: Counter[str] = Counter()
     circling = False
     while cycles.moved and not circling:
-        for turn in cycles.run():
+        for turn in cycles.run_cycle():
             yield turn
             for holder, _ in turn.bid.victims if turn.granted else ():
                 evictions[holder.key] += 1
@@ -313,19 +317,21 @@ def turns_of(cycles: QuotaCycles) -> Iterator[HeadTurn]:
 
 def waiting_by_root(draft: QuotaDraft) -> dict[QuotaNode | None, list[KueueWorkload]]:
     """The Workloads without quota, by the root of their queue's tree; None for those that reach no queue."""
-    roots = {name: draft.tree.path(one.node)[-1] for name, one in draft.objects.cluster_queues.items()}
+    roots = {
+        name: draft.tree.path_to_root(one.node)[-1] for name, one in draft.objects.cluster_queues.items()
+    }
     waiting: dict[QuotaNode | None, list[KueueWorkload]] = {}
     for workload in {**draft.objects.workloads, **draft.changed}.values():
         if workload.reservation is None and not workload.finished:
-            queue = queue_of(draft.objects, workload)
+            queue = cluster_queue_of(draft.objects, workload)
             waiting.setdefault(roots[queue.name] if queue else None, []).append(workload)
     return waiting
 
 
-def _evict_stopped(draft: QuotaDraft) -> Iterable[QuotaEviction]:
+def _apply_due_evictions(draft: QuotaDraft) -> Iterable[QuotaEviction]:
     """Take back the quota that Kueue's controllers take back. Those evicted before are not reported again."""
     for key, workload in sorted(draft.objects.workloads.items()):
-        reason = eviction_due(draft.objects, workload)
+        reason = due_eviction_reason(draft.objects, workload)
         if reason or (workload.evicted and not workload.finished):
             draft.release(workload)
         if reason and not workload.evicted:

@@ -1,4 +1,4 @@
-"""What the queues of Volcano and KAI have in common: a tree, in which the Pods on nodes use the quota."""
+"""The common model of Volcano's and KAI's queues: a tree, in which the Pods on nodes use the quota."""
 
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -75,10 +75,10 @@ class QueuedGang(NamedTuple):
         return bool(self.step) or self.phase == "Pending"
 
 
-Holders: TypeAlias = tuple[tuple[QueuedGang, int], ...]
+GangUsages: TypeAlias = tuple[tuple[QueuedGang, int], ...]
 
 
-class Overrun(NamedTuple):
+class QuotaOverrun(NamedTuple):
     """`asked` of `resource` is more than what `holders` leave of `limit`, which `rule` sets for `queue`."""
 
     queue: str
@@ -87,10 +87,10 @@ class Overrun(NamedTuple):
     limit: int
     asked: int
     used: int
-    holders: Holders
+    holders: GangUsages
 
 
-Held: TypeAlias = Callable[[QueuedGang], ByResource]
+UsageGetter: TypeAlias = Callable[[QueuedGang], ByResource]
 
 
 class QueueTotals(NamedTuple):
@@ -110,21 +110,24 @@ class GangQueues:
     cluster: ByResource | None = None
     problems: Mapping[str, str] = field(default_factory=dict)
 
-    def chain(self, name: str) -> list[GangQueue]:
+    def path_to_root(self, name: str) -> list[GangQueue]:
         """The queue and its ancestors. The last has a parent if that is missing, or if they form a cycle."""
-        found: dict[str, GangQueue] = {}
+        path: dict[str, GangQueue] = {}
         above: str | None = name
-        while above is not None and above in self.queues and above not in found:
-            found[above] = self.queues[above]
-            above = found[above].parent
-        return list(found.values())
+        while above is not None and above in self.queues and above not in path:
+            path[above] = self.queues[above]
+            above = path[above].parent
+        return list(path.values())
 
-    def since(self, before: "GangQueues") -> "GangQueues":
-        """These queues of a copy of `before`. No scheduler writes their status there, so it is worked out."""
+    def with_updated_status(self, before: "GangQueues") -> "GangQueues":
+        """Adjust each `reported` use by the change since `before`: no scheduler does so in a fork."""
         queues = dict(self.queues)
         for name, queue in self.queues.items():
             if queue.reported:
-                now, then = (summed(gang.allocated for gang in each.below(name)) for each in (self, before))
+                now, then = (
+                    sum_by_resource(gang.allocated for gang in each.gangs_under(name))
+                    for each in (self, before)
+                )
                 use = {key: was - then.get(key, 0) + now.get(key, 0) for key, was in queue.reported.items()}
                 queues[name] = queue._replace(reported=use)
         return replace(self, queues=queues)
@@ -132,70 +135,74 @@ class GangQueues:
     def children(self, name: str) -> list[str]:
         return sorted(each.name for each in self.queues.values() if each.parent == name)
 
-    def own(self, name: str) -> list[QueuedGang]:
-        return [each for each in self.below(name) if each.queue == name]
+    def gangs_in(self, name: str) -> list[QueuedGang]:
+        return [each for each in self.gangs_under(name) if each.queue == name]
 
-    def below(self, name: str) -> Sequence[QueuedGang]:
+    def gangs_under(self, name: str) -> Sequence[QueuedGang]:
         """The gangs of a queue and of all below it, the oldest first."""
-        return self._below.get(name, ())
+        return self._gangs_by_ancestor.get(name, ())
 
-    def ahead_of(self, gang: QueuedGang, name: str) -> list[QueuedGang]:
+    def gangs_ahead_of(self, gang: QueuedGang, name: str) -> list[QueuedGang]:
         """The other gangs below the queue `name` that may get free quota before `gang` does.
 
         In one queue, the higher priority comes first, and then the older gang. Between queues the order
         follows their shares, so any gang of another queue may come first.
         """
         place = (-gang.priority, gang.since)
-        others = (each for each in self.below(name) if each.uid != gang.uid)
+        others = (each for each in self.gangs_under(name) if each.uid != gang.uid)
         return [each for each in others if each.queue != gang.queue or (-each.priority, each.since) <= place]
 
     @cached_property
-    def _below(self) -> dict[str, list[QueuedGang]]:
-        chains = {name: self.chain(name) for name in self.queues}
+    def _gangs_by_ancestor(self) -> dict[str, list[QueuedGang]]:
+        chains = {name: self.path_to_root(name) for name in self.queues}
         found: dict[str, list[QueuedGang]] = {}
         for gang in sorted(self.gangs.values(), key=lambda each: (each.since, each.job, each.uid)):
             for queue in chains.get(gang.queue, ()):
                 found.setdefault(queue.name, []).append(gang)
         return found
 
-    def overruns(
+    def find_overruns(
         self,
         queue: GangQueue,
         rule: str,
         limits: ByResource,
         asked: ByResource,
-        held: Held | None = None,
-    ) -> Iterator[Overrun]:
-        """Where `asked` exceeds `limits` of `queue`. `held` is what counts of a gang, if not all it has."""
+        held: UsageGetter | None = None,
+    ) -> Iterator[QuotaOverrun]:
+        """Yield where `asked` exceeds `limits` of `queue`. `held` gives what counts of a gang, if not all."""
         for resource in sorted(name for name in asked if asked[name] and name in limits):
-            holders, in_all = self._holders_of(queue.name, resource, held)
+            holders, in_all = self._resource_users(queue.name, resource, held)
             used = max(in_all, 0 if held else queue.reported.get(resource, 0))
             if used + asked[resource] > limits[resource]:
-                yield Overrun(queue.name, rule, resource, limits[resource], asked[resource], used, holders)
+                yield QuotaOverrun(
+                    queue.name, rule, resource, limits[resource], asked[resource], used, holders
+                )
 
-    def _holders_of(self, name: str, resource: str, held: Held | None) -> tuple[Holders, int]:
-        """Each gang of a backlog asks for these, and for their sum."""
-        if (key := (name, resource, held)) not in self._holders:
-            amounts = ((gang, held(gang) if held else gang.allocated) for gang in self.below(name))
+    def _resource_users(self, name: str, resource: str, held: UsageGetter | None) -> tuple[GangUsages, int]:
+        """Return the gangs below a queue that use `resource`, and their sum. Cached for backlogs."""
+        if (key := (name, resource, held)) not in self._users_cache:
+            amounts = ((gang, held(gang) if held else gang.allocated) for gang in self.gangs_under(name))
             holders = tuple((gang, each[resource]) for gang, each in amounts if each.get(resource))
-            self._holders[key] = holders, sum(amount for _, amount in holders)
-        return self._holders[key]
+            self._users_cache[key] = holders, sum(amount for _, amount in holders)
+        return self._users_cache[key]
 
     @cached_property
-    def _holders(self) -> dict[tuple[str, str, Held | None], tuple[Holders, int]]:
+    def _users_cache(self) -> dict[tuple[str, str, UsageGetter | None], tuple[GangUsages, int]]:
         return {}
 
     @cached_property
     def totals(self) -> dict[str, QueueTotals]:
-        """Of the own gangs of each queue that has some."""
+        """The allocated and pending amounts of the gangs directly in each queue that has any."""
         return {
-            name: QueueTotals(summed(each.allocated for each in own), summed(each.pending for each in own))
+            name: QueueTotals(
+                sum_by_resource(each.allocated for each in own), sum_by_resource(each.pending for each in own)
+            )
             for name in sorted(self.queues)
-            if (own := self.own(name))
+            if (own := self.gangs_in(name))
         }
 
 
-def summed(amounts: Iterable[ByResource]) -> dict[str, int]:
+def sum_by_resource(amounts: Iterable[ByResource]) -> dict[str, int]:
     total: dict[str, int] = {}
     for each in amounts:
         for resource, amount in each.items():

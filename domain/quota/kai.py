@@ -7,7 +7,14 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from fractions import Fraction
 from typing import Final, NamedTuple
 
-from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, Overrun, QueuedGang, summed
+from ganger.domain.quota.gang_queues import (
+    ByResource,
+    GangQueue,
+    GangQueues,
+    QueuedGang,
+    QuotaOverrun,
+    sum_by_resource,
+)
 
 GPU: Final = "gpu"
 """KAI counts the GPUs of all vendors together, and parts of them. Its amounts are thousandths."""
@@ -23,16 +30,16 @@ def is_preemptible(preemptibility: str, priority: int) -> bool:
     return priority < NOT_PREEMPTIBLE_FROM
 
 
-def kai_overruns(tree: GangQueues, gang: QueuedGang) -> list[Overrun]:
+def kai_overruns(tree: GangQueues, gang: QueuedGang) -> list[QuotaOverrun]:
     """The limits that stop `gang`, then the quotas: only a preemptible gang may exceed those."""
-    chain = tree.chain(gang.queue)
-    found = [each for queue in chain for each in tree.overruns(queue, LIMIT, queue.limit, gang.step)]
+    chain = tree.path_to_root(gang.queue)
+    found = [each for queue in chain for each in tree.find_overruns(queue, LIMIT, queue.limit, gang.step)]
     for queue in () if gang.preemptible else chain:
-        found += tree.overruns(queue, QUOTA, queue.quota, gang.step, _not_preemptible)
+        found += tree.find_overruns(queue, QUOTA, queue.quota, gang.step, _non_preemptible_usage)
     return found
 
 
-def _not_preemptible(gang: QueuedGang) -> ByResource:
+def _non_preemptible_usage(gang: QueuedGang) -> ByResource:
     return {} if gang.preemptible else gang.allocated
 
 
@@ -41,20 +48,20 @@ def _not_preemptible(gang: QueuedGang) -> ByResource:
 # Each resource is divided among siblings, from the top down. A share is no cap: it only permits a reclaim.
 
 
-class Shares(NamedTuple):
-    """The shares by queue, of the `total` that KAI divides. `doubts` say why some or all are missing."""
+class KaiShares(NamedTuple):
+    """The shares by queue, of the `total` that KAI divides. `doubts` explain why some or all are missing."""
 
     of: Mapping[str, ByResource]
     total: ByResource
     doubts: tuple[str, ...] = ()
 
 
-def fair_shares(tree: GangQueues, total: ByResource) -> Shares:
+def fair_shares(tree: GangQueues, total: ByResource) -> KaiShares:
     """The shares without past use, which counts only with time-based fair share."""
     if tree.problems:
-        return Shares({}, total, (f"Queue {min(tree.problems)} cannot be read",))
-    if cycle := [name for name in sorted(tree.queues) if tree.chain(name)[-1].parent == name]:
-        return Shares({}, total, (f"the parents of Queues {', '.join(cycle)} form a cycle",))
+        return KaiShares({}, total, (f"Queue {min(tree.problems)} cannot be read",))
+    if cycle := [name for name in sorted(tree.queues) if tree.path_to_root(name)[-1].parent == name]:
+        return KaiShares({}, total, (f"the parents of Queues {', '.join(cycle)} form a cycle",))
     children: dict[str | None, list[GangQueue]] = {}
     for queue in sorted(tree.queues.values(), key=lambda each: (each.created, each.name)):
         children.setdefault(queue.parent, []).append(queue)
@@ -64,26 +71,26 @@ def fair_shares(tree: GangQueues, total: ByResource) -> Shares:
     while ahead:
         parent, amounts = ahead.pop()
         siblings = children.get(parent, [])
-        wanted = {each.name: _wanted(tree, each.name) for each in siblings}
+        wanted = {each.name: _total_demand(tree, each.name) for each in siblings}
         for resource, amount in amounts.items():
             demand = {name: each.get(resource, 0) for name, each in wanted.items()}
-            if (parts := divided(resource, amount, siblings, demand)) is None:
+            if (parts := divide_among_siblings(resource, amount, siblings, demand)) is None:
                 doubts.append(f"the overQuotaWeight for {resource} is 0 in all of {', '.join(demand)}")
             for name, part in (parts or {}).items():
                 shares[name][resource] = part
         ahead += ((each.name, shares[each.name]) for each in siblings)
-    return Shares(shares, total, tuple(doubts))
+    return KaiShares(shares, total, tuple(doubts))
 
 
-def _wanted(tree: GangQueues, name: str) -> ByResource:
-    """What runs and what waits, but for Pods with scheduling gates."""
-    gangs = tree.below(name)
-    gated = summed(each.gated for each in gangs)
-    every = summed(amounts for each in gangs for amounts in (each.allocated, each.pending))
+def _total_demand(tree: GangQueues, name: str) -> ByResource:
+    """Sum the running and pending requests below a queue, without Pods with scheduling gates."""
+    gangs = tree.gangs_under(name)
+    gated = sum_by_resource(each.gated for each in gangs)
+    every = sum_by_resource(amounts for each in gangs for amounts in (each.allocated, each.pending))
     return {resource: amount - gated.get(resource, 0) for resource, amount in every.items()}
 
 
-def divided(
+def divide_among_siblings(
     resource: str, total: int, siblings: Sequence[GangQueue], wanted: Mapping[str, int]
 ) -> dict[str, int] | None:
     """The parts of `total` for `siblings`, the oldest first. None if weights must decide, and all are 0."""
@@ -100,9 +107,9 @@ def divided(
     for priority in sorted({q.priority for q in siblings}, reverse=True):
         peers, is_left = [q.name for q in siblings if q.priority == priority and weights[q.name]], True
         while is_left and rest > 0:
-            hungry = [name for name in peers if share[name] < demand[name]]
-            offered, weight, is_left = rest, sum(weights[name] for name in hungry), False
-            for name in hungry:
+            unsatisfied = [name for name in peers if share[name] < demand[name]]
+            offered, weight, is_left = rest, sum(weights[name] for name in unsatisfied), False
+            for name in unsatisfied:
                 due, given = offered * weights[name] / weight, demand[name] - share[name]
                 if given <= due:
                     is_left |= given < due
@@ -125,7 +132,7 @@ def divided(
 # see.
 
 
-class Victim(NamedTuple):
+class KaiVictim(NamedTuple):
     """`pods` of `gang` that go together, with their `amounts`. A minimum runtime protects them `until`."""
 
     gang: QueuedGang
@@ -134,13 +141,13 @@ class Victim(NamedTuple):
     until: int
 
 
-def over_share(tree: GangQueues, shares: Shares, gang: QueuedGang) -> list[Overrun]:
-    """Where the queue of `gang` would exceed its fair share with it."""
-    return list(tree.overruns(tree.queues[gang.queue], "share", shares.of[gang.queue], gang.step))
+def fair_share_overruns(tree: GangQueues, shares: KaiShares, gang: QueuedGang) -> list[QuotaOverrun]:
+    """Return where the queue of `gang` would exceed its fair share with it."""
+    return list(tree.find_overruns(tree.queues[gang.queue], "share", shares.of[gang.queue], gang.step))
 
 
-def candidates(tree: GangQueues, gang: QueuedGang) -> Iterator[Victim]:
-    """What KAI could evict, shares aside: the lowest priority and the newest first.
+def eviction_candidates(tree: GangQueues, gang: QueuedGang) -> Iterator[KaiVictim]:
+    """Yield the victims that KAI could evict, shares aside: the lowest priority and the newest first.
 
     The Pods above the minimum of a gang go first, one by one, and nothing protects them.
     """
@@ -150,38 +157,44 @@ def candidates(tree: GangQueues, gang: QueuedGang) -> Iterator[Victim]:
             continue
         if is_own and other.priority >= gang.priority:
             continue
-        yield from (Victim(other, (key,), amounts, 0) for key, amounts in other.bound[: other.surplus])
+        yield from (KaiVictim(other, (key,), amounts, 0) for key, amounts in other.bound[: other.surplus])
         if core := dict(other.bound[other.surplus :]):
-            above = tree.chain(other.queue if is_own else sides(tree, gang.queue, other.queue)[1].name)
+            above = tree.path_to_root(
+                other.queue if is_own else diverging_ancestors(tree, gang.queue, other.queue)[1].name
+            )
             times = (each.preempt_after if is_own else each.reclaim_after for each in above)
             runtime = next((each for each in times if each is not None), 0)
-            yield Victim(other, tuple(core), summed(core.values()), other.started and other.started + runtime)
+            yield KaiVictim(
+                other, tuple(core), sum_by_resource(core.values()), other.started and other.started + runtime
+            )
 
 
-def sides(tree: GangQueues, taker: str, giver: str) -> tuple[GangQueue, GangQueue]:
-    """The queues that are compared: those at which the paths from the top part."""
-    pairs = list(zip(tree.chain(taker)[::-1], tree.chain(giver)[::-1], strict=False))
+def diverging_ancestors(tree: GangQueues, taker: str, giver: str) -> tuple[GangQueue, GangQueue]:
+    """Return the ancestors of `taker` and `giver` that KAI compares: where their paths from the top part."""
+    pairs = list(zip(tree.path_to_root(taker)[::-1], tree.path_to_root(giver)[::-1], strict=False))
     return next((pair for pair in pairs if pair[0].name != pair[1].name), pairs[-1])
 
 
-def use_of(tree: GangQueues, queue: str) -> dict[str, int]:
-    return summed(each.allocated for each in tree.below(queue))
+def queue_usage(tree: GangQueues, queue: str) -> dict[str, int]:
+    return sum_by_resource(each.allocated for each in tree.gangs_under(queue))
 
 
-def reclaimable(
-    tree: GangQueues, shares: Shares, gang: QueuedGang, victims: Iterable[Victim]
-) -> Iterator[Victim]:
-    """Those of `victims` of other queues that the shares let `gang` take, one after the other."""
-    if over_share(tree, shares, gang):
+def reclaimable_victims(
+    tree: GangQueues, shares: KaiShares, gang: QueuedGang, victims: Iterable[KaiVictim]
+) -> Iterator[KaiVictim]:
+    """Yield the `victims` of other queues that the shares let `gang` evict, one after the other."""
+    if fair_share_overruns(tree, shares, gang):
         return
-    use = {name: use_of(tree, name) for name in tree.queues}
+    use = {name: queue_usage(tree, name) for name in tree.queues}
     for victim in (each for each in victims if each.gang.queue != gang.queue):
-        taker, giver = sides(tree, gang.queue, victim.gang.queue)
-        has, gets = use[giver.name], summed((use[taker.name], gang.step))
+        taker, giver = diverging_ancestors(tree, gang.queue, victim.gang.queue)
+        has, gets = use[giver.name], sum_by_resource((use[taker.name], gang.step))
         ours, theirs = shares.of[taker.name], shares.of[giver.name]
         entitled = {name: max(quota, theirs.get(name, 0)) for name, quota in giver.quota.items()}
-        is_above = _exceeds(has, entitled) or _exceeds(has, giver.limit)
-        if not (is_above or (_exceeds(has, giver.quota) and not _exceeds(gets, taker.quota))):
+        is_above = _exceeds_any_bound(has, entitled) or _exceeds_any_bound(has, giver.limit)
+        if not (
+            is_above or (_exceeds_any_bound(has, giver.quota) and not _exceeds_any_bound(gets, taker.quota))
+        ):
             continue
         left = {name: amount - victim.amounts.get(name, 0) for name, amount in has.items()}
         # An ancestor that ends above its share must stay less saturated than the side that gives.
@@ -191,5 +204,5 @@ def reclaimable(
             yield victim
 
 
-def _exceeds(amounts: ByResource, bounds: ByResource) -> bool:
+def _exceeds_any_bound(amounts: ByResource, bounds: ByResource) -> bool:
     return any(amounts.get(name, 0) > bound for name, bound in bounds.items())

@@ -1,4 +1,4 @@
-"""What Kueue decides on: its objects, reduced to the fields that count, the same for each API version.
+"""Kueue's objects, reduced to the fields that it decides on, the same for each API version.
 
 Amounts are integers in base units (millicores, bytes, counts) and times are microseconds. A policy is the
 text that v1beta2 has for it; one that the model does not know leads to "cannot tell", not to an error.
@@ -10,11 +10,11 @@ from typing import NamedTuple
 
 import msgspec
 
-from ganger.domain.kube.node_selectors import LabelSelector, Term
+from ganger.domain.kube.node_selectors import LabelSelector, SelectorTerm
 from ganger.domain.kube.taints import Taint, Toleration
 
 
-class Pair(NamedTuple):
+class FlavorResource(NamedTuple):
     """A resource of one flavor. All quota and all usage is counted by pair."""
 
     flavor: str
@@ -29,7 +29,7 @@ class QuotaNode(NamedTuple):
 
 
 class PairQuota(msgspec.Struct, frozen=True):
-    """None is a limit that is not set."""
+    """The quota of one resource in one flavor. None is a limit that is not set."""
 
     nominal: int = 0
     borrowing_limit: int | None = None
@@ -58,7 +58,7 @@ class Cohort(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     parent: str | None = None
-    quotas: Mapping[Pair, PairQuota] = {}
+    quotas: Mapping[FlavorResource, PairQuota] = {}
     weight: Fraction = Fraction(1)
 
     @property
@@ -75,7 +75,7 @@ class ClusterQueue(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     cohort: str | None = None
     groups: tuple[ResourceGroup, ...] = ()
-    quotas: Mapping[Pair, PairQuota] = {}
+    quotas: Mapping[FlavorResource, PairQuota] = {}
     namespace_selector: LabelSelector = None
     queueing_strategy: str = "BestEffortFIFO"
     stop_policy: str = "None"
@@ -117,7 +117,7 @@ class KueuePodSet(msgspec.Struct, frozen=True, kw_only=True):
     requests: Mapping[str, int]
     min_count: int | None = None
     node_selector: Mapping[str, str] = {}
-    affinity: tuple[Term, ...] = ()
+    affinity: tuple[SelectorTerm, ...] = ()
     tolerations: tuple[Toleration, ...] = ()
     required_topology: str | None = None
     wants_topology: bool = False
@@ -127,7 +127,7 @@ class QuotaReservation(msgspec.Struct, frozen=True, kw_only=True):
     """`status.admission`. `usage` is without reclaimable Pods; `flavors` is by pod set, then by resource."""
 
     cluster_queue: str
-    usage: Mapping[Pair, int]
+    usage: Mapping[FlavorResource, int]
     since_us: int = 0
     flavors: Mapping[str, Mapping[str, str]] = {}
     counts: Mapping[str, int] = {}
@@ -144,7 +144,7 @@ class KueueWorkload(msgspec.Struct, frozen=True, kw_only=True):
     `requeued_us` is the time of an eviction by a readiness timeout or a check, which then counts as its age.
     `requeue_at_us` is `status.requeueState.requeueAt`. `checks` has the state of each AdmissionCheck.
     `evicted` is the condition: with a reservation, the Workload is about to give its quota back.
-    `kept_out` is the field that keeps it out of its queue, and its value. `replaces` is the key of the slice
+    `kept_out` is the field that bars it from its queue, and its value. `replaces` is the key of the slice
     of an elastic job whose quota it takes over. Its pod sets then have only the Pods that it adds.
     """
 
@@ -171,14 +171,14 @@ class KueueWorkload(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def queued_us(self) -> int:
-        """The time by which it stands in its queue."""
+        """The time by which it is ordered in its queue."""
         return self.created_us if self.requeued_us is None else self.requeued_us
 
 
 class QuotaObjects(msgspec.Struct, frozen=True, kw_only=True):
     """All that Kueue reads, by name; `local_queues` and `workloads` by "namespace/name".
 
-    `namespaces` has the labels of each Namespace that was read. `checks` says of each AdmissionCheck whether
+    `namespaces` has the labels of each Namespace that was read. `checks` has for each AdmissionCheck whether
     it is active. `unread` names the kinds, such as "ResourceFlavor", of which the input may lack objects:
     one of those that is missing gives "cannot tell", and one of another kind does not exist.
     `now_us` decides whether a backoff is over.

@@ -1,29 +1,29 @@
-"""Who goes first: within a queue, and among the heads of all queues in a cycle."""
+"""The order of Workloads within a queue, and of the heads of all queues in a cycle."""
 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple, TypeAlias
 
 from ganger.domain.quota.bids import QuotaBid
 from ganger.domain.quota.draft import QuotaDraft
-from ganger.domain.quota.objects import KueueWorkload, Pair, QuotaNode
+from ganger.domain.quota.objects import FlavorResource, KueueWorkload, QuotaNode
 from ganger.domain.quota.tree import DominantShare
 
-Place: TypeAlias = tuple[int, int, str, str]
+QueueSortKey: TypeAlias = tuple[int, int, str, str]
 
 
-def place_of(workload: KueueWorkload) -> Place:
+def queue_sort_key(workload: KueueWorkload) -> QueueSortKey:
     """The sort key within a queue: higher priority, then age."""
     return -workload.priority, workload.queued_us, workload.uid, workload.key
 
 
-def in_turn(draft: QuotaDraft, bids: Sequence[QuotaBid]) -> Iterator[QuotaBid]:
+def heads_in_cycle_order(draft: QuotaDraft, bids: Sequence[QuotaBid]) -> Iterator[QuotaBid]:
     """The heads in the order in which a cycle handles them.
 
     With fair sharing the order follows the usage, which the caller may raise in the queue of each head.
     """
     if not draft.objects.fair_sharing:
-        return iter(sorted(bids, key=lambda bid: (bid.choice.level, place_of(bid.need.workload))))
-    return _tournament(draft, bids)
+        return iter(sorted(bids, key=lambda bid: (bid.choice.level, queue_sort_key(bid.need.workload))))
+    return _fair_sharing_order(draft, bids)
 
 
 class _Finalist(NamedTuple):
@@ -31,33 +31,38 @@ class _Finalist(NamedTuple):
 
     borrows: bool
     share: DominantShare
-    place: Place
+    place: QueueSortKey
     bid: QuotaBid
-    usage: Mapping[Pair, int]
+    usage: Mapping[FlavorResource, int]
 
 
-def _tournament(draft: QuotaDraft, bids: Sequence[QuotaBid]) -> Iterator[QuotaBid]:
-    """Each cohort sends up the head of its child with the lowest share. A winner's path is played again."""
+def _fair_sharing_order(draft: QuotaDraft, bids: Sequence[QuotaBid]) -> Iterator[QuotaBid]:
+    """Yield the heads by a tournament, in which each cohort's child with the lowest share wins.
+
+    Only the path of each winner is computed again.
+    """
     tree = draft.tree
     heads = {bid.need.queue.node: bid for bid in bids}
     finalists: dict[QuotaNode, _Finalist | None] = {}
 
-    def finalist(node: QuotaNode) -> _Finalist | None:
+    def best_head_below(node: QuotaNode) -> _Finalist | None:
         if node not in finalists:
             finalists[node] = None
             if bid := heads.get(node):
-                finalists[node] = ranked(node, bid, bid.choice.usage)
-            elif best := min(filter(None, map(finalist, tree.children(node))), default=None):
-                finalists[node] = ranked(node, best.bid, best.usage)
+                finalists[node] = rank_head(node, bid, bid.choice.usage)
+            elif best := min(filter(None, map(best_head_below, tree.children(node))), default=None):
+                finalists[node] = rank_head(node, best.bid, best.usage)
         return finalists[node]
 
-    def ranked(node: QuotaNode, bid: QuotaBid, usage: Mapping[Pair, int]) -> _Finalist:
-        borrows = any(bid.choice.usage.get(pair) for pair, _ in tree.overdrawn(node, usage))
-        share = draft.shares.of(node, usage)
-        return _Finalist(borrows, share, place_of(bid.need.workload), bid, tree.beyond_kept(node, usage))
+    def rank_head(node: QuotaNode, bid: QuotaBid, usage: Mapping[FlavorResource, int]) -> _Finalist:
+        borrows = any(bid.choice.usage.get(pair) for pair, _ in tree.borrowing_with(node, usage))
+        share = draft.shares.dominant_share(node, usage)
+        return _Finalist(
+            borrows, share, queue_sort_key(bid.need.workload), bid, tree.usage_above_guarantee(node, usage)
+        )
 
-    for root in sorted({tree.path(queue)[-1] for queue in heads}):
-        while winner := finalist(root):
+    for root in sorted({tree.path_to_root(queue)[-1] for queue in heads}):
+        while winner := best_head_below(root):
             yield heads.pop(queue := winner.bid.need.queue.node)
-            for node in tree.path(queue):
+            for node in tree.path_to_root(queue):
                 del finalists[node]

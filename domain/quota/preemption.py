@@ -12,22 +12,22 @@ from itertools import pairwise
 from typing import NamedTuple, TypeAlias
 
 from ganger.domain.quota.answers import TopologyQuestion, VictimReason
-from ganger.domain.quota.draft import QuotaDraft, QuotaHolder
-from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaNode
+from ganger.domain.quota.draft import QuotaDraft, QuotaUser
+from ganger.domain.quota.objects import ClusterQueue, FlavorResource, KueueWorkload, QuotaNode
 from ganger.domain.quota.tree import QuotaTree
 
-Victims: TypeAlias = list[tuple[QuotaHolder, VictimReason]]
+Victims: TypeAlias = list[tuple[QuotaUser, VictimReason]]
 
 _BY_RIGHT, _BORROWER, _OWN = range(3)
 
 
 class QuotaNeed(NamedTuple):
-    """What a waiting Workload asks of its queue, and the pairs of that which are `short`."""
+    """The request of a waiting Workload to its queue, and the pairs of it that are `short`."""
 
     workload: KueueWorkload
     queue: ClusterQueue
-    request: Mapping[Pair, int]
-    short: tuple[Pair, ...]
+    request: Mapping[FlavorResource, int]
+    short: tuple[FlavorResource, ...]
     topology: TopologyQuestion | None = None
 
     def policy_for(self, other: QuotaNode) -> str:
@@ -37,52 +37,51 @@ class QuotaNeed(NamedTuple):
 
     def is_within_quota(self, tree: QuotaTree) -> bool:
         """Whether the queue would borrow none of the short pairs, with the request counted in."""
-        return not any(pair in self.short for pair, _ in tree.overdrawn(self.queue.node, self.request))
+        return not any(pair in self.short for pair, _ in tree.borrowing_with(self.queue.node, self.request))
 
-    def outranks(self, holder: QuotaHolder, policy: str) -> bool:
-        """Whether `policy` lets the waiting Workload preempt `holder`."""
-        if policy == "LowerOrNewerEqualPriority" and holder.priority == self.workload.priority:
-            return self.workload.queued_us < holder.workload.queued_us
-        return policy == "Any" or (policy != "Never" and holder.priority < self.workload.priority)
+    def outranks(self, user: QuotaUser, policy: str) -> bool:
+        """Whether `policy` lets the waiting Workload preempt `user`."""
+        if policy == "LowerOrNewerEqualPriority" and user.priority == self.workload.priority:
+            return self.workload.queued_us < user.workload.queued_us
+        return policy == "Any" or (policy != "Never" and user.priority < self.workload.priority)
 
 
-def candidates_in(draft: QuotaDraft, need: QuotaNeed, queue: QuotaNode) -> list[QuotaHolder]:
-    """The holders of `queue` that use a short pair and that the policy gives up, sorted."""
+def preemption_candidates(draft: QuotaDraft, need: QuotaNeed, queue: QuotaNode) -> list[QuotaUser]:
+    """Return the Workloads of `queue` that use a short pair and that the policy lets it preempt, sorted."""
     policy = need.policy_for(queue)
     if policy == "Never" or draft.is_stopped(queue):
         return []
-    holders = draft.holders(queue, need.short)
+    holders = draft.quota_users(queue, need.short)
     return holders if policy == "Any" else [one for one in holders if need.outranks(one, policy)]
 
 
-def is_met(draft: QuotaDraft, need: QuotaNeed, victims: Victims, *, borrowing: bool = True) -> bool:
+def workload_fits(draft: QuotaDraft, need: QuotaNeed, victims: Victims, *, borrowing: bool = True) -> bool:
     """Whether the Workload fits. The usage of `victims` is off the tree already."""
     tree, queue = draft.tree, need.queue.node
     for pair, amount in need.request.items():
-        if not borrowing and tree.used(queue, pair) + amount > tree.nominal(queue, pair):
+        if not borrowing and tree.used(queue, pair) + amount > tree.nominal_quota(queue, pair):
             return False
         if amount > tree.free(queue, pair):
             return False
-    return draft.has_room(need.topology, (holder for holder, _ in victims))
+    return draft.has_topology_room(need.topology, (holder for holder, _ in victims))
 
 
-def spare(draft: QuotaDraft, need: QuotaNeed, victims: Victims, *, borrowing: bool = True) -> None:
+def reprieve_victims(draft: QuotaDraft, need: QuotaNeed, victims: Victims, *, borrowing: bool = True) -> None:
     """Put back each victim that is not needed, from the last but one to the first."""
     for at in range(len(victims) - 2, -1, -1):
         holder, _ = victim = victims.pop(at)
-        draft.tree.use(holder.queue, holder.usage)
-        if not is_met(draft, need, victims, borrowing=borrowing):
-            draft.tree.use(holder.queue, holder.usage, -1)
+        draft.tree.add_usage(holder.queue, holder.usage)
+        if not workload_fits(draft, need, victims, borrowing=borrowing):
+            draft.tree.add_usage(holder.queue, holder.usage, -1)
             victims.insert(at, victim)
 
 
-def restore(draft: QuotaDraft, victims: Victims) -> None:
-    """End a trial: count the usage of `victims` again."""
+def restore_victim_usage(draft: QuotaDraft, victims: Victims) -> None:
     for holder, _ in victims:
-        draft.tree.use(holder.queue, holder.usage)
+        draft.tree.add_usage(holder.queue, holder.usage)
 
 
-class Debtor(NamedTuple):
+class BorrowingQueue(NamedTuple):
     """Another queue that borrows a short pair, as do all nodes of its `branch` below the common ancestor.
 
     `by_right`: the request is within the quota of the waiting Workload's own branch.
@@ -92,24 +91,24 @@ class Debtor(NamedTuple):
     by_right: bool
 
 
-def debtors(tree: QuotaTree, need: QuotaNeed) -> Iterator[Debtor]:
+def borrowing_queues(tree: QuotaTree, need: QuotaNeed) -> Iterator[BorrowingQueue]:
     """The other queues of the tree from which quota could be taken back."""
-    path, request, by_right = tree.path(need.queue.node), need.request, False
+    path, request, by_right = tree.path_to_root(need.queue.node), need.request, False
     for own, ancestor in pairwise(path):
         by_right = by_right or all(
-            tree.used(own, pair) + amount <= tree.total(own, pair) for pair, amount in request.items()
+            tree.used(own, pair) + amount <= tree.subtree_quota(own, pair) for pair, amount in request.items()
         )
-        request = tree.beyond_kept(own, request)
+        request = tree.usage_above_guarantee(own, request)
         branches: list[tuple[QuotaNode, ...]] = [(one,) for one in tree.children(ancestor) if one != own]
         while branches:
             branch = branches.pop()
-            if tree.borrows(branch[0], need.short):
+            if tree.borrows_any(branch[0], need.short):
                 if branch[0].kind == "ClusterQueue":
-                    yield Debtor(branch, by_right)
+                    yield BorrowingQueue(branch, by_right)
                 branches += [(child, *branch) for child in tree.children(branch[0])]
 
 
-def yields_to_borrower(need: QuotaNeed, holder: QuotaHolder) -> bool:
+def may_preempt_while_borrowing(need: QuotaNeed, holder: QuotaUser) -> bool:
     """Whether `borrowWithinCohort` lets a Workload that borrows preempt `holder`."""
     threshold = need.queue.max_priority_threshold
     return need.outranks(holder, need.queue.borrow_within_cohort) and (
@@ -120,60 +119,66 @@ def yields_to_borrower(need: QuotaNeed, holder: QuotaHolder) -> bool:
 def classical_victims(draft: QuotaDraft, need: QuotaNeed) -> Victims:
     """The victims of the first pass that succeeds; none if none does."""
     tree, queue = draft.tree, need.queue
-    others = list(debtors(tree, need)) if queue.reclaim_within_cohort != "Never" else []
+    others = list(borrowing_queues(tree, need)) if queue.reclaim_within_cohort != "Never" else []
     only_reclaims = queue.borrow_within_cohort == "Never"
-    at_quota = any(tree.used(queue.node, pair) >= tree.nominal(queue.node, pair) for pair in need.short)
+    at_quota = any(tree.used(queue.node, pair) >= tree.nominal_quota(queue.node, pair) for pair in need.short)
     if only_reclaims and at_quota:  # The one pass borrows, and so can use no other borrower.
         others = [debtor for debtor in others if debtor.by_right]
-    found = [
-        (debtor, holders) for debtor in others if (holders := candidates_in(draft, need, debtor.branch[0]))
+    borrowers = [
+        (debtor, holders)
+        for debtor in others
+        if (holders := preemption_candidates(draft, need, debtor.branch[0]))
     ]
-    if not found or (only_reclaims and at_quota):
+    if not borrowers or (only_reclaims and at_quota):
         passes = [True]
-    elif only_reclaims and not any(debtor.by_right for debtor, _ in found):
+    elif only_reclaims and not any(debtor.by_right for debtor, _ in borrowers):
         passes = [False, True]
     else:
         passes = [True, False]
-    own = candidates_in(draft, need, queue.node)
+    own = preemption_candidates(draft, need, queue.node)
     for borrowing in passes:
-        if not borrowing and any(n > tree.nominal(queue.node, pair) for pair, n in need.request.items()):
+        if not borrowing and any(
+            n > tree.nominal_quota(queue.node, pair) for pair, n in need.request.items()
+        ):
             continue
-        if victims := _pass(draft, need, found, own, borrowing):
+        if victims := _run_preemption_pass(draft, need, borrowers, own, borrowing):
             return victims
     return []
 
 
-def _pass(
+def _run_preemption_pass(
     draft: QuotaDraft,
     need: QuotaNeed,
-    others: list[tuple[Debtor, list[QuotaHolder]]],
-    own: list[QuotaHolder],
+    others: list[tuple[BorrowingQueue, list[QuotaUser]]],
+    own: list[QuotaUser],
     borrowing: bool,
 ) -> Victims:
-    def in_debt(debtor: Debtor) -> bool:
-        return all(draft.tree.borrows(node, need.short) for node in debtor.branch)
+    def still_borrows(debtor: BorrowingQueue) -> bool:
+        return all(draft.tree.borrows_any(node, need.short) for node in debtor.branch)
 
-    def offers(debtor: Debtor, holders: list[QuotaHolder]) -> Iterator[tuple[bool, int, QuotaHolder, Debtor]]:
+    def ranked_candidates(
+        debtor: BorrowingQueue, holders: list[QuotaUser]
+    ) -> Iterator[tuple[bool, int, QuotaUser, BorrowingQueue]]:
         for holder in holders:
-            if debtor.by_right or not borrowing or yields_to_borrower(need, holder):
+            if debtor.by_right or not borrowing or may_preempt_while_borrowing(need, holder):
                 yield holder.staying, _BY_RIGHT if debtor.by_right else _BORROWER, holder, debtor
-                if not in_debt(debtor):
+                if not still_borrows(debtor):
                     return
 
     victims: Victims = []
-    itself = Debtor((), by_right=False)
-    lines = [offers(debtor, holders) for debtor, holders in others]
-    for _, rank, holder, debtor in merge(*lines, ((one.staying, _OWN, one, itself) for one in own)):
-        if not in_debt(debtor):
+    itself = BorrowingQueue((), by_right=False)
+    streams = [ranked_candidates(debtor, holders) for debtor, holders in others]
+    for _, rank, holder, debtor in merge(*streams, ((one.staying, _OWN, one, itself) for one in own)):
+        if not still_borrows(debtor):
             continue
         reason: VictimReason = "InClusterQueue" if rank == _OWN else "InCohortReclamation"
-        if rank == _BORROWER and yields_to_borrower(need, holder):
+        if rank == _BORROWER and may_preempt_while_borrowing(need, holder):
             reason = "InCohortReclaimWhileBorrowing"
-        draft.tree.use(holder.queue, holder.usage, -1)
+        draft.tree.add_usage(holder.queue, holder.usage, -1)
         victims.append((holder, reason))
-        if is_met(draft, need, victims, borrowing=borrowing):
-            spare(draft, need, victims, borrowing=borrowing)
-            restore(draft, victims)
+        if workload_fits(draft, need, victims, borrowing=borrowing):
+            reprieve_victims(draft, need, victims, borrowing=borrowing)
+            restore_victim_usage(draft, victims)
             return victims
-    restore(draft, victims)
+    restore_victim_usage(draft, victims)
     return []

@@ -1,13 +1,13 @@
-"""What stops a Workload before any figure counts, and what keeps the model from telling."""
+"""Finds what stops a Workload whatever the quota, and what leads to "cannot tell"."""
 
 from collections.abc import Iterator
 
-from ganger.domain.kube.node_selectors import selects
+from ganger.domain.kube.node_selectors import selects_labels
 from ganger.domain.quota.answers import QueueStop
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, QuotaObjects
 from ganger.domain.quota.tree import QuotaTree
 
-_HOLDS = ("Hold", "HoldAndDrain")
+_HOLD_POLICIES = ("Hold", "HoldAndDrain")
 _NAME_LABEL = "kubernetes.io/metadata.name"
 _POLICIES = {
     "queueing_strategy": ("queueingStrategy", ("BestEffortFIFO", "StrictFIFO")),
@@ -27,7 +27,7 @@ _POLICIES = {
 }
 
 
-def queue_of(objects: QuotaObjects, workload: KueueWorkload) -> ClusterQueue | None:
+def cluster_queue_of(objects: QuotaObjects, workload: KueueWorkload) -> ClusterQueue | None:
     """The ClusterQueue that the Workload's LocalQueue names, if both are there."""
     local = objects.local_queues.get(f"{workload.namespace}/{workload.queue}")
     return objects.cluster_queues.get(local.cluster_queue) if local else None
@@ -52,43 +52,43 @@ def route_stops(objects: QuotaObjects, workload: KueueWorkload) -> Iterator[Queu
     """The stops on the way from the Workload's namespace to a ClusterQueue."""
     key = f"{workload.namespace}/{workload.queue}"
     if (local := objects.local_queues.get(key)) is None:
-        yield _absent(objects, "LocalQueue", key)
+        yield _missing_object_stop(objects, "LocalQueue", key)
         return
-    yield from _held("LocalQueue", key, local.stop_policy)
+    yield from _stop_policy_stops("LocalQueue", key, local.stop_policy)
     if (queue := objects.cluster_queues.get(local.cluster_queue)) is None:
-        yield _absent(objects, "ClusterQueue", local.cluster_queue)
+        yield _missing_object_stop(objects, "ClusterQueue", local.cluster_queue)
         return
     labels, selector = objects.namespaces.get(local.namespace), queue.namespace_selector
     if labels is None and any(one.key != _NAME_LABEL for one in selector or ()):
         yield QueueStop("unread", "Namespace", local.namespace)
-    elif not selects(selector, {**(labels or {}), _NAME_LABEL: local.namespace}):
+    elif not selects_labels(selector, {**(labels or {}), _NAME_LABEL: local.namespace}):
         yield QueueStop("namespaceNotSelected", "ClusterQueue", queue.name, "spec.namespaceSelector")
 
 
 def queue_stops(tree: QuotaTree, queue: ClusterQueue) -> Iterator[QueueStop]:
     """The stops of all Workloads of `queue`. With one that is certain, Kueue calls the queue inactive."""
     objects = tree.objects
-    yield from _held("ClusterQueue", queue.name, queue.stop_policy)
+    yield from _stop_policy_stops("ClusterQueue", queue.name, queue.stop_policy)
     for flavor in dict.fromkeys(flavor for group in queue.groups for flavor in group.flavors):
         if flavor not in objects.flavors:
-            yield _absent(objects, "ResourceFlavor", flavor)
+            yield _missing_object_stop(objects, "ResourceFlavor", flavor)
     for check in sorted(queue.checks):
         if check not in objects.checks:
-            yield _absent(objects, "AdmissionCheck", check)
+            yield _missing_object_stop(objects, "AdmissionCheck", check)
         elif not objects.checks[check]:
             yield QueueStop("checkInactive", "AdmissionCheck", check)
-    root = tree.path(queue.node)[-1]
+    root = tree.path_to_root(queue.node)[-1]
     if root.kind == "Cohort" and root.name not in objects.cohorts and "Cohort" in objects.unread:
         yield QueueStop("unread", "Cohort", root.name)  # It may have quota, limits and a parent.
-    if cycle := tree.cycle(queue.node):
+    if cycle := tree.cohort_cycle(queue.node):
         yield QueueStop("cycle", "Cohort", cycle[0], "spec.parentName", " > ".join((*cycle, cycle[0])))
     for attribute, (field, known) in _POLICIES.items():
         if (value := getattr(queue, attribute)) not in known:
             yield QueueStop("unknownPolicy", "ClusterQueue", queue.name, f"spec.{field}", value)
 
 
-def eviction_due(objects: QuotaObjects, workload: KueueWorkload) -> str | None:
-    """Kueue's reason for evicting a Workload that holds quota, other than a preemption; None without one."""
+def due_eviction_reason(objects: QuotaObjects, workload: KueueWorkload) -> str | None:
+    """Return Kueue's reason, other than preemption, to evict a Workload with quota; None without one."""
     if workload.reservation is None or workload.finished:
         return None
     if not workload.active or "Rejected" in workload.checks.values():
@@ -102,12 +102,12 @@ def eviction_due(objects: QuotaObjects, workload: KueueWorkload) -> str | None:
     return "ClusterQueueStopped" if queue and queue.stop_policy == "HoldAndDrain" else None
 
 
-def _held(kind: str, name: str, policy: str) -> Iterator[QueueStop]:
+def _stop_policy_stops(kind: str, name: str, policy: str) -> Iterator[QueueStop]:
     if policy != "None":
         yield QueueStop(
-            "held" if policy in _HOLDS else "unknownPolicy", kind, name, "spec.stopPolicy", policy
+            "held" if policy in _HOLD_POLICIES else "unknownPolicy", kind, name, "spec.stopPolicy", policy
         )
 
 
-def _absent(objects: QuotaObjects, kind: str, name: str) -> QueueStop:
+def _missing_object_stop(objects: QuotaObjects, kind: str, name: str) -> QueueStop:
     return QueueStop("unread" if kind in objects.unread else "missing", kind, name)

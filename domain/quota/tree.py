@@ -1,7 +1,7 @@
 """The tree of queues and cohorts, its arithmetic and its shares. Source: Kueue 0.17, pkg/cache/scheduler.
 
-A node keeps for itself what its lendingLimit does not let it lend. Its parent sees only the rest: the quota
-above what is kept, and the usage above what is kept. So a change of usage touches one path to the root.
+A node is guaranteed what its lendingLimit does not let it lend. Its parent sees only the rest: the quota and
+the usage above what is guaranteed. So a change of usage touches one path to the root.
 """
 
 import copy
@@ -15,8 +15,8 @@ from ganger.domain.quota.answers import BindingLimit
 from ganger.domain.quota.objects import (
     ClusterQueue,
     Cohort,
+    FlavorResource,
     KueueWorkload,
-    Pair,
     PairQuota,
     QuotaNode,
     QuotaObjects,
@@ -24,19 +24,19 @@ from ganger.domain.quota.objects import (
 
 _NO_QUOTA = PairQuota()
 
-_PLACES = 512
+_FRACTION_BITS = 512
 
 
 class QuotaTree:
-    """The figures of each node and pair. Usage is summed once; `add` and `remove` keep it current.
+    """The quota and usage of each node and pair. Usage is summed once; `add` and `remove` update it.
 
-    A cohort in a cycle has no parent here, and `cycle` names it: figures at or below it mean nothing.
+    A cohort in a cycle has no parent here, and `cohort_cycle` names it: figures at or below it mean nothing.
     """
 
     def __init__(self, objects: QuotaObjects) -> None:
         self.objects = objects
         self._parent: dict[QuotaNode, QuotaNode] = {}
-        self._quotas: dict[QuotaNode, Mapping[Pair, PairQuota]] = {}
+        self._quotas: dict[QuotaNode, Mapping[FlavorResource, PairQuota]] = {}
         self._weight: dict[QuotaNode, Fraction] = {}
         specs: list[ClusterQueue | Cohort] = [*objects.cluster_queues.values(), *objects.cohorts.values()]
         for spec in specs:
@@ -50,13 +50,13 @@ class QuotaTree:
         for node, parent in sorted(self._parent.items()):
             self._children[parent].append(node)
         self.roots = tuple(node for node in self.nodes if node not in self._parent)
-        self._path = {node: tuple(self._upwards(node)) for node in self.nodes}
+        self._path = {node: tuple(self._walk_to_root(node)) for node in self.nodes}
         self._sum_quota()
-        self._used: dict[QuotaNode, dict[Pair, int]] = {node: {} for node in self.nodes}
+        self._used: dict[QuotaNode, dict[FlavorResource, int]] = {node: {} for node in self.nodes}
         self._holders: dict[QuotaNode, dict[str, KueueWorkload]] = {node: {} for node in self.nodes}
         self._sum_usage()
 
-    def _upwards(self, node: QuotaNode | None) -> Iterator[QuotaNode]:
+    def _walk_to_root(self, node: QuotaNode | None) -> Iterator[QuotaNode]:
         while node is not None:
             yield node
             node = self._parent.get(node)
@@ -65,7 +65,7 @@ class QuotaTree:
         cycles: dict[QuotaNode, tuple[str, ...]] = {}
         for start in self.nodes:
             seen: dict[QuotaNode, int] = {}
-            for node in self._upwards(start):
+            for node in self._walk_to_root(start):
                 if node in seen:
                     ring = list(seen)[seen[node] :]
                     for at, member in enumerate(ring):
@@ -79,7 +79,7 @@ class QuotaTree:
         self._total = {
             node: {pair: quota.nominal for pair, quota in self._quotas[node].items()} for node in self.nodes
         }
-        self._kept: dict[QuotaNode, dict[Pair, int]] = {node: {} for node in self.nodes}
+        self._kept: dict[QuotaNode, dict[FlavorResource, int]] = {node: {} for node in self.nodes}
         self._height: dict[QuotaNode, int] = defaultdict(int)
         for node in sorted(self.nodes, key=lambda one: -len(self._path[one])):
             parent = self._parent.get(node)
@@ -89,10 +89,12 @@ class QuotaTree:
             for pair, total in self._total[node].items():
                 limit = self.quota(node, pair).lending_limit
                 kept = self._kept[node][pair] = 0 if limit is None else max(0, total - limit)
-                self._total[parent][pair] = self.total(parent, pair) + total - kept
+                self._total[parent][pair] = self.subtree_quota(parent, pair) + total - kept
 
     def _sum_usage(self) -> None:
-        sums: dict[str, dict[Pair, int]] = {name: defaultdict(int) for name in self.objects.cluster_queues}
+        sums: dict[str, dict[FlavorResource, int]] = {
+            name: defaultdict(int) for name in self.objects.cluster_queues
+        }
         holders = {name: self._holders[queue.node] for name, queue in self.objects.cluster_queues.items()}
         for key, workload in self.objects.workloads.items():
             if (held := workload.reservation) and not workload.finished and held.cluster_queue in sums:
@@ -100,10 +102,10 @@ class QuotaTree:
                 for pair, amount in held.usage.items():
                     sums[held.cluster_queue][pair] += amount
         for name, usage in sums.items():
-            self.use(QuotaNode("ClusterQueue", name), usage)
+            self.add_usage(QuotaNode("ClusterQueue", name), usage)
 
     def fork(self) -> "QuotaTree":
-        """A tree whose usage and holders can change without a change to this one."""
+        """Return a copy whose usage and Workloads can change independently."""
         fork = copy.copy(self)
         fork._used = {node: dict(used) for node, used in self._used.items()}
         fork._holders = {node: dict(holders) for node, holders in self._holders.items()}
@@ -113,59 +115,60 @@ class QuotaTree:
         return self._parent.get(node)
 
     def children(self, node: QuotaNode) -> tuple[QuotaNode, ...]:
-        """In the order of kind and name."""
+        """Return the children of `node`, by kind and name."""
         return tuple(self._children[node])
 
-    def path(self, node: QuotaNode) -> tuple[QuotaNode, ...]:
+    def path_to_root(self, node: QuotaNode) -> tuple[QuotaNode, ...]:
         """`node` and its ancestors, the root last."""
         return self._path[node]
 
-    def queues(self, node: QuotaNode) -> list[QuotaNode]:
+    def queues_under(self, node: QuotaNode) -> list[QuotaNode]:
         """The ClusterQueues at or below `node`."""
         if node.kind == "ClusterQueue":
             return [node]
-        return [queue for child in self._children[node] for queue in self.queues(child)]
+        return [queue for child in self._children[node] for queue in self.queues_under(child)]
 
-    def cycle(self, node: QuotaNode) -> tuple[str, ...]:
+    def cohort_cycle(self, node: QuotaNode) -> tuple[str, ...]:
         """The cohorts of the cycle that `node` is in or below, each before its parent; empty without one."""
         return self._cycles.get(self._path[node][-1], ())
 
-    def pairs(self, node: QuotaNode) -> list[Pair]:
+    def flavor_resources(self, node: QuotaNode) -> list[FlavorResource]:
         """The pairs of which `node` has quota or usage, sorted."""
         return sorted({*self._total[node], *(pair for pair, used in self._used[node].items() if used)})
 
     def weight(self, node: QuotaNode) -> Fraction:
         return self._weight.get(node, Fraction(1))
 
-    def quota(self, node: QuotaNode, pair: Pair) -> PairQuota:
+    def quota(self, node: QuotaNode, pair: FlavorResource) -> PairQuota:
         return self._quotas[node].get(pair, _NO_QUOTA)
 
-    def nominal(self, node: QuotaNode, pair: Pair) -> int:
+    def nominal_quota(self, node: QuotaNode, pair: FlavorResource) -> int:
         return self.quota(node, pair).nominal
 
-    def total(self, node: QuotaNode, pair: Pair) -> int:
-        """Its nominalQuota, and what its children may lend."""
+    def subtree_quota(self, node: QuotaNode, pair: FlavorResource) -> int:
+        """Return the nominalQuota of `node`, plus what its children may lend."""
         return self._total[node].get(pair, 0)
 
-    def kept(self, node: QuotaNode, pair: Pair) -> int:
-        """What its lendingLimit keeps from all others."""
+    def kept(self, node: QuotaNode, pair: FlavorResource) -> int:
+        """Return the quota that the lendingLimit of `node` does not let it lend."""
         return self._kept[node].get(pair, 0)
 
-    def used(self, node: QuotaNode, pair: Pair) -> int:
-        """The usage of a queue; for a cohort, what its children use beyond what they keep."""
+    def used(self, node: QuotaNode, pair: FlavorResource) -> int:
+        """Return the usage of a queue; for a cohort, that of its children above their guaranteed quota."""
         return self._used[node].get(pair, 0)
 
-    def borrowed(self, node: QuotaNode, pair: Pair) -> int:
-        """What it uses beyond its total."""
+    def borrowed(self, node: QuotaNode, pair: FlavorResource) -> int:
+        """Return how much `node` uses beyond its subtree quota."""
         return max(0, self._used[node].get(pair, 0) - self._total[node].get(pair, 0))
 
-    def borrows(self, node: QuotaNode, pairs: Iterable[Pair]) -> bool:
-        """Whether it borrows one of `pairs`."""
+    def borrows_any(self, node: QuotaNode, pairs: Iterable[FlavorResource]) -> bool:
         used, total = self._used[node], self._total[node]
         return any(used.get(pair, 0) > total.get(pair, 0) for pair in pairs)
 
-    def overdrawn(self, node: QuotaNode, more: Mapping[Pair, int]) -> list[tuple[Pair, int]]:
-        """Each pair of its quota that it would borrow with `more` usage, and how much."""
+    def borrowing_with(
+        self, node: QuotaNode, more: Mapping[FlavorResource, int]
+    ) -> list[tuple[FlavorResource, int]]:
+        """Return each pair of its quota that `node` would borrow with `more` usage, and how much."""
         used = self._used[node]
         return [
             (pair, over)
@@ -173,25 +176,27 @@ class QuotaTree:
             if (over := used.get(pair, 0) + more.get(pair, 0) - total) > 0
         ]
 
-    def beyond_kept(self, node: QuotaNode, more: Mapping[Pair, int]) -> dict[Pair, int]:
+    def usage_above_guarantee(
+        self, node: QuotaNode, more: Mapping[FlavorResource, int]
+    ) -> dict[FlavorResource, int]:
         """The part of `more` usage that the parent of `node` would see."""
         return {
             pair: max(0, amount - max(0, self.kept(node, pair) - self.used(node, pair)))
             for pair, amount in more.items()
         }
 
-    def lent(self, node: QuotaNode, pair: Pair) -> int:
+    def lent(self, node: QuotaNode, pair: FlavorResource) -> int:
         """The part of its own unused quota that it cannot get now without preemption.
 
         Kueue does not record who lends to whom. So this is not a split of what others have borrowed.
         """
-        return max(0, self.total(node, pair) - self.used(node, pair) - self.free(node, pair))
+        return max(0, self.subtree_quota(node, pair) - self.used(node, pair) - self.free(node, pair))
 
-    def free(self, node: QuotaNode, pair: Pair) -> int:
-        """What more it can get now, borrowing included; at least 0."""
+    def free(self, node: QuotaNode, pair: FlavorResource) -> int:
+        """Return how much more `node` can get now, borrowing included; at least 0."""
         free = 0
         for at, one in enumerate(reversed(self._path[node])):
-            used, total = self.used(one, pair), self.total(one, pair)
+            used, total = self.used(one, pair), self.subtree_quota(one, pair)
             if at == 0:
                 free = total - used
                 continue
@@ -201,30 +206,33 @@ class QuotaTree:
             free += max(0, kept - used)
         return max(0, free)
 
-    def most(self, node: QuotaNode, pair: Pair) -> int:
-        """What it could get if nothing ran."""
+    def potential_available(self, node: QuotaNode, pair: FlavorResource) -> int:
+        """Return how much `node` could get if nothing ran."""
         *below, root = self._path[node]
-        most = self.total(root, pair)
+        most = self.subtree_quota(root, pair)
         for one in reversed(below):
             most += self.kept(one, pair)
             if (limit := self.quota(one, pair).borrowing_limit) is not None:
-                most = min(most, self.total(one, pair) + limit)
+                most = min(most, self.subtree_quota(one, pair) + limit)
         return most
 
-    def limit(self, node: QuotaNode, pair: Pair, *, idle: bool = False) -> BindingLimit:
-        """The limit that bounds `free`, or with `idle` bounds `most`. Of equal ones it is the nearest."""
+    def binding_limit(self, node: QuotaNode, pair: FlavorResource, *, idle: bool = False) -> BindingLimit:
+        """The limit that bounds `free`, or with `idle` bounds `potential_available`.
+
+        Of equal ones it is the nearest.
+        """
         *below, root = self._path[node]
-        found = BindingLimit(root, "nominalQuota", self.total(root, pair))
-        room = found.amount - (0 if idle else self.used(root, pair))
+        found = BindingLimit(root, "nominalQuota", self.subtree_quota(root, pair))
+        available = found.amount - (0 if idle else self.used(root, pair))
         for one in reversed(below):
             used, kept = 0 if idle else self.used(one, pair), self.kept(one, pair)
-            room += max(0, kept - used)
+            available += max(0, kept - used)
             limit = self.quota(one, pair).borrowing_limit
-            if limit is not None and (allowed := self.total(one, pair) + limit - used) <= room:
-                room, found = allowed, BindingLimit(one, "borrowingLimit", limit)
+            if limit is not None and (allowed := self.subtree_quota(one, pair) + limit - used) <= available:
+                available, found = allowed, BindingLimit(one, "borrowingLimit", limit)
         return found
 
-    def level(self, node: QuotaNode, pair: Pair, amount: int) -> tuple[int, bool]:
+    def borrowing_level(self, node: QuotaNode, pair: FlavorResource, amount: int) -> tuple[int, bool]:
         """The height of the first node with `amount` left of its total, and whether it has a parent.
 
         It is 0 if the queue need not borrow, and the root's height if no node has enough.
@@ -232,16 +240,18 @@ class QuotaTree:
         *below, root = self._path[node]
         for one in below:
             used = self.used(one, pair)
-            if used + amount <= self.total(one, pair):
+            if used + amount <= self.subtree_quota(one, pair):
                 return self._height[one], True
             amount -= max(0, self.kept(one, pair) - used)
         return self._height[root], False
 
-    def holders(self, node: QuotaNode, pair: Pair | None = None) -> list[KueueWorkload]:
-        """The Workloads at or below `node` that hold quota (of `pair`), sorted by key within each queue."""
+    def workloads_with_quota(
+        self, node: QuotaNode, pair: FlavorResource | None = None
+    ) -> list[KueueWorkload]:
+        """Return the Workloads at or below `node` that use quota (of `pair`), by key within each queue."""
         return [
             workload
-            for queue in self.queues(node)
+            for queue in self.queues_under(node)
             for _, workload in sorted(self._holders[queue].items())
             if pair is None or (workload.reservation and workload.reservation.usage.get(pair))
         ]
@@ -252,7 +262,7 @@ class QuotaTree:
             queue = QuotaNode("ClusterQueue", held.cluster_queue)
             if queue in self._holders:
                 self._holders[queue][workload.key] = workload
-                self.use(queue, held.usage)
+                self.add_usage(queue, held.usage)
 
     def remove(self, workload: KueueWorkload) -> None:
         """Undo `add`."""
@@ -260,9 +270,9 @@ class QuotaTree:
             queue = QuotaNode("ClusterQueue", held.cluster_queue)
             if workload.key in self._holders.get(queue, ()):
                 del self._holders[queue][workload.key]
-                self.use(queue, held.usage, -1)
+                self.add_usage(queue, held.usage, -1)
 
-    def use(self, queue: QuotaNode, usage: Mapping[Pair, int], sign: int = 1) -> None:
+    def add_usage(self, queue: QuotaNode, usage: Mapping[FlavorResource, int], sign: int = 1) -> None:
         """Add `usage` to `queue`, or with `sign` -1 take it off."""
         for pair, amount in usage.items():
             change = sign * amount
@@ -274,25 +284,25 @@ class QuotaTree:
                     change = max(kept, before + change) - max(kept, before)
 
     @contextmanager
-    def without(self, workloads: Collection[KueueWorkload]) -> Iterator[None]:
-        """Leave out the usage of `workloads`, which are holders, for the time of the block."""
+    def without_usage_of(self, workloads: Collection[KueueWorkload]) -> Iterator[None]:
+        """Take the usage of `workloads`, which have quota, off the tree for the time of the block."""
         for workload in workloads:
-            self.count(workload, -1)
+            self.add_workload_usage(workload, -1)
         try:
             yield
         finally:
             for workload in workloads:
-                self.count(workload, 1)
+                self.add_workload_usage(workload, 1)
 
-    def count(self, workload: KueueWorkload, sign: int) -> None:
-        """`use` for the reservation of a holder. It stays among the holders."""
+    def add_workload_usage(self, workload: KueueWorkload, sign: int) -> None:
+        """Add the usage of `workload` times `sign`, but leave the list of `workloads_with_quota` as it is."""
         if held := workload.reservation:
-            self.use(QuotaNode("ClusterQueue", held.cluster_queue), held.usage, sign)
+            self.add_usage(QuotaNode("ClusterQueue", held.cluster_queue), held.usage, sign)
 
 
 # A node's share under fair sharing. Source: Kueue 0.17, dominantResourceShare.
 #
-# A share is a fraction, kept as an integer with 512 binary places because integers compare much faster. Two
+# A share is a fraction, stored as an integer with 512 binary places because integers compare much faster. Two
 # fractions with denominators below 2^256 differ by more than the last place, so their order is exact.
 
 
@@ -313,27 +323,29 @@ class FairShares:
         self._tree = tree
         self._lendable: dict[QuotaNode, Counter[str]] = {}
 
-    def of(self, node: QuotaNode, more: Mapping[Pair, int] | None = None) -> DominantShare:
+    def dominant_share(
+        self, node: QuotaNode, more: Mapping[FlavorResource, int] | None = None
+    ) -> DominantShare:
         """The largest part of a resource that `node` borrows, with `more` usage, divided by its weight."""
         tree = self._tree
         if (parent := tree.parent(node)) is None:
             return NO_SHARE
         borrowed: dict[str, int] = {}
-        for pair, over in tree.overdrawn(node, more or {}):
+        for pair, over in tree.borrowing_with(node, more or {}):
             borrowed[pair.resource] = borrowed.get(pair.resource, 0) + over
-        lendable = self._lendable_by(parent)
+        lendable = self._lendable_quota(parent)
         weight = tree.weight(node)
         above, below = weight.as_integer_ratio() if weight else (1, 1)
         parts = [
-            (over * below << _PLACES) // (lendable[name] * above)
+            (over * below << _FRACTION_BITS) // (lendable[name] * above)
             for name, over in borrowed.items()
             if lendable[name]
         ]
         return DominantShare(not weight, max(parts)) if parts else NO_SHARE
 
-    def _lendable_by(self, cohort: QuotaNode) -> Counter[str]:
+    def _lendable_quota(self, cohort: QuotaNode) -> Counter[str]:
         if cohort not in self._lendable:
             lendable = self._lendable[cohort] = Counter()
-            for pair in self._tree.pairs(self._tree.path(cohort)[-1]):
-                lendable[pair.resource] += self._tree.most(cohort, pair)
+            for pair in self._tree.flavor_resources(self._tree.path_to_root(cohort)[-1]):
+                lendable[pair.resource] += self._tree.potential_available(cohort, pair)
         return self._lendable[cohort]

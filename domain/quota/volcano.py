@@ -1,7 +1,7 @@
 """The limits of Volcano's queues. Source: Volcano 1.15, plugins `proportion` and `capacity`.
 
-Both keep a queue below a ceiling: its `capability`, and what the guarantees of other queues leave of the
-cluster. `proportion` also keeps it within its share by `weight`. `capacity` has no such share, and checks the
+Both limit a queue to a ceiling: its `capability`, and what the guarantees of other queues leave of the
+cluster. `proportion` also limits it to its share by `weight`. `capacity` has no such share, and checks the
 ancestors, too. Which plugin runs is not in the objects.
 """
 
@@ -9,7 +9,14 @@ from collections.abc import Iterator, Mapping
 from dataclasses import replace
 from typing import Final
 
-from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, Overrun, QueuedGang, summed
+from ganger.domain.quota.gang_queues import (
+    ByResource,
+    GangQueue,
+    GangQueues,
+    QueuedGang,
+    QuotaOverrun,
+    sum_by_resource,
+)
 
 CAPABILITY: Final = "capability"
 CLUSTER: Final = "cluster"
@@ -22,60 +29,65 @@ _OVERCOMMIT_PERCENT: Final = 120
 """The default of `overcommit-factor`."""
 
 
-def uses_capacity(tree: GangQueues) -> bool:
+def uses_capacity_plugin(tree: GangQueues) -> bool:
     """Whether a queue has a field that only the plugin `capacity` reads."""
     return any(each.quota or each.parent not in (None, ROOT) for each in tree.queues.values())
 
 
-def volcano_overruns(tree: GangQueues, gang: QueuedGang) -> list[Overrun]:
-    """The ceilings that keep `gang` out of its queue, or else keep its Pods off the nodes.
+def volcano_overruns(tree: GangQueues, gang: QueuedGang) -> list[QuotaOverrun]:
+    """Return the ceilings that bar `gang` from its queue, or else bar its Pods from the nodes.
 
     The size of the cluster is left to `cluster_overruns`.
     """
-    chain = tree.chain(gang.queue)
-    asked, held = (gang.minimum, _reserved) if gang.phase == PENDING else (gang.step, None)
-    found: dict[tuple[str, str], Overrun] = {}
-    for queue in chain if uses_capacity(tree) else chain[:1]:
-        for rule, limits in ((CAPABILITY, queue.limit), (GUARANTEES, _left_by_guarantees(tree, queue))):
-            for each in tree.overruns(queue, rule, limits, asked, held):
+    chain = tree.path_to_root(gang.queue)
+    asked, held = (gang.minimum, _enqueued_amounts) if gang.phase == PENDING else (gang.step, None)
+    found: dict[tuple[str, str], QuotaOverrun] = {}
+    for queue in chain if uses_capacity_plugin(tree) else chain[:1]:
+        for rule, limits in (
+            (CAPABILITY, queue.limit),
+            (GUARANTEES, _capacity_after_guarantees(tree, queue)),
+        ):
+            for each in tree.find_overruns(queue, rule, limits, asked, held):
                 known = found.setdefault((queue.name, each.resource), each)
                 found[queue.name, each.resource] = min(known, each, key=lambda one: one.limit)
     return list(found.values())
 
 
-def capability_overruns(tree: GangQueues, gang: QueuedGang) -> list[Overrun]:
+def capability_overruns(tree: GangQueues, gang: QueuedGang) -> list[QuotaOverrun]:
     """Each `capability` that `gang` exceeds, also where the guarantees leave even less."""
     return volcano_overruns(replace(tree, cluster=None), gang)
 
 
-def cluster_overruns(tree: GangQueues, gang: QueuedGang) -> Iterator[Overrun]:
-    """Where all nodes together are too small for `gang` and the other gangs of its queue.
+def cluster_overruns(tree: GangQueues, gang: QueuedGang) -> Iterator[QuotaOverrun]:
+    """Yield where all nodes together are too small for `gang` and the other gangs of its queue.
 
     A queue's `realCapability` is at most the size of the cluster, and Volcano calls this a quota, too.
     """
     if gang.phase == PENDING and tree.cluster is not None:
         limits = {name: tree.cluster.get(name, 0) for name in gang.minimum}
-        yield from tree.overruns(tree.queues[gang.queue], CLUSTER, limits, gang.minimum, _reserved)
+        yield from tree.find_overruns(
+            tree.queues[gang.queue], CLUSTER, limits, gang.minimum, _enqueued_amounts
+        )
 
 
-def once_enqueued(tree: GangQueues, gang: QueuedGang) -> tuple[GangQueues, QueuedGang]:
-    """`tree` and `gang` when the gang is in its queue, and its Pods exist."""
+def assume_enqueued(tree: GangQueues, gang: QueuedGang) -> tuple[GangQueues, QueuedGang]:
+    """Return `tree` and `gang` as they are once the gang is in its queue, and its Pods exist."""
     if gang.phase != PENDING:
         return tree, gang
     gang = gang._replace(phase="Inqueue", pending=gang.minimum, step=gang.minimum)
     return replace(tree, gangs={**tree.gangs, gang.uid: gang}), gang
 
 
-def share_overruns(tree: GangQueues, gang: QueuedGang) -> Iterator[Overrun]:
-    """Where the share by weight keeps the Pods of `gang` off the nodes."""
-    if gang.phase != PENDING and not uses_capacity(tree):
-        limits = {name: shares(tree, name).get(gang.queue) for name in gang.step}
+def share_overruns(tree: GangQueues, gang: QueuedGang) -> Iterator[QuotaOverrun]:
+    """Yield where the Pods of `gang` would exceed their queue's share by weight."""
+    if gang.phase != PENDING and not uses_capacity_plugin(tree):
+        limits = {name: proportion_shares(tree, name).get(gang.queue) for name in gang.step}
         known = {name: amount for name, amount in limits.items() if amount is not None}
-        yield from tree.overruns(tree.queues[gang.queue], SHARE, known, gang.step)
+        yield from tree.find_overruns(tree.queues[gang.queue], SHARE, known, gang.step)
 
 
-def overcommit_overruns(tree: GangQueues, gang: QueuedGang) -> Iterator[Overrun]:
-    """Where the plugin `overcommit` would let `gang` in, but for gangs that are in and not on nodes yet."""
+def overcommit_overruns(tree: GangQueues, gang: QueuedGang) -> Iterator[QuotaOverrun]:
+    """Yield where the plugin `overcommit` refuses `gang` only because of enqueued, unplaced gangs."""
     inside = (each for each in tree.gangs.values() if each.allocated or each.phase != PENDING)
     gangs = sorted(inside, key=lambda each: (each.since, each.job, each.uid))
     for resource, asked in sorted(gang.minimum.items()) if gang.phase == PENDING else ():
@@ -84,33 +96,37 @@ def overcommit_overruns(tree: GangQueues, gang: QueuedGang) -> Iterator[Overrun]
         holders = tuple(
             (each, amount)
             for each in gangs
-            if (amount := _reserved(each).get(resource, 0) - each.allocated.get(resource, 0)) > 0
+            if (amount := _enqueued_amounts(each).get(resource, 0) - each.allocated.get(resource, 0)) > 0
         )
         used = on_nodes + sum(amount for _, amount in holders)
         if asked and on_nodes + asked <= limit < used + asked:
-            yield Overrun(gang.queue, OVERCOMMIT, resource, limit, asked, used, holders)
+            yield QuotaOverrun(gang.queue, OVERCOMMIT, resource, limit, asked, used, holders)
 
 
-def borrowers(tree: GangQueues, gang: QueuedGang, resource: str) -> Iterator[tuple[str, int, int]]:
+def queues_over_share(tree: GangQueues, gang: QueuedGang, resource: str) -> Iterator[tuple[str, int, int]]:
     """The queues above their share of `resource`, with use and share, if that of `gang` would stay in its."""
-    given = shares(tree, resource, {gang.queue: gang.minimum[resource] - gang.pending.get(resource, 0)})
-    if uses_capacity(tree):
-        given = {name: each.quota[resource] for name, each in tree.queues.items() if resource in each.quota}
+    share = proportion_shares(
+        tree, resource, {gang.queue: gang.minimum[resource] - gang.pending.get(resource, 0)}
+    )
+    if uses_capacity_plugin(tree):
+        share = {name: each.quota[resource] for name, each in tree.queues.items() if resource in each.quota}
     used = {
-        name: tree.totals[name].allocated.get(resource, 0) if name in tree.totals else 0 for name in given
+        name: tree.totals[name].allocated.get(resource, 0) if name in tree.totals else 0 for name in share
     }
-    if used.get(gang.queue, 0) + gang.minimum[resource] <= given.get(gang.queue, 0):
-        yield from ((name, used[name], given[name]) for name in sorted(given) if used[name] > given[name])
+    if used.get(gang.queue, 0) + gang.minimum[resource] <= share.get(gang.queue, 0):
+        yield from ((name, used[name], share[name]) for name in sorted(share) if used[name] > share[name])
 
 
-def ceiling(tree: GangQueues, queue: GangQueue) -> dict[str, int]:
+def queue_ceiling(tree: GangQueues, queue: GangQueue) -> dict[str, int]:
     """The most that `queue` can have, for the resources of which that is less than the cluster has."""
-    left = _left_by_guarantees(tree, queue)
+    left = _capacity_after_guarantees(tree, queue)
     return {**left, **{name: min(most, left.get(name, most)) for name, most in queue.limit.items()}}
 
 
-def shares(tree: GangQueues, resource: str, more: Mapping[str, int] | None = None) -> dict[str, int]:
-    """What `proportion` gives each queue with gangs; nothing if it is not known how much the nodes have.
+def proportion_shares(
+    tree: GangQueues, resource: str, more: Mapping[str, int] | None = None
+) -> dict[str, int]:
+    """Return the share that `proportion` gives each queue with gangs; none if the cluster size is unknown.
 
     In rounds, what remains is divided by weight among the queues that can use more. `more` is what
     queues ask for beyond their Pods.
@@ -123,25 +139,25 @@ def shares(tree: GangQueues, resource: str, more: Mapping[str, int] | None = Non
         wanted = sum(each.get(resource, 0) for each in tree.totals[queue.name]) + (more or {}).get(
             queue.name, 0
         )
-        most[queue.name] = min(wanted, ceiling(tree, queue).get(resource, wanted))
-    given = dict.fromkeys(most, 0)  # in thousandths, so that rounding loses no whole unit
-    while queues and (remaining := tree.cluster[resource] * 1000 - sum(given.values())) > 0:
+        most[queue.name] = min(wanted, queue_ceiling(tree, queue).get(resource, wanted))
+    deserved = dict.fromkeys(most, 0)  # in thousandths, so that rounding loses no whole unit
+    while queues and (remaining := tree.cluster[resource] * 1000 - sum(deserved.values())) > 0:
         weights = sum(each.weight for each in queues)
         for queue in queues:
-            part = min(given[queue.name] - (-remaining * queue.weight // weights), most[queue.name] * 1000)
-            given[queue.name] = max(part, queue.guarantee.get(resource, 0) * 1000)
-        queues = [each for each in queues if given[each.name] < most[each.name] * 1000]
-    return {name: amount // 1000 for name, amount in given.items()}
+            part = min(deserved[queue.name] - (-remaining * queue.weight // weights), most[queue.name] * 1000)
+            deserved[queue.name] = max(part, queue.guarantee.get(resource, 0) * 1000)
+        queues = [each for each in queues if deserved[each.name] < most[each.name] * 1000]
+    return {name: amount // 1000 for name, amount in deserved.items()}
 
 
-def _left_by_guarantees(tree: GangQueues, queue: GangQueue) -> dict[str, int]:
-    """What the guarantees of its siblings leave, of the cluster or of the ceiling of its parent."""
-    chain = tree.chain(queue.name)
+def _capacity_after_guarantees(tree: GangQueues, queue: GangQueue) -> dict[str, int]:
+    """Return the cluster's size, or the parent's ceiling, less the guarantees of the queue's siblings."""
+    chain = tree.path_to_root(queue.name)
     if tree.cluster is None or queue.name == ROOT or chain[-1].parent in tree.queues:
         return {}
-    above = ceiling(tree, chain[1]) if chain[1:] and chain[1].name != ROOT else {}
+    above = queue_ceiling(tree, chain[1]) if chain[1:] and chain[1].name != ROOT else {}
     siblings = (each for each in tree.queues.values() if (each.parent or ROOT) == (queue.parent or ROOT))
-    promised = summed(each.guarantee for each in siblings if each.name != ROOT)
+    promised = sum_by_resource(each.guarantee for each in siblings if each.name != ROOT)
     return {
         name: max(above.get(name, tree.cluster.get(name, 0)) - amount, 0) + queue.guarantee.get(name, 0)
         for name, amount in promised.items()
@@ -149,8 +165,8 @@ def _left_by_guarantees(tree: GangQueues, queue: GangQueue) -> dict[str, int]:
     }
 
 
-def _reserved(gang: QueuedGang) -> ByResource:
-    """Enqueue counts the minimum of each gang that it has let in, and nothing that a gang has above that.
+def _enqueued_amounts(gang: QueuedGang) -> ByResource:
+    """Return the amounts that Volcano's enqueue counts for `gang`: its minimum once it is in, never more.
 
     It leaves out Pods with scheduling gates.
     """

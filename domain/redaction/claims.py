@@ -1,4 +1,4 @@
-"""What redaction must know about volumes and devices.
+"""The rules of redaction for volumes and devices.
 
 A selector can compute with the texts that it reads, so no pseudonym can stand for them. Selectors therefore
 stay, and so do the drivers and attributes that they can read. They describe hardware, as the names of
@@ -23,7 +23,7 @@ from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_A
 from ganger.domain.log import events as ev
 from ganger.domain.volumes.facts import BIND_COMPLETED, BOUND_BY_CONTROLLER, NO_PROVISIONER, SELECTED_NODE
 
-SWITCHES: Final = frozenset(
+BOOLEAN_KEYS: Final = frozenset(
     {*DEFAULT_CLASS_ANNOTATIONS, EXTENDED_RESOURCE_ANNOTATION, "resource.kubernetes.io/admin-access"}
 )
 """Labels and annotations whose value `true` has a meaning."""
@@ -37,7 +37,7 @@ ZONE_KEYS: Final = frozenset(
 
 WELL_KNOWN: Final = frozenset(
     {
-        *SWITCHES,
+        *BOOLEAN_KEYS,
         *ZONE_KEYS,
         BIND_COMPLETED,
         BOUND_BY_CONTROLLER,
@@ -51,25 +51,25 @@ WELL_KNOWN: Final = frozenset(
     }
 )
 
-FOR_DRIVERS: Final = frozenset(
+DRIVER_FIELDS: Final = frozenset(
     "attachmentMetadata config data mountOptions networkData options parameters volumeAttributes".split()
 )
 
-STAY_IN_VOLUMES: Final = frozenset(
+PRESERVED_VOLUME_FIELDS: Final = frozenset(
     (
         "accessModes capacity fsGroupPolicy lastPhaseTransitionTime maximumVolumeSize "
         "persistentVolumeReclaimPolicy reclaimPolicy volumeBindingMode volumeLifecycleModes volumeMode"
     ).split()
 )
 
-STAY_IN_DEVICES: Final = frozenset(
+PRESERVED_DEVICE_FIELDS: Final = frozenset(
     (
         "allocationMode allocationTimestamp consumedCapacity counters distinctAttribute "
         "driver expression extendedResourceName matchAttribute"
     ).split()
 )
 
-OF_KUBERNETES: Final = {
+KUBERNETES_VALUES: Final = {
     "apiGroup": re.compile(r"scheduling\.k8s\.io"),
     "apiVersion": re.compile(r"(scheduling\.k8s\.io/)?v1\w*"),
     "kind": re.compile("Pod|PodGroup"),
@@ -92,7 +92,7 @@ def selector_words(payload: ev.Payload) -> Iterator[str]:
 
 
 def gpu_classes(payload: ev.Payload) -> list[str]:
-    """The name of the DeviceClass in `payload`, if that name tells that it is for GPUs."""
+    """Return the name of the DeviceClass in `payload`, if that name shows that it is for GPUs."""
     if isinstance(payload, ev.Added | ev.Updated) and ev.kind_of(payload) == DEVICE_CLASS.name:
         return [payload.key] if is_named_for_gpus(payload.key) else []
     return []

@@ -1,4 +1,4 @@
-"""What a redacted log keeps so that `domain.gpus` finds the same shares of cards.
+"""The values that redaction preserves so that `domain.gpus` finds the same shares of cards.
 
 A value remains only if all of it has a form that a vendor defines. So it cannot contain a name.
 """
@@ -11,29 +11,29 @@ from ganger.domain.gpus import fractions
 from ganger.domain.gpus.cards import MODEL_LABELS, SHARING_LABELS
 
 _PROFILE: Final = r"(?:[1-7]c\.)?[1-7]g\.[0-9]{1,3}gb(?:[.+](?:me|gfx|me\.all))?"
-_OF_MIG: Final = re.compile(rf"nvidia\.com/mig-{_PROFILE}\.(?:count|replicas|product)")
-_OF_SHARES: Final = frozenset({*SHARING_LABELS, *fractions.ANNOTATIONS})
-_KEYS: Final = frozenset({*_OF_SHARES, *MODEL_LABELS, fractions.GROUP_LABEL, fractions.RESERVES_CARD})
+_MIG_LABEL: Final = re.compile(rf"nvidia\.com/mig-{_PROFILE}\.(?:count|replicas|product)")
+_SHARING_KEYS: Final = frozenset({*SHARING_LABELS, *fractions.ANNOTATIONS})
+_KEYS: Final = frozenset({*_SHARING_KEYS, *MODEL_LABELS, fractions.GROUP_LABEL, fractions.RESERVES_CARD})
 _SHARE: Final = re.compile(rf"[0-9]+|[01]?\.[0-9]+|{_PROFILE}|[cdqst]px_nps[0-9]")
 _PRODUCT: Final = re.compile(rf"(.*?)((?:-MIG-{_PROFILE})?(?:-SHARED)?)", re.DOTALL)
 _ATTRIBUTES: Final = {"profile": re.compile(_PROFILE), "type": re.compile("gpu|mig")}
 
 
-def is_about_gpus(key: str) -> bool:
-    """Whether `key` is that of a label or an annotation which tells a model or a share."""
-    return key in _KEYS or (key.startswith("nvidia.com/mig-") and _OF_MIG.fullmatch(key) is not None)
+def is_gpu_key(key: str) -> bool:
+    """Whether `key` is that of a label or an annotation which states a GPU model or a share."""
+    return key in _KEYS or (key.startswith("nvidia.com/mig-") and _MIG_LABEL.fullmatch(key) is not None)
 
 
-def redacted_value(key: str, value: str, pseudonym: Callable[[str], str]) -> str:
-    """For a key that `is_about_gpus`. Of a model, only the suffix remains that says how it is divided."""
+def redact_gpu_value(key: str, value: str, pseudonym: Callable[[str], str]) -> str:
+    """Redact the value of a GPU key. Of a model, only the suffix for MIG or sharing remains."""
     if key in MODEL_LABELS or key.endswith(".product"):
         found = _PRODUCT.fullmatch(value)
         return pseudonym(found[1]) + found[2] if found else pseudonym(value)
     return value if key != fractions.GROUP_LABEL and _SHARE.fullmatch(value) else pseudonym(value)
 
 
-def tells_share(attribute: str, value: object) -> bool:
-    """Whether this attribute of a device says which part of a card the device is."""
+def is_share_attribute(attribute: str, value: object) -> bool:
+    """Whether this attribute of a device states which part of a card the device is."""
     form = _ATTRIBUTES.get(attribute.rpartition("/")[2])
     if form is None or not isinstance(value, dict) or list(value) != ["string"]:
         return False

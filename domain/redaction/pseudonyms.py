@@ -15,30 +15,30 @@ _PREFIX = "x"
 
 
 class Pseudonyms:
-    """Replaces texts. `codes` has the pseudonym of every piece."""
+    """Replaces texts with pseudonyms. `codes` has the pseudonym of every piece."""
 
     def __init__(self, codes: Mapping[str, str]) -> None:
         self._codes = codes
         self._adopted: dict[str, str] = {}
 
-    def adopt(self, pseudonyms: Iterable[tuple[str, str]]) -> None:
+    def add_overrides(self, pseudonyms: Iterable[tuple[str, str]]) -> None:
         """Give whole texts these pseudonyms, in place of those of their pieces."""
         self._adopted.update(pseudonyms)
 
-    def text(self, text: str) -> str:
+    def pseudonymize(self, text: str) -> str:
         """The pseudonym of `text`. All its pieces must be in `codes`."""
         return self._adopted.get(text) or _PIECE.sub(lambda piece: self._codes[piece[0]], text)
 
 
-class Collector(Pseudonyms):
+class PieceCollector(Pseudonyms):
     """Changes nothing, and collects the pieces of all texts."""
 
     def __init__(self) -> None:
         super().__init__({})
         self.pieces: dict[str, None] = {}
 
-    def text(self, text: str) -> str:
-        """`text`, after its pieces were collected."""
+    def pseudonymize(self, text: str) -> str:
+        """Collect the pieces of `text`, and return it unchanged."""
         self.pieces.update(dict.fromkeys(_PIECE.findall(text)))
         return text
 
@@ -48,7 +48,7 @@ def is_like_pseudonym(text: str) -> bool:
     return all(re.fullmatch(rf"{_PREFIX}\d+", piece) for piece in _PIECE.findall(text))
 
 
-def with_codes(codes: Mapping[str, str], pieces: Iterable[str]) -> dict[str, str]:
+def assign_pseudonyms(codes: Mapping[str, str], pieces: Iterable[str]) -> dict[str, str]:
     """`codes`, with new pseudonyms for those of `pieces` that have none, in the order of all pieces.
 
     A pseudonym is `x` with decimal digits, compared like the digits of a fraction between 0 and 1. There is
@@ -58,15 +58,15 @@ def with_codes(codes: Mapping[str, str], pieces: Iterable[str]) -> dict[str, str
     gaps: dict[int, list[str]] = {}
     for piece in sorted(set(pieces) - codes.keys()):
         gaps.setdefault(bisect_left(known, piece), []).append(piece)
-    found = dict(codes)
+    extended = dict(codes)
     for gap, new in gaps.items():
         low = codes[known[gap - 1]].removeprefix(_PREFIX) if gap else ""
         high = codes[known[gap]].removeprefix(_PREFIX) if gap < len(known) else None
-        found.update(zip(new, _between(low, high, len(new)), strict=True))
-    return found
+        extended.update(zip(new, _codes_between(low, high, len(new)), strict=True))
+    return extended
 
 
-def _between(low: str, high: str | None, count: int) -> list[str]:
+def _codes_between(low: str, high: str | None, count: int) -> list[str]:
     """`count` codes between two others, evenly distributed and as short as possible."""
     width = max(1, len(low), len(high or ""))
     while True:

@@ -24,45 +24,45 @@ from ganger.domain.state.state import State
 
 _Record = TypeVar("_Record")
 
-_OF_ENTITIES: Final = (
+_COPIED_ENTITY_FIELDS: Final = (
     "admitted_us arrival attempts changed incomplete_us snapshot timestamp verdict wakes_on woken".split()
 )
 
 
 def can_be_rebuilt(saved: State, carried: Iterable[ev.Event]) -> bool:
-    """Whether `rebuilt_state` without pseudonyms is `saved`.
+    """Whether `rebuild_redacted_state` without pseudonyms is `saved`.
 
     The condition PodScheduled may differ: ganger derives some of them from objects that are gone.
     """
     try:
-        state = rebuilt_state(saved, carried, lambda payload: payload)
+        state = rebuild_redacted_state(saved, carried, lambda payload: payload)
     except CorruptLog:
         return False
-    for old, new in _pairs(saved.pods, state.pods):
+    for old, new in _pair_records(saved.pods, state.pods):
         new.condition = old.condition
     return encode_state(state) == encode_state(saved)
 
 
-def rebuilt_state(
+def rebuild_redacted_state(
     saved: State, carried: Iterable[ev.Event], redacted: Callable[[ev.Payload], ev.Payload]
 ) -> State:
     """`saved` as if all its events were `redacted`. Raises CorruptLog if `carried` are too few."""
     state = State()
     state.other_objects = {kind: {} for kind in saved.other_objects}
     state.read_objects = {kind: {} for kind in saved.read_objects}
-    present = (event for event in carried if _is_present(saved, event))
-    last = (ev.Event(saved.position, saved.at, each) for each in not_carried(saved))
+    present = (event for event in carried if _is_about_existing_object(saved, event))
+    last = (ev.Event(saved.position, saved.at, each) for each in uncarried_payloads(saved))
     for event in chain(present, last):
         state.position = event.position - 1
         fold(state, [ev.Event(event.position, event.at, redacted(event.payload))])
     if saved.observed is not None and state.observed is not None:
         for upgraded in state.observed.version_change_events(saved.observed.version):
             state.set_observed_cluster(upgraded)
-    _copy_numbers(saved, state)
+    _copy_positions_and_times(saved, state)
     return copy_state(state)  # which derives the indexes again
 
 
-def not_carried(saved: State) -> Iterator[ev.Payload]:
+def uncarried_payloads(saved: State) -> Iterator[ev.Payload]:
     """Facts in `saved` whose events a record may not carry."""
     for kind, namespace in sorted(saved.listed):
         yield ev.KindListed(kind=kind, namespace=namespace)
@@ -72,7 +72,7 @@ def not_carried(saved: State) -> Iterator[ev.Payload]:
             yield ev.PodUpdated(key=pod.key, group=pod.group, node=pod.node, status=status)
 
 
-def _is_present(saved: State, event: ev.Event) -> bool:
+def _is_about_existing_object(saved: State, event: ev.Event) -> bool:
     """Whether `event` is about the cluster or an object of `saved`, and not one that is gone."""
     record: Pod | Group | ReadObject | None
     match event.payload:
@@ -88,22 +88,22 @@ def _is_present(saved: State, event: ev.Event) -> bool:
     return record is not None and record.arrival <= event.position
 
 
-def _copy_numbers(saved: State, state: State) -> None:
+def _copy_positions_and_times(saved: State, state: State) -> None:
     state.position, state.at = saved.position, saved.at
     state.queue.last_changes[:] = saved.queue.last_changes
-    for old, new in _pairs(saved.pods, state.pods):
+    for old, new in _pair_records(saved.pods, state.pods):
         new.phase, new.started_us, new.revision = old.phase, old.started_us, old.revision
         new.wait = old.wait
         if new.spec.deadline_s != old.spec.deadline_s:  # a snapshot before version 16 has none
             new.spec = msgspec.structs.replace(new.spec, deadline_s=old.spec.deadline_s, ends=old.spec.ends)
-    for entity, again in _pairs(saved.queue.entities, state.queue.entities):
-        for field in _OF_ENTITIES:
+    for entity, again in _pair_records(saved.queue.entities, state.queue.entities):
+        for field in _COPIED_ENTITY_FIELDS:
             setattr(again, field, getattr(entity, field))
-    since = [absence for absence, _ in _pairs(saved.absent, state.absent)]
+    since = [absence for absence, _ in _pair_records(saved.absent, state.absent)]
     state.absent = dict(zip(sorted(state.absent), since, strict=True))
 
 
-def _pairs(old: Mapping[str, _Record], new: Mapping[str, _Record]) -> list[tuple[_Record, _Record]]:
+def _pair_records(old: Mapping[str, _Record], new: Mapping[str, _Record]) -> list[tuple[_Record, _Record]]:
     """Each saved record with the rebuilt one. Pseudonyms have the order of the names."""
     if len(old) != len(new):
         raise CorruptLog("the carried events do not lead to the saved state")

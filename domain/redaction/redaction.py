@@ -12,12 +12,12 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec import UNSET
 
-from ganger.domain.admission.groups import PROTECTION
+from ganger.domain.admission.groups import PROTECTION_FINALIZER
 from ganger.domain.admission.priority import SYSTEM_CLASSES
 from ganger.domain.devices.device_objects import CLASS_RESOURCE_PREFIX
 from ganger.domain.devices.resource_slices import NOT_UNDERSTOOD
-from ganger.domain.gpus.fractions import RESERVES_CARD, is_reservation
-from ganger.domain.kube.alpha_groups import ALPHA_VERSIONS, WRITTEN_IN
+from ganger.domain.gpus.fractions import RESERVES_CARD, is_reservation_pod
+from ganger.domain.kube.alpha_groups import ALPHA_VERSIONS, VERSION_ANNOTATION
 from ganger.domain.kube.kinds import DEVICE_CLASS, DEVICE_KINDS, POD
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.log import events as ev
@@ -42,9 +42,9 @@ _DEVICE_LABELS = frozenset(
         "nvidia.com/gpu.product",
     }
 )
-"""They tell a node that has lost its devices from one that has none. A model's name is still replaced."""
+"""Labels that distinguish a node that lost its devices from one without. Model names are replaced."""
 
-_WELL_KNOWN = frozenset(
+_WELL_KNOWN_KEYS = frozenset(
     {
         *claims.WELL_KNOWN,
         *_DEVICE_LABELS,
@@ -53,9 +53,9 @@ _WELL_KNOWN = frozenset(
         TASK_LABEL,
         INFER_GANG,
         RUN_SECONDS,
-        PROTECTION,
+        PROTECTION_FINALIZER,
         SYSTEM_ANNOTATION,
-        WRITTEN_IN,
+        VERSION_ANNOTATION,
         NOT_UNDERSTOOD,
         "kubernetes.io/arch",
         "kubernetes.io/hostname",
@@ -77,9 +77,9 @@ _WELL_KNOWN = frozenset(
 )
 """Keys of labels, taints, annotations and finalizers that have the same meaning in every cluster."""
 
-_LEFT_OUT = frozenset(
+_DROPPED_FIELDS = frozenset(
     {
-        *claims.FOR_DRIVERS,
+        *claims.DRIVER_FIELDS,
         "args",
         "command",
         "description",
@@ -118,12 +118,12 @@ _LISTS_OF_KEYS = frozenset({"finalizers", "matchLabelKeys", "mismatchLabelKeys"}
 _LISTS_OF_REQUIREMENTS = frozenset(
     {"matchExpressions", "matchFields", "matchLabelExpressions", "taints", "tolerations"}
 )
-_OF_DEVICES = frozenset(kind.name for kind in DEVICE_KINDS)
-_BY_NUMBER = frozenset({"Gt", "Lt"})
+_DEVICE_KIND_NAMES = frozenset(kind.name for kind in DEVICE_KINDS)
+_NUMERIC_OPERATORS = frozenset({"Gt", "Lt"})
 _ANY_ADDRESS = frozenset({"0.0.0.0", "::"})
-_STAY = frozenset(
+_PRESERVED_FIELDS = frozenset(
     {
-        *claims.STAY_IN_VOLUMES,
+        *claims.PRESERVED_VOLUME_FIELDS,
         "completionTime",
         "creationTimestamp",
         "deletionTimestamp",
@@ -198,19 +198,19 @@ class Redactor:
 
     # Payloads
 
-    def payload(self, payload: ev.Payload) -> ev.Payload:
-        """The same fact with pseudonyms. Texts that give a reason become `REDACTED`."""
-        payload = without_texts(payload)
+    def redact_payload(self, payload: ev.Payload) -> ev.Payload:
+        """Return `payload` with pseudonyms. Texts that give a reason become `REDACTED`."""
+        payload = redact_messages(payload)
         changed: dict[str, Any]
         match payload:
             case ev.GroupAttempted():
-                return self._attempt(payload)
+                return self._redact_attempt(payload)
             case ev.Advised():
-                return self.advice(payload)
+                return self.redact_advice(payload)
             case ev.SchedulerConfigured():
-                return self._configured(payload)
+                return self._redact_configuration(payload)
             case ev.PodAdded() | ev.PodUpdated() | ev.PodDeleted():
-                changed = {"key": self.name(payload.key), **self._place(payload)}
+                changed = {"key": self.name(payload.key), **self._redact_group_and_node(payload)}
             case (
                 ev.PodBound()
                 | ev.PodNominated()
@@ -221,58 +221,61 @@ class Redactor:
                 | ev.PodStuck()
                 | ev.NodeRefused()
             ):
-                changed = {"pod": self.name(payload.pod), **self._place(payload)}
+                changed = {"pod": self.name(payload.pod), **self._redact_group_and_node(payload)}
             case ev.PreemptionPaused() | ev.HoldPaused():
-                changed = {"entity": self.subject(payload.entity)}
+                changed = {"entity": self.redact_subject(payload.entity)}
             case ev.NodesHeld():
                 room = (
                     msgspec.structs.replace(each, node=self.name(each.node), pod=self.name(each.pod))
                     for each in payload.room
                 )
-                changed = {"entity": self.subject(payload.entity), "room": tuple(room)}
+                changed = {"entity": self.redact_subject(payload.entity), "room": tuple(room)}
             case ev.VolumeChosen() | ev.DevicesAllocated() | ev.ClaimReserved() | ev.DevicesDeallocated():
-                changed = {"claim": self.name(payload.claim), **self._taken(payload)}
+                changed = {"claim": self.name(payload.claim), **self._redact_claim_change(payload)}
             case ev.ClusterObserved():
                 changed = {
                     "cluster": self.name(payload.cluster) if payload.cluster else "",
-                    "schedules": tuple(map(self._scheduler, payload.schedules)),
+                    "schedules": tuple(map(self._redact_scheduler_name, payload.schedules)),
                 }
             case ev.VerdictObserved():
                 changed = {
-                    "subject": self.subject(payload.subject),
-                    "scheduler": self._scheduler(payload.scheduler),
+                    "subject": self.redact_subject(payload.subject),
+                    "scheduler": self._redact_scheduler_name(payload.scheduler),
                     "group": None if payload.group is None else self.name(payload.group),
                 }
             case ev.NotWatched():
-                changed = {"kinds": tuple(map(self._kind, payload.kinds))}
+                changed = {"kinds": tuple(map(self._redact_kind, payload.kinds))}
             case ev.KindListed():
                 changed = {"namespace": self.name(payload.namespace) if payload.namespace else ""}
-                changed["kind"] = self._kind(payload.kind)
+                changed["kind"] = self._redact_kind(payload.kind)
             case ev.NotUnderstood():
-                changed = {"key": self._key(payload.kind, payload.key), "kind": self._kind(payload.kind)}
+                changed = {
+                    "key": self._redact_object_key(payload.kind, payload.key),
+                    "kind": self._redact_kind(payload.kind),
+                }
             case ev.ObjectObserved() | ev.ObjectGone():
                 return msgspec.structs.replace(
-                    payload, uid=self.name(payload.uid), **self._only_read(payload)
+                    payload, uid=self.name(payload.uid), **self._redact_read_object(payload)
                 )
             case ev.Added() | ev.Updated() | ev.Deleted():
-                changed = {"key": self._key(ev.kind_of(payload), payload.key)}
+                changed = {"key": self._redact_object_key(ev.kind_of(payload), payload.key)}
         if isinstance(payload, ev.PodEvicted):
-            changed["preemptor"] = self.subject(payload.preemptor)
+            changed["preemptor"] = self.redact_subject(payload.preemptor)
         uid = getattr(payload, "uid", None)
         if uid is not None:
             changed["uid"] = self.name(uid)
         for field in ("object", "status"):
             raw = getattr(payload, field, UNSET)
             if isinstance(raw, msgspec.Raw):
-                changed[field] = self._raw(raw)
+                changed[field] = self._redact_manifest(raw)
         return msgspec.structs.replace(payload, **changed)
 
-    def _kind(self, kind: str) -> str:
-        """A kind, with or without its API group, or a resource."""
+    def _redact_kind(self, kind: str) -> str:
+        """Redact a kind, with or without its API group, or a resource. Here it stays as it is."""
         return kind
 
-    def _only_read(self, payload: ev.ObjectObserved | ev.ObjectGone) -> dict[str, Any]:
-        """The fields that change. Without the declaration of its kind, only the name of an object stays."""
+    def _redact_read_object(self, payload: ev.ObjectObserved | ev.ObjectGone) -> dict[str, Any]:
+        """Return the redacted fields. Without the declaration of its kind, only an object's name stays."""
         named = {"key": self.name(payload.key), "kind": self.name(payload.kind)}
         if isinstance(payload, ev.ObjectGone):
             return named
@@ -280,65 +283,69 @@ class Redactor:
         body = canonical_json({"metadata": {"name": name, "namespace": namespace}})
         return {**named, "about": (), "object": msgspec.Raw(body)}
 
-    def adopt(self, recorded: ev.Payload, decided: ev.Payload) -> None:
+    def adopt_derived_names(self, recorded: ev.Payload, decided: ev.Payload) -> None:
         """Let the names that `decided` has computed from pseudonyms stand for those in `recorded`."""
-        self._names.adopt(zip(claims.derived_names(recorded), claims.derived_names(decided), strict=False))
+        self._names.add_overrides(
+            zip(claims.derived_names(recorded), claims.derived_names(decided), strict=False)
+        )
 
     def name(self, text: str) -> str:
         """The pseudonym of a name, or of a key `namespace/name`."""
-        return self._names.text(text)
+        return self._names.pseudonymize(text)
 
-    def subject(self, subject: str) -> str:
+    def redact_subject(self, subject: str) -> str:
         """The subject `Kind/namespace/name` with pseudonyms."""
         kind, _, key = subject.partition("/")
-        return f"{kind}/{self._key(kind, key)}"
+        return f"{kind}/{self._redact_object_key(kind, key)}"
 
-    def _key(self, kind: str, key: str) -> str:
+    def _redact_object_key(self, kind: str, key: str) -> str:
         if kind == DEVICE_CLASS.name and CLASS_RESOURCE_PREFIX + key in self._selected:
             return key
-        return self._class_name(key) if kind == "PriorityClass" else self.name(key)
+        return self._redact_priority_class(key) if kind == "PriorityClass" else self.name(key)
 
-    def _class_name(self, name: str) -> str:
+    def _redact_priority_class(self, name: str) -> str:
         return name if name in SYSTEM_CLASSES else self.name(name)
 
-    def _scheduler(self, name: str) -> str:
+    def _redact_scheduler_name(self, name: str) -> str:
         return name if name == DEFAULT_SCHEDULER else self.name(name)
 
-    def _place(self, payload: Any) -> dict[str, Any]:
+    def _redact_group_and_node(self, payload: Any) -> dict[str, Any]:
         placed = {field: getattr(payload, field) for field in ("group", "node")}
         return {field: None if value is None else self.name(value) for field, value in placed.items()}
 
-    def _taken(self, change: ev.ClaimChange) -> dict[str, Any]:
+    def _redact_claim_change(self, change: ev.ClaimChange) -> dict[str, Any]:
         match change:
             case ev.VolumeChosen():
                 return {"node": self.name(change.node), "volume": change.volume and self.name(change.volume)}
             case ev.DevicesAllocated():
-                allocation = self._for_devices()._fields(msgspec.json.decode(change.allocation))
+                allocation = self._device_redactor()._redact_fields(msgspec.json.decode(change.allocation))
                 return {"allocation": msgspec.Raw(canonical_json(allocation))}
             case ev.ClaimReserved():
-                return {"consumer": self.subject(change.consumer)}
+                return {"consumer": self.redact_subject(change.consumer)}
             case ev.DevicesDeallocated():
                 return {}
 
-    def _for_devices(self) -> "Redactor":
+    def _device_redactor(self) -> "Redactor":
         return _DeviceRedactor(self._names, self._numeric, self._selected)
 
-    def _configured(self, payload: ev.SchedulerConfigured) -> ev.SchedulerConfigured:
+    def _redact_configuration(self, payload: ev.SchedulerConfigured) -> ev.SchedulerConfigured:
         replace = msgspec.structs.replace
         if (gpu := payload.gpu) is not None:
             # Names of resources remain everywhere. DeviceClasses have pseudonyms.
             gpus = dict.fromkeys((*gpu.gpu_resources, *sorted(self._gpu_classes)))
-            named = (each if "/" in each else self._key(DEVICE_CLASS.name, each) for each in gpus)
+            named = (
+                each if "/" in each else self._redact_object_key(DEVICE_CLASS.name, each) for each in gpus
+            )
             gpu = replace(gpu, gpu_resources=tuple(named))
         return replace(
             payload,
             gpu=gpu,
-            scheduler_names=tuple(map(self._scheduler, payload.scheduler_names)),
+            scheduler_names=tuple(map(self._redact_scheduler_name, payload.scheduler_names)),
             profiles=tuple(
                 replace(
                     profile,
                     default_constraints=tuple(
-                        replace(each, topology_key=self.key(each.topology_key))
+                        replace(each, topology_key=self.redact_label_key(each.topology_key))
                         for each in profile.default_constraints
                     ),
                 )
@@ -346,134 +353,147 @@ class Redactor:
             ),
         )
 
-    def advice(self, advice: ev.Advised) -> ev.Advised:
+    def redact_advice(self, advice: ev.Advised) -> ev.Advised:
         """`advice` with pseudonyms, but for the texts of its findings."""
         return msgspec.structs.replace(
-            self._attempt(advice),
-            binding=None if advice.binding is None else self._pod_and_node(advice.binding),
-            not_judged=tuple(map(_word, advice.not_judged)),
-            places=tuple(map(self._pod_and_node, advice.places)),
+            self._redact_attempt(advice),
+            binding=None if advice.binding is None else self._redact_pod_and_node(advice.binding),
+            not_judged=tuple(map(_redact_unless_word, advice.not_judged)),
+            places=tuple(map(self._redact_pod_and_node, advice.places)),
             uid=self.name(advice.uid) if advice.uid else "",
         )
 
-    def _pod_and_node(self, place: ev.PodAndNode) -> ev.PodAndNode:
+    def _redact_pod_and_node(self, place: ev.PodAndNode) -> ev.PodAndNode:
         return ev.PodAndNode(node=self.name(place.node), pod=self.name(place.pod))
 
-    def _attempt(self, attempt: _Findings) -> _Findings:
+    def _redact_attempt(self, attempt: _Findings) -> _Findings:
         return msgspec.structs.replace(
             attempt,
-            entity=self.subject(attempt.entity),
-            groups=tuple(map(self._group, attempt.groups)),
-            shapes=tuple(map(self._shape, attempt.shapes)),
+            entity=self.redact_subject(attempt.entity),
+            groups=tuple(map(self._redact_group_finding, attempt.groups)),
+            shapes=tuple(map(self._redact_shape_finding, attempt.shapes)),
             skipped=tuple(map(self.name, attempt.skipped)),
             victims=tuple(map(self.name, attempt.victims)),
         )
 
-    def _group(self, found: ev.GroupFinding) -> ev.GroupFinding:
+    def _redact_group_finding(self, finding: ev.GroupFinding) -> ev.GroupFinding:
         return msgspec.structs.replace(
-            found,
-            domain=None if found.domain is None else self.name(found.domain),
-            fitted=tuple(map(self.name, found.fitted)),
-            group=self.subject(found.group),
-            parent=None if found.parent is None else self.subject(found.parent),
+            finding,
+            domain=None if finding.domain is None else self.name(finding.domain),
+            fitted=tuple(map(self.name, finding.fitted)),
+            group=self.redact_subject(finding.group),
+            parent=None if finding.parent is None else self.redact_subject(finding.parent),
             placements=tuple(
-                msgspec.structs.replace(each, domain=self.name(each.domain)) for each in found.placements
+                msgspec.structs.replace(each, domain=self.name(each.domain)) for each in finding.placements
             ),
-            refused_with=None if found.refused_with is None else self.subject(found.refused_with),
-            topology_key=None if found.topology_key is None else self.key(found.topology_key),
-            untried=tuple(map(self.name, found.untried)),
+            refused_with=None if finding.refused_with is None else self.redact_subject(finding.refused_with),
+            topology_key=None
+            if finding.topology_key is None
+            else self.redact_label_key(finding.topology_key),
+            untried=tuple(map(self.name, finding.untried)),
         )
 
-    def _shape(self, found: ev.ShapeFinding) -> ev.ShapeFinding:
+    def _redact_shape_finding(self, finding: ev.ShapeFinding) -> ev.ShapeFinding:
         return msgspec.structs.replace(
-            found,
+            finding,
             nodes=tuple(
                 msgspec.structs.replace(each, examples=tuple(map(self.name, each.examples)))
-                for each in found.nodes
+                for each in finding.nodes
             ),
-            pods=tuple(map(self.name, found.pods)),
+            pods=tuple(map(self.name, finding.pods)),
         )
 
     # Manifests
 
-    def _raw(self, raw: msgspec.Raw) -> msgspec.Raw:
+    def _redact_manifest(self, raw: msgspec.Raw) -> msgspec.Raw:
         manifest = msgspec.json.decode(raw)
         kind = manifest.get("kind")
-        redacted = (self._for_devices() if kind in _OF_DEVICES else self)._fields(manifest)
+        redacted = (self._device_redactor() if kind in _DEVICE_KIND_NAMES else self)._redact_fields(manifest)
         if kind is not None:
-            redacted["metadata"]["name"] = self._key(kind, manifest["metadata"]["name"])
-        if kind == POD.name and _reserves_card(manifest["metadata"]):
+            redacted["metadata"]["name"] = self._redact_object_key(kind, manifest["metadata"]["name"])
+        if kind == POD.name and _is_gpu_reservation_pod(manifest["metadata"]):
             redacted["metadata"]["labels"][RESERVES_CARD] = ""
         for field in ("apiVersion", "kind"):
             if field in manifest:
                 redacted[field] = manifest[field]
         return msgspec.Raw(canonical_json(redacted))
 
-    def key(self, key: str) -> str:
+    def redact_label_key(self, key: str) -> str:
         """The pseudonym of a key of labels, taints or finalizers, unless it is well known."""
-        return key if key in _WELL_KNOWN or gpu_shares.is_about_gpus(key) else self.name(key)
+        return key if key in _WELL_KNOWN_KEYS or gpu_shares.is_gpu_key(key) else self.name(key)
 
-    def _fields(self, fields: Mapping[str, Any]) -> dict[str, Any]:
-        return {field: self._field(field, value) for field, value in fields.items() if field not in _LEFT_OUT}
+    def _redact_fields(self, fields: Mapping[str, Any]) -> dict[str, Any]:
+        return {
+            field: self._redact_field(field, value)
+            for field, value in fields.items()
+            if field not in _DROPPED_FIELDS
+        }
 
-    def _field(self, field: str, value: Any) -> Any:
+    def _redact_field(self, field: str, value: Any) -> Any:
         """The redacted `value` of `field`, which can have any JSON type."""
         if isinstance(value, dict):
-            return self._mapping(field, value)
+            return self._redact_mapping(field, value)
         if isinstance(value, list):
             if field in _LISTS_OF_KEYS:
-                return [self.key(each) for each in value]
+                return [self.redact_label_key(each) for each in value]
             if field in _LISTS_OF_REQUIREMENTS:
-                return [self._requirement(each) for each in value]
+                return [self._redact_requirement(each) for each in value]
             if field == "names":
-                return [self._image(each) for each in value]
+                return [self._redact_image(each) for each in value]
             if field == "volumes":
                 value = [each for each in value if isinstance(each, dict) and volume_needs({field: [each]})]
-            return [self._field(field if field in claims.STAY_IN_VOLUMES else "", each) for each in value]
-        return self._text(field, value) if isinstance(value, str) else value
+            return [
+                self._redact_field(field if field in claims.PRESERVED_VOLUME_FIELDS else "", each)
+                for each in value
+            ]
+        return self._redact_text(field, value) if isinstance(value, str) else value
 
-    def _mapping(self, field: str, value: dict[str, Any]) -> dict[str, Any]:
+    def _redact_mapping(self, field: str, value: dict[str, Any]) -> dict[str, Any]:
         if field in _MAPS_OF_AMOUNTS:
             return value
         if field in _MAPS_OF_TEXTS:
             return {
-                self.key(key): self._value(key, text) for key, text in value.items() if key not in _LEFT_OUT
+                self.redact_label_key(key): self._redact_label_value(key, text)
+                for key, text in value.items()
+                if key not in _DROPPED_FIELDS
             }
         if field in _MAPS_BY_NAME:
             return {self.name(key): each for key, each in value.items()}
-        return self._fields(value)
+        return self._redact_fields(value)
 
-    def _text(self, field: str, text: str) -> str:
-        if field in _STAY or text in _ANY_ADDRESS:
+    def _redact_text(self, field: str, text: str) -> str:
+        if field in _PRESERVED_FIELDS or text in _ANY_ADDRESS:
             return text
         if field in _KEYS:
-            return self.key(text)
+            return self.redact_label_key(text)
         match field:
             case "type" if text in _TYPES:
                 return text
             case "image":
-                return self._image(text)
+                return self._redact_image(text)
             case "schedulerName":
-                return self._scheduler(text)
+                return self._redact_scheduler_name(text)
             case "priorityClassName":
-                return self._class_name(text)
+                return self._redact_priority_class(text)
             case _:
                 return self.name(text)
 
-    def _requirement(self, fields: Mapping[str, Any]) -> dict[str, Any]:
-        """A requirement on a label, a taint or a toleration: its values belong to its key."""
+    def _redact_requirement(self, fields: Mapping[str, Any]) -> dict[str, Any]:
+        """Redact a label requirement, a taint or a toleration; its values by the rule for its key."""
         key = fields.get("key", "")
-        redacted = self._fields(fields)
+        redacted = self._redact_fields(fields)
         if fields.get("values"):
-            redacted["values"] = [self._value(key, value) for value in fields["values"]]
+            redacted["values"] = [self._redact_label_value(key, value) for value in fields["values"]]
         if isinstance(fields.get("value"), str):
-            redacted["value"] = self._value(key, fields["value"])
+            redacted["value"] = self._redact_label_value(key, fields["value"])
         return redacted
 
-    def _value(self, key: str, value: Any) -> Any:
+    def _redact_label_value(self, key: str, value: Any) -> Any:
         if not isinstance(value, str) or key in (RUN_SECONDS, SYSTEM_ANNOTATION):
             return value
-        if (key in claims.SWITCHES and value == "true") or (key == WRITTEN_IN and value in ALPHA_VERSIONS):
+        if (key in claims.BOOLEAN_KEYS and value == "true") or (
+            key == VERSION_ANNOTATION and value in ALPHA_VERSIONS
+        ):
             return value
         if (key in _DEVICE_LABELS or key == INFER_GANG) and (value in ("true", "false") or _is_number(value)):
             return value
@@ -482,83 +502,96 @@ class Redactor:
         is_amount = key in self._numeric or key in INDEX_LABELS
         if is_amount and _is_number(value):
             return value
-        if gpu_shares.is_about_gpus(key):
-            return gpu_shares.redacted_value(key, value, self.name)
+        if gpu_shares.is_gpu_key(key):
+            return gpu_shares.redact_gpu_value(key, value, self.name)
         return self.name(value)
 
-    def _image(self, image: str) -> str:
-        """The image of a container or a node. The tag `latest` remains, since it is also the default."""
+    def _redact_image(self, image: str) -> str:
+        """Redact an image reference. The tag `latest` remains, since it is also the default."""
         repository, colon, tag = image.rpartition(":")
         if not colon or "/" in tag:
-            return self._image_name(image)
-        return f"{self._image_name(repository)}:{tag if tag == 'latest' else self.name(tag)}"
+            return self._redact_image_name(image)
+        return f"{self._redact_image_name(repository)}:{tag if tag == 'latest' else self.name(tag)}"
 
-    def _image_name(self, name: str) -> str:
-        """A name that may contain the algorithm of a digest or the port of a registry."""
+    def _redact_image_name(self, name: str) -> str:
+        """Redact a name that may contain the algorithm of a digest or the port of a registry."""
         head, colon, tail = name.partition(":")
         return f"{self.name(head)}:{self.name(tail)}" if colon else self.name(head)
 
 
 class _DeviceRedactor(Redactor):
-    """For the objects about devices, in which some fields have another meaning than elsewhere."""
+    """The Redactor for objects about devices, in which some fields have another meaning."""
 
-    def _field(self, field: str, value: Any) -> Any:
+    def _redact_field(self, field: str, value: Any) -> Any:
         match field, value:
-            case _ if field in claims.STAY_IN_DEVICES:
+            case _ if field in claims.PRESERVED_DEVICE_FIELDS:
                 return value
-            case _, str() if field in claims.OF_KUBERNETES and claims.OF_KUBERNETES[field].fullmatch(value):
+            case _, str() if field in claims.KUBERNETES_VALUES and claims.KUBERNETES_VALUES[field].fullmatch(
+                value
+            ):
                 return value
             case "deviceClassName", str():
-                return self._key(DEVICE_CLASS.name, value)
+                return self._redact_object_key(DEVICE_CLASS.name, value)
             case "nodeSelector", dict():
-                return self._fields(value)
+                return self._redact_fields(value)
             case "attributes", dict():
-                return {name: self._attribute(name, each) for name, each in value.items()}
+                return {name: self._redact_attribute(name, each) for name, each in value.items()}
             case "bindingConditions" | "bindingFailureConditions", list():
-                return [self._field("type", each) for each in value]
+                return [self._redact_field("type", each) for each in value]
             case _:
-                return super()._field(field, value)
+                return super()._redact_field(field, value)
 
-    def _attribute(self, name: str, value: Any) -> Any:
-        stays = (isinstance(value, dict) and "version" in value) or gpu_shares.tells_share(name, value)
-        return value if stays or name.rpartition("/")[2] in self._selected else self._field("", value)
+    def _redact_attribute(self, name: str, value: Any) -> Any:
+        stays = (isinstance(value, dict) and "version" in value) or gpu_shares.is_share_attribute(name, value)
+        return value if stays or name.rpartition("/")[2] in self._selected else self._redact_field("", value)
 
 
-def numeric_keys(payload: ev.Payload) -> dict[str, None]:
+def numerically_compared_keys(payload: ev.Payload) -> dict[str, None]:
     """The keys of labels and taints that the object in `payload` compares as numbers."""
-    found: dict[str, None] = {}
+    keys: dict[str, None] = {}
 
-    def walk(value: Any) -> None:
+    def collect_keys(value: Any) -> None:
         if isinstance(value, dict):
-            if value.get("operator") in _BY_NUMBER and isinstance(value.get("key"), str):
-                found[value["key"]] = None
+            if value.get("operator") in _NUMERIC_OPERATORS and isinstance(value.get("key"), str):
+                keys[value["key"]] = None
             for part in value.values():
-                walk(part)
+                collect_keys(part)
         elif isinstance(value, list):
             for part in value:
-                walk(part)
+                collect_keys(part)
 
     raw = getattr(payload, "object", UNSET)
-    if raw is not UNSET and any(b'"operator":"%b"' % name.encode() in bytes(raw) for name in _BY_NUMBER):
-        walk(msgspec.json.decode(raw))
-    return found
+    if raw is not UNSET and any(
+        b'"operator":"%b"' % name.encode() in bytes(raw) for name in _NUMERIC_OPERATORS
+    ):
+        collect_keys(msgspec.json.decode(raw))
+    return keys
 
 
-def without_texts(payload: ev.Payload) -> ev.Payload:
+def redact_messages(payload: ev.Payload) -> ev.Payload:
     """`payload` with `REDACTED` for texts that give a reason."""
     replace = msgspec.structs.replace
     match payload:
         case ev.PodEvicted() | ev.BindingFailed():
             return replace(payload, message=REDACTED)
         case ev.VerdictObserved():
-            words = {name: _word(getattr(payload, name)) for name in ("condition", "reason", "status")}
-            return replace(payload, message=_hidden(payload.message), **words)
+            words = {
+                name: _redact_unless_word(getattr(payload, name))
+                for name in ("condition", "reason", "status")
+            }
+            return replace(payload, message=_redact_if_set(payload.message), **words)
         case ev.ClusterObserved():
-            return replace(payload, lacks=tuple(map(_hidden, payload.lacks)), source=_word(payload.source))
+            return replace(
+                payload,
+                lacks=tuple(map(_redact_if_set, payload.lacks)),
+                source=_redact_unless_word(payload.source),
+            )
         case ev.NotUnderstood():
-            return replace(payload, error=REDACTED, kind=_word(payload.kind))
+            return replace(payload, error=REDACTED, kind=_redact_unless_word(payload.kind))
         case ev.NodeRefused():
-            return replace(payload, message=_hidden(payload.message), reason=_word(payload.reason))
+            return replace(
+                payload, message=_redact_if_set(payload.message), reason=_redact_unless_word(payload.reason)
+            )
         case ev.PodStuck() | ev.PreemptionPaused() | ev.HoldPaused():
             return payload
         case ev.KindListed():
@@ -568,18 +601,20 @@ def without_texts(payload: ev.Payload) -> ev.Payload:
             return replace(payload, kinds=tuple(kinds))
         case ev.GroupAttempted() | ev.Advised():
             if isinstance(payload, ev.Advised):
-                payload = replace(payload, message=_hidden(payload.message))
+                payload = replace(payload, message=_redact_if_set(payload.message))
             answer = payload.preemption
             return replace(
                 payload,
-                preemption=None if answer is None else replace(answer, message=_hidden(answer.message)),
+                preemption=None
+                if answer is None
+                else replace(answer, message=_redact_if_set(answer.message)),
                 groups=tuple(
                     replace(
                         found,
-                        message=_hidden(found.message),
-                        text=_hidden(found.text),
+                        message=_redact_if_set(found.message),
+                        text=_redact_if_set(found.text),
                         placements=tuple(
-                            replace(each, reason=_hidden(each.reason)) for each in found.placements
+                            replace(each, reason=_redact_if_set(each.reason)) for each in found.placements
                         ),
                     )
                     for found in payload.groups
@@ -587,8 +622,10 @@ def without_texts(payload: ev.Payload) -> ev.Payload:
                 shapes=tuple(
                     replace(
                         found,
-                        message=_hidden(found.message),
-                        nodes=tuple(replace(each, reason=_hidden(each.reason)) for each in found.nodes),
+                        message=_redact_if_set(found.message),
+                        nodes=tuple(
+                            replace(each, reason=_redact_if_set(each.reason)) for each in found.nodes
+                        ),
                     )
                     for found in payload.shapes
                 ),
@@ -603,18 +640,18 @@ def without_texts(payload: ev.Payload) -> ev.Payload:
             return payload
 
 
-def _reserves_card(metadata: Mapping[str, Any]) -> bool:
-    """Only its name tells that, and the name gets a pseudonym."""
+def _is_gpu_reservation_pod(metadata: Mapping[str, Any]) -> bool:
+    """Whether the Pod reserves a card. Only its name shows that, and the name gets a pseudonym."""
     key = f"{metadata.get('namespace')}/{metadata['name']}"
-    return is_reservation(key, (metadata.get("labels") or {}).items())
+    return is_reservation_pod(key, (metadata.get("labels") or {}).items())
 
 
-def _word(text: str) -> str:
-    """A word of an API, such as the reason of a condition; what is none of those may be a name."""
-    return text if _WORDS.fullmatch(text) else _hidden(text)
+def _redact_unless_word(text: str) -> str:
+    """Preserve a word of an API, such as the reason of a condition. Any other text may be a name."""
+    return text if _WORDS.fullmatch(text) else _redact_if_set(text)
 
 
-def _hidden(text: str) -> str:
+def _redact_if_set(text: str) -> str:
     return REDACTED if text else text
 
 

@@ -11,7 +11,7 @@ import numpy as np
 from msgspec.structs import replace
 
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.nodes.eligibility import eligibility
+from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.greedy import Numbers
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.reservation import ReservationPurpose, apply_reservations
@@ -57,7 +57,7 @@ class CapacityBound:
         domains = columns.domains(demand.topology_key)
         if not len(domains):
             return False
-        by_domain = (np.minimum(domains.sums(by_node), count) for by_node, count in places)
+        by_domain = (np.minimum(domains.sum_by_domain(by_node), count) for by_node, count in places)
         return bool(np.max(sum(by_domain)) >= demand.needed)
 
     def max_pods(self, shape: PodShape, demand: Demand) -> int:
@@ -71,10 +71,10 @@ class CapacityBound:
             usage, devices = self._usage_after_preemption(demand), self._state.devices
             if devices.classes:
                 shape = replace(
-                    shape, from_devices=tuple(n for n, _ in shape.requests if devices.class_for(n))
+                    shape, from_devices=tuple(n for n, _ in shape.requests if devices.class_for_resource(n))
                 )
-            capacity = usage.capacity(shape, slice(None), _MAX_PODS_PER_NODE)
-            counts = self._counts[key] = capacity * eligibility(usage, shape).allowed
+            capacity = usage.count_fitting_pods(shape, slice(None), _MAX_PODS_PER_NODE)
+            counts = self._counts[key] = capacity * node_eligibility(usage, shape).allowed
         return counts
 
     def _usage_after_preemption(self, demand: Demand) -> NodeUsage:
@@ -82,7 +82,7 @@ class CapacityBound:
         state, priority = self._state, demand.priority
         usage = self._usages.get((demand.scheduler, priority))
         if usage is None:
-            usage = state.nodes.for_cycle(state.profile_of(demand.scheduler))
+            usage = state.nodes.usage_for_cycle(state.profile_of(demand.scheduler))
             self._usages[demand.scheduler, priority] = usage
             if self._now is None:
                 remove_units(state, usage, units_below_priority(state, priority), rules=False)

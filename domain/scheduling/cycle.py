@@ -37,7 +37,7 @@ from ganger.domain.log.events import (
 )
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.place import place
+from ganger.domain.nodes.place import place_pods
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose_unschedulable
 from ganger.domain.scheduling.gang import UnfitMembers
@@ -148,7 +148,9 @@ class _AttemptResult(msgspec.Struct, frozen=True):
         """These findings, with the volumes and devices that are reserved in `usage`."""
         if usage.claims is None:
             return self
-        return replace(self, claims=tuple(usage.claims.events()), assumed=usage.claims.waiting())
+        return replace(
+            self, claims=tuple(usage.claims.reservation_events()), assumed=usage.claims.pods_awaiting_claims()
+        )
 
 
 def _try_with_preferences(
@@ -207,7 +209,9 @@ def _eviction_events(
                 at=now,
                 grace=pod.spec.grace,
                 group=pod.group,
-                message=texts.release(scheduler) if released else texts.disruption(scheduler, kind),
+                message=texts.gang_released_text(scheduler)
+                if released
+                else texts.victim_disruption_text(scheduler, kind),
                 node=pod.node,
                 pod=pod.key,
                 preemptor=entity.name,
@@ -255,7 +259,7 @@ def _try_pod(policy: Policy, entity: Entity, now: int) -> _AttemptResult:
     nominated = nominated_row(usage, pod, shape)
     if nominated is not None:
         usage.assume(nominated, shape)
-    rows = place(usage, shape, 1) if nominated is None else [nominated]
+    rows = place_pods(usage, shape, 1) if nominated is None else [nominated]
     if rows:
         return _AttemptResult("scheduled", bindings=((pod, usage.names[rows[0]]),)).with_reserved_claims(
             usage
@@ -350,7 +354,7 @@ def _unused_claim_deallocations(state: State, refused: GroupOutcome) -> tuple[De
         return ()
     unused = [each for misfit in refused.misfits for each in misfit.diagnosis.deallocations]
     if group.entries and not state.members_of(group.key).bound:
-        unused += (DevicesDeallocated(claim=key) for key in state.devices.reserved_only_for(group.uid))
+        unused += (DevicesDeallocated(claim=key) for key in state.devices.claims_reserved_only_for(group.uid))
     return tuple(dict.fromkeys(unused))
 
 
@@ -401,7 +405,7 @@ def _group_findings(
         domain=outcome.domain,
         fitted=tuple(placed.pod.key for placed in outcome.placed) if own_refusal else (),
         group=group.subject,
-        message=texts.with_preemption(outcome.text, answer) if refused and answer else outcome.text,
+        message=texts.with_preemption_text(outcome.text, answer) if refused and answer else outcome.text,
         minimum=group.min_count,
         parent=parent,
         placed=len(outcome.placed),

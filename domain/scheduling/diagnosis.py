@@ -5,11 +5,11 @@ from itertools import compress
 import msgspec
 import numpy as np
 
-from ganger.domain.kube.messages import fit_error
+from ganger.domain.kube.messages import fit_error_text
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.resources import Amount, at_rest
+from ganger.domain.kube.resources import Amount, to_stored_amount
 from ganger.domain.log.events import DevicesDeallocated, NodeReason, ResourceFinding
-from ganger.domain.nodes.filter import Evaluation, evaluate
+from ganger.domain.nodes.filter import Evaluation, run_filters
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
 
@@ -37,9 +37,9 @@ class Diagnosis(msgspec.Struct, frozen=True):
 
 def diagnose_unschedulable(usage: NodeUsage, shape: PodShape) -> Diagnosis:
     """Collect the reasons for which a Pod of `shape` fits on no node of `usage`."""
-    evaluation = evaluate(usage, shape)
+    evaluation = run_filters(usage, shape)
     helpable = ~(evaluation.unresolvable | evaluation.feasible)
-    refusal = fit_error(len(usage), evaluation.counts(), evaluation.prefilter)
+    refusal = fit_error_text(len(usage), evaluation.counts_by_reason(), evaluation.prefilter)
     claims, pod = usage.claims, shape.claimant
     return Diagnosis(
         message=str(evaluation.prefilter) if evaluation.failed else refusal,
@@ -78,7 +78,7 @@ def _resource_finding(usage: NodeUsage, name: str, asked: Amount) -> ResourceFin
     free = [] if column is None else np.maximum(usage.free(column), 0).tolist()
     return ResourceFinding(
         asked=asked,
-        free_in_cluster=at_rest(sum(free)),
-        free_on_best_node=at_rest(max(free, default=0)),
+        free_in_cluster=to_stored_amount(sum(free)),
+        free_on_best_node=to_stored_amount(max(free, default=0)),
         name=name,
     )

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple, TypeVar
 
 import numpy as np
 
-from ganger.domain.nodes.eligibility import eligibility
+from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.node_columns import NO_DOMAIN, Rows
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gang import Member, try_pod_group
@@ -46,11 +46,13 @@ def try_in_fewest_racks(
     racks = _racks_by_room(branch, levels, main, usage)
     # A member that can be in no rack, as a launcher on a node for CPUs, does not scatter the others.
     in_rack = usage.columns.domains(levels[-1]).of != NO_DOMAIN
-    allowed = (eligibility(usage, shape).allowed for shape in {shape.without_claims for _, shape in members})
+    allowed = (
+        node_eligibility(usage, shape).allowed for shape in {shape.without_claims for _, shape in members}
+    )
     outside = [np.flatnonzero(nodes) for nodes in allowed if not (nodes & in_rack).any()]
 
     def try_on_racks(some: Sequence[_Rack]) -> T | None:
-        return attempt(usage.among(np.unique(np.concatenate([*outside, *(rack.rows for rack in some)]))))
+        return attempt(usage.for_rows(np.unique(np.concatenate([*outside, *(rack.rows for rack in some)]))))
 
     # 1. Go from the narrowest level to the widest. In each level, try the tightest domain first.
     for depth in range(len(levels), 0 if required else -1, -1):
@@ -78,7 +80,7 @@ def _dominant_members(members: Sequence[Member], usage: NodeUsage) -> list[Membe
         kinds.setdefault((shape.requests, shape.claimant is None), []).append((pod, shape))
 
     def gpus_and_pods(kind: list[Member]) -> tuple[int, int]:
-        return len(kind) * sum(amount for _, amount in usage.ask(kind[0][1]).gpus), len(kind)
+        return len(kind) * sum(amount for _, amount in usage.request_vector(kind[0][1]).gpus), len(kind)
 
     return max(kinds.values(), key=gpus_and_pods)
 
@@ -88,8 +90,8 @@ def _racks_by_room(
 ) -> list[_Rack]:
     """All racks with their room for `main`: first those with running members, then by room."""
     shape, columns = main[0][1], usage.columns
-    allowed = eligibility(usage, shape.without_claims).allowed
-    capacity = np.where(allowed, usage.capacity(shape, slice(None), _UNLIMITED), 0)
+    allowed = node_eligibility(usage, shape.without_claims).allowed
+    capacity = np.where(allowed, usage.count_fitting_pods(shape, slice(None), _UNLIMITED), 0)
     running = {tuple(map(each.labels.get, levels)) for each in branch.all_running()}
     numbers = np.array([columns.domains(level).of for level in levels])  # (levels, N)
     by_path = np.lexsort(numbers[::-1])
@@ -99,7 +101,7 @@ def _racks_by_room(
             continue
         room = int(capacity[rows].sum())
         if room and (shape.peer is not None or shape.claimant):  # resources alone do not determine the room
-            room = len(try_pod_group(usage.among(rows), main, minimum=0, bound=0).placed)
+            room = len(try_pod_group(usage.for_rows(rows), main, minimum=0, bound=0).placed)
         path = tuple(map(columns.facts[rows[0]].labels.get, levels))
         racks.append(_Rack(path, rows, room, path in running))
     return sorted(racks, key=lambda rack: (not rack.has_members, -rack.room))

@@ -12,7 +12,7 @@ import msgspec
 from ganger.domain.kube import messages as texts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.place import place
+from ganger.domain.nodes.place import place_pods
 from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose_unschedulable
 from ganger.domain.scheduling.nominated_nodes import nominated_row
 from ganger.domain.scheduling.quorum import QuorumCheck, check_quorum
@@ -64,7 +64,7 @@ def try_pod_group(
     result = LeafResult(succeeded=False, scheduled=bound, remaining=len(members))
     # 1. With too few Pods, the gang is refused before any node is evaluated.
     if check_quorum(minimum, bound, len(members)) is QuorumCheck.IMPOSSIBLE:
-        result.text = texts.flagged(texts.minimum_not_satisfiable(minimum, bound, len(members)))
+        result.text = texts.group_unschedulable_text(texts.min_count_unmet_text(minimum, bound, len(members)))
         result.untried = [pod for pod, _ in members]
         return result
     start = 0
@@ -83,7 +83,7 @@ def try_pod_group(
         stopped_at = _try_members_of_shape(usage, members[start:end], shape, minimum, needed, result)
         # 4. If the minimum is out of reach or a filter has failed, forget all assumed members.
         if stopped_at is not None:
-            result.text = texts.minimum_not_satisfiable(minimum, result.scheduled, result.remaining)
+            result.text = texts.min_count_unmet_text(minimum, result.scheduled, result.remaining)
             if (
                 check_quorum(minimum, result.scheduled, result.remaining) is not QuorumCheck.IMPOSSIBLE
                 and needed
@@ -123,7 +123,7 @@ def _try_members_of_shape(
 
     A member that does not fit leaves the nodes unchanged, so the members after it do not fit either.
     """
-    rows = place(usage, shape, len(run))
+    rows = place_pods(usage, shape, len(run))
     result.placed.extend((pod, row) for (pod, _), row in zip(run, rows, strict=False))
     result.scheduled += len(rows)
     result.remaining -= len(rows)

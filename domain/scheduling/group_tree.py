@@ -25,7 +25,7 @@ from msgspec.structs import replace
 from ganger.domain.kube import messages as texts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log.events import PlacementFinding
-from ganger.domain.nodes.node_columns import Whole
+from ganger.domain.nodes.node_columns import AmountArray
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.fewest_racks import try_in_fewest_racks
 from ganger.domain.scheduling.gang import UnfitMembers, try_pod_group
@@ -112,7 +112,7 @@ def schedule_tree(root: GroupToTry, usage: NodeUsage, *, lean: bool = False) -> 
     """
     outcome = try_tree(root, usage, lean=lean)
     if outcome.succeeded and not outcome.placed:
-        outcome.status, outcome.text = GroupStatus.UNSCHEDULABLE, texts.flagged()
+        outcome.status, outcome.text = GroupStatus.UNSCHEDULABLE, texts.group_unschedulable_text()
     _propagate_failure(outcome, None)
     return outcome
 
@@ -198,7 +198,7 @@ def usage_in_domain(outcome: GroupOutcome, usage: NodeUsage) -> NodeUsage:
     key = outcome.branch.group.topology_key
     if key is None or outcome.domain is None:
         return usage
-    return usage.inside(key, outcome.domain)
+    return usage.for_named_domain(key, outcome.domain)
 
 
 def _place_extra_members(outcome: GroupOutcome, usage: NodeUsage) -> list[PlacedPod]:
@@ -256,7 +256,7 @@ def _schedule_group(branch: GroupToTry, usage: NodeUsage, *, alone: bool = False
         return _schedule_in_best_domain(branch, usage)
     outcome = _try_on_all_nodes(branch, usage)
     if outcome.status is GroupStatus.UNSCHEDULABLE and not alone:
-        outcome.text = texts.no_placement(1, outcome.text)
+        outcome.text = texts.no_placement_text(1, outcome.text)
     return outcome
 
 
@@ -361,7 +361,7 @@ def _try_children(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
         result = _schedule_group(child, usage)
         outcome.children.append(result)
         if result.status is GroupStatus.ERROR:
-            outcome.status, outcome.text = GroupStatus.ERROR, texts.child_error(result.text)
+            outcome.status, outcome.text = GroupStatus.ERROR, texts.child_error_text(result.text)
             outcome.broken = result.broken
             can_succeed = False
             continue
@@ -375,7 +375,7 @@ def _try_children(branch: GroupToTry, usage: NodeUsage) -> GroupOutcome:
     if not can_succeed:
         if outcome.status is not GroupStatus.ERROR:
             outcome.status = GroupStatus.UNSCHEDULABLE
-            outcome.text = texts.groups_not_satisfiable(minimum, outcome.scheduled, outcome.remaining)
+            outcome.text = texts.min_groups_unmet_text(minimum, outcome.scheduled, outcome.remaining)
         forget_assumed(outcome.placed, usage)
     return outcome
 
@@ -388,7 +388,9 @@ def _error_outcome(branch: GroupToTry, fault: Fault) -> GroupOutcome:
 
 def _filter_error_outcome(branch: GroupToTry, misfit: UnfitMembers) -> GroupOutcome:
     """The Pod on which a filter has failed gets the filter's error. The others get the error of the group."""
-    outcome = _error_outcome(branch, Fault(TreeRule.FILTER, texts.member_error(misfit.diagnosis.message)))
+    outcome = _error_outcome(
+        branch, Fault(TreeRule.FILTER, texts.member_error_text(misfit.diagnosis.message))
+    )
     outcome.misfits = [misfit]
     outcome.untried = [pod for pod in outcome.untried if pod not in misfit.pods]
     return outcome
@@ -422,7 +424,7 @@ def _propagate_failure(outcome: GroupOutcome, cause: GroupOutcome | None) -> Non
             child.text = above.text
             if above.status is GroupStatus.UNSCHEDULABLE:
                 name = above.branch.group.name
-                child.text = texts.refused_with_parent(name, above.text, parent=above is outcome)
+                child.text = texts.parent_refused_text(name, above.text, parent=above is outcome)
             child.misfits, child.untried = [], [pod for pod, _ in child.branch.members]
         _propagate_failure(child, above if inherits else None)
 
@@ -486,11 +488,11 @@ def _choose_domain_by_trial(
     )
 
 
-def _total_usage_of(placed: Sequence[PlacedPod], usage: NodeUsage) -> Whole:
+def _total_usage_of(placed: Sequence[PlacedPod], usage: NodeUsage) -> AmountArray:
     """Sum the usage of the members in `placed`: shape (R + 2,), as in `NodeUsage.used`."""
-    taken: Whole = np.zeros(len(usage.used), dtype=np.int64)
+    taken: AmountArray = np.zeros(len(usage.used), dtype=np.int64)
     for shape, alike in groupby(placed, key=lambda each: each.shape.without_claims):
-        taken = taken + usage.taken(shape) * sum(1 for _ in alike)
+        taken = taken + usage.usage_per_pod(shape) * sum(1 for _ in alike)
     return taken
 
 
@@ -513,7 +515,7 @@ def _choose_domain_by_survey(
     fitting = [number for number in numbers if found.tallies[number].succeeded]
     if fitting:
         placed = np.array([found.tallies[number].placed for number in fitting], dtype=np.int64)
-        asked = np.multiply.outer(usage.taken(found.shape), placed)
+        asked = np.multiply.outer(usage.usage_per_pod(found.shape), placed)
         return _adopt_trial(
             _try_domain(branch, usage, key, best_domain(usage, key, fitting, placed, asked)), usage
         )
@@ -540,7 +542,7 @@ def _choose_domain_by_filling(
 
 def _try_domain(branch: GroupToTry, usage: NodeUsage, key: str, number: int) -> _DomainTrial:
     """Try `branch` on the nodes of one domain of `key`, without assuming anything in `usage`."""
-    inner = usage.within(key, number)
+    inner = usage.for_domain(key, number)
     return _DomainTrial(usage.columns.domains(key).names[number], inner, _try_on_all_nodes(branch, inner))
 
 
@@ -554,6 +556,6 @@ def _adopt_trial(trial: _DomainTrial, usage: NodeUsage) -> GroupOutcome:
 def _no_domain_outcome(shown: _DomainTrial, findings: tuple[PlacementFinding, ...]) -> GroupOutcome:
     """The outcome if the group fits in no domain. Its message is about the domain of `shown`."""
     outcome = shown.outcome
-    outcome.text = texts.no_placement(len(findings), outcome.text)
+    outcome.text = texts.no_placement_text(len(findings), outcome.text)
     outcome.domain, outcome.placements = shown.name, findings
     return outcome

@@ -49,11 +49,13 @@ def find_tree_fault(state: State, tree: Tree, members: Sequence[Pod]) -> Fault |
         first = members[0].spec.scheduler
         for pod in (*members, *state.other_schedulers_pods(tree.group), *bound_members_in_order(state, tree)):
             if pod.spec.scheduler != first:
-                return Fault(TreeRule.SCHEDULER_NAME, texts.other_scheduler(pod.spec.scheduler, first))
+                return Fault(
+                    TreeRule.SCHEDULER_NAME, texts.scheduler_mismatch_text(pod.spec.scheduler, first)
+                )
     if tree.group.foreign or (tree.group.alpha is not None and tree.group.alpha.version == V1ALPHA1):
         return None
     if tree.levels > MAX_TREE_LEVELS:
-        return Fault(TreeRule.LEVELS, texts.too_deep(tree.levels, MAX_TREE_LEVELS))
+        return Fault(TreeRule.LEVELS, texts.tree_too_deep_text(tree.levels, MAX_TREE_LEVELS))
     return _find_group_mismatch(tree.group, tree) or _find_pod_mismatch(state, tree, members)
 
 
@@ -63,11 +65,11 @@ def _find_group_mismatch(root: Group, tree: Tree) -> Fault | None:
         if group.priority != root.priority:
             return Fault(
                 TreeRule.GROUP_PRIORITY,
-                texts.other_group_priority(group.priority, group.key, root.priority, root.key),
+                texts.tree_priority_mismatch_text(group.priority, group.key, root.priority, root.key),
             )
         if group.preemption_policy != root.preemption_policy:
             policies = (group.preemption_policy, group.key, root.preemption_policy, root.key)
-            return Fault(TreeRule.GROUP_PREEMPTION_POLICY, texts.other_group_policy(*policies))
+            return Fault(TreeRule.GROUP_PREEMPTION_POLICY, texts.tree_policy_mismatch_text(*policies))
         if (fault := _find_group_mismatch(root, child)) is not None:
             return fault
     return None
@@ -82,14 +84,15 @@ def _find_pod_mismatch(state: State, tree: Tree, members: Sequence[Pod]) -> Faul
             continue
         spec = pod.spec
         if spec.scheduler != first:
-            return Fault(TreeRule.SCHEDULER_NAME, texts.other_scheduler(spec.scheduler, first))
+            return Fault(TreeRule.SCHEDULER_NAME, texts.scheduler_mismatch_text(spec.scheduler, first))
         if root.alpha is not None:  # KEP-5710 forbids other priorities only from beta on
             continue
         if spec.priority != root.priority:
-            return Fault(TreeRule.PRIORITY, texts.other_priority(spec.priority, root.priority))
+            return Fault(TreeRule.PRIORITY, texts.priority_mismatch_text(spec.priority, root.priority))
         if spec.preemption_policy != root.preemption_policy:
             return Fault(
-                TreeRule.PREEMPTION_POLICY, texts.other_policy(spec.preemption_policy, root.preemption_policy)
+                TreeRule.PREEMPTION_POLICY,
+                texts.policy_mismatch_text(spec.preemption_policy, root.preemption_policy),
             )
         agreeing.add(pod.spec)
     return None

@@ -9,7 +9,7 @@ from functools import cache
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log.events import PodNominated
 from ganger.domain.nodes.claim_usage import ClaimUsage
-from ganger.domain.nodes.filter import fits
+from ganger.domain.nodes.filter import fits_on_node
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.plugins.registry import claim_plugins
 from ganger.domain.scheduling.pod_rules import current_shape, pod_rules_apply
@@ -22,9 +22,11 @@ from ganger.domain.state.unread_claims import evaluable_claimant
 
 def node_usage_for(state: State, own: Sequence[Pod]) -> NodeUsage:
     """The node usage for `own` Pods: by their profile, and with volumes and devices if they need any."""
-    usage = state.nodes.for_cycle(state.profile_for(own))
+    usage = state.nodes.usage_for_cycle(state.profile_for(own))
     if state.has_claims(own):
-        cycles = {plugin.name: plugin.begin(state.claims.cluster) for plugin in claim_plugins(usage.profile)}
+        cycles = {
+            plugin.name: plugin.begin_cycle(state.claims.cluster) for plugin in claim_plugins(usage.profile)
+        }
         usage.claims = ClaimUsage(
             usage.columns, cycles, cache(lambda key: evaluable_claimant(state, state.pods[key]))
         )
@@ -58,7 +60,7 @@ def blocking_nominated_pods(state: State, priority: int, own: Sequence[Pod]) -> 
 def nominated_row(usage: NodeUsage, pod: Pod, shape: PodShape) -> int | None:
     """The row of the nominated node of `pod`; None if there is none, or if it does not fit there."""
     row = None if pod.nominated is None else usage.columns.row.get(pod.nominated)
-    return row if row is not None and fits(usage, shape, row) else None
+    return row if row is not None and fits_on_node(usage, shape, row) else None
 
 
 def nomination_changes(

@@ -10,7 +10,7 @@ import numpy as np
 from numpy.typing import NDArray
 
 from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
-from ganger.domain.nodes.node_columns import LARGEST, NO_DOMAIN, Mask, Rows, Whole
+from ganger.domain.nodes.node_columns import MAX_INT64_AMOUNT, NO_DOMAIN, AmountArray, Mask, Rows
 from ganger.domain.nodes.node_usage import NodeCache, NodeUsage
 
 _ROWS_WITH_DEFAULTS = {CPU: -2, MEMORY: -1}
@@ -53,7 +53,7 @@ def best_domain(
     key: str,
     numbers: Sequence[int],
     placed: Sequence[int] | NDArray[np.int64],
-    asked: Whole,
+    asked: AmountArray,
 ) -> int:
     """The best of the domains `numbers` of `key` for a group, of equal ones the first.
 
@@ -70,18 +70,18 @@ def best_domain(
     return numbers[int(totals.argmax())]
 
 
-def domain_utilization(usage: NodeUsage, key: str, numbers: Sequence[int], asked: Whole) -> Whole:
+def domain_utilization(usage: NodeUsage, key: str, numbers: Sequence[int], asked: AmountArray) -> AmountArray:
     """Return how full n domains are with `asked` on top, each as one node: shape (n,), in percent.
 
     That can be more than a domain has, since containers without a request count with a default: then it is
     100. The mean leaves out resources that the domain does not have.
     """
     by = scored_resources(usage)
-    allocatable = usage.columns.offered(key)[by.allocatable][:, numbers]
+    allocatable = usage.columns.allocatable_by_domain(key)[by.allocatable][:, numbers]
     used = usage.cached(DomainUsage, key).used[:, numbers] + asked[by.used]
     points = np.minimum(used, allocatable) * 100 // np.maximum(allocatable, 1)
     weights = by.weights * ((allocatable > 0) & (by.always | (asked[by.used] > 0)))
-    mean: Whole = (points * weights).sum(axis=0) // np.maximum(weights.sum(axis=0), 1)
+    mean: AmountArray = (points * weights).sum(axis=0) // np.maximum(weights.sum(axis=0), 1)
     return mean
 
 
@@ -106,19 +106,19 @@ class DomainUsage(NodeCache):
             return
         for number, rows in domains.items():
             used = [sum(column.tolist()) for column in self._used_by_resource(usage, rows)]
-            if max(used, default=0) > LARGEST:
+            if max(used, default=0) > MAX_INT64_AMOUNT:
                 self.used = self._sum_all_domains(usage)
                 return
             self.used[:, number] = used
 
-    def _own_arrays(self) -> None:
+    def _unshare_arrays(self) -> None:
         self.used = self.used.copy()
 
-    def _sum_all_domains(self, usage: NodeUsage) -> Whole:
-        sums = [self._domains.sums(column) for column in self._used_by_resource(usage, slice(None))]
+    def _sum_all_domains(self, usage: NodeUsage) -> AmountArray:
+        sums = [self._domains.sum_by_domain(column) for column in self._used_by_resource(usage, slice(None))]
         return np.array(sums, dtype=None if sums else np.int64).reshape(-1, len(self._domains))
 
-    def _used_by_resource(self, usage: NodeUsage, rows: Rows | slice) -> list[Whole]:
+    def _used_by_resource(self, usage: NodeUsage, rows: Rows | slice) -> list[AmountArray]:
         return [
             np.where(usage.allocatable[has][rows] > 0, usage.used[used][rows], 0)
             for has, used in zip(self._by.allocatable, self._by.used, strict=True)

@@ -39,11 +39,11 @@ def candidate_domains(columns: NodeColumns, key: str, running: Iterable[RunningM
     pinned: set[str] = set()
     for pod, labels in running:
         if key not in labels:
-            raise UndeterminedDomain(TreeRule.NO_DOMAIN, texts.no_domain(pod))
+            raise UndeterminedDomain(TreeRule.NO_DOMAIN, texts.no_domain_text(pod))
         pinned.add(labels[key])
     if len(pinned) > 1:
         first, second, *_ = sorted(pinned)
-        raise UndeterminedDomain(TreeRule.SEVERAL_DOMAINS, texts.several_domains(first, second))
+        raise UndeterminedDomain(TreeRule.SEVERAL_DOMAINS, texts.several_domains_text(first, second))
     if not pinned:
         return list(range(len(domains)))
     return [number for number, name in enumerate(domains.names) if name in pinned]

@@ -8,7 +8,7 @@ from collections.abc import Iterable, Sequence
 from msgspec.structs import replace
 
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.nodes.plugins.registry import read_labels
+from ganger.domain.nodes.plugins.registry import any_reads_pod_labels
 from ganger.domain.state.objects import Pod, SchedulingSpec
 from ganger.domain.state.state import State
 
@@ -46,7 +46,7 @@ def _shape_with_claims(state: State, pod: Pod, shape: PodShape) -> PodShape:
 
 
 def _pods_with_peer_shapes(state: State, pods: Sequence[Pod]) -> list[tuple[Pod, PodShape]]:
-    if not pod_rules_apply(state, pods) and not read_labels(state.config.added_plugins):
+    if not pod_rules_apply(state, pods) and not any_reads_pod_labels(state.config.added_plugins):
         return [(pod, pod.spec.shape) for pod in pods]
     seen: dict[SchedulingSpec, PodShape] = {}
     shapes: dict[PodShape, PodShape] = {}

@@ -17,7 +17,7 @@ import numpy as np
 from ganger.domain.kube import messages as texts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.log.decision_events import PreemptionAnswer
-from ganger.domain.nodes.filter import Evaluation, evaluate, fits
+from ganger.domain.nodes.filter import Evaluation, fits_on_node, run_filters
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.diagnosis import Diagnosis
@@ -88,7 +88,7 @@ def preempt_for_group(
     # 4. The policy chooses the victims among these units, and the nodes to nominate.
     chosen = policy.victims_for_group(ClearedGroup(entity, pods, units, usage, rerun, try_again), now)
     victims = _pods_of(chosen.victims)
-    text = texts.found_for_group(len(victims))
+    text = texts.group_preempts_text(len(victims))
     found = PreemptionResult(text, PreemptionAnswer.VICTIMS, victims=victims, nominations=chosen.nominations)
     return _veto_useless_preemption(policy, entity, members, found, now)
 
@@ -107,12 +107,12 @@ def _veto_useless_preemption(
             (pod, shape, usage.columns.row[nodes[pod.key]]) for pod, shape in members if pod.key in nodes
         ]
         for _, shape, row in nominated:
-            if fits(usage, shape, row):
+            if fits_on_node(usage, shape, row):
                 usage.assume(row, shape)
         refusals = (unsupported_claim_message(state, pod) for pod, _, _ in nominated)
-        chosen = () if usage.claims is None else usage.claims.events()
+        chosen = () if usage.claims is None else usage.claims.reservation_events()
         if refusal := next(filter(None, refusals), None) or unsupported_choice_message(chosen):
-            return PreemptionResult(texts.preemption_in_vain(refusal))
+            return PreemptionResult(texts.futile_preemption_text(refusal))
     return policy.apply_preemption_pause(entity, result, now)
 
 
@@ -149,7 +149,7 @@ def preempt_for_pod(policy: Policy, entity: Entity, diagnosis: Diagnosis, now: i
     # 4. Nominate the node whose victims rank best.
     best = min(candidates, key=lambda each: each.sort_key())
     victims = _pods_of(best.victims)
-    text = texts.found_for_pod(best.node, len(victims))
+    text = texts.pod_preempts_text(best.node, len(victims))
     found = PreemptionResult(
         text, PreemptionAnswer.VICTIMS, victims=victims, nominations={pod.key: best.node}
     )
@@ -187,7 +187,7 @@ def _candidates_in_one_pass(
     remove_units(
         state, usage, {unit.name: unit for units in on_node.values() for unit in units}.values(), rules=False
     )
-    evaluation = evaluate(usage, shape)
+    evaluation = run_filters(usage, shape)
     names = usage.names
     feasible_rows = [row for row in np.flatnonzero(evaluation.feasible).tolist() if names[row] in on_node]
     preemptor_nodes = PreemptorNodes(usage, [(shape, row) for row in feasible_rows])
@@ -220,13 +220,13 @@ def _candidates_node_by_node(
     for node, units in sorted(on_node.items()):
         row = usage.columns.row[node]
         remove_units(state, usage, units, rules=rules)
-        if fits(usage, shape, row):
+        if fits_on_node(usage, shape, row):
             violators = count_budget_violations(allowed, units)
             victims = find_victims(state, usage, units, violators, [(shape, row)], rules=rules, order=order)
             candidates.append(NodeWithVictims.of(node, victims, violators))
         else:
             looked_at = np.arange(len(usage)) == row
-            refusals += _count_refusals(evaluate(usage, shape), looked_at)
+            refusals += _count_refusals(run_filters(usage, shape), looked_at)
         restore_units(state, usage, units, rules=rules)
     return candidates, refusals
 
@@ -237,7 +237,7 @@ def _count_refusals(evaluation: Evaluation, looked_at: Mask) -> Counter[str]:
     if evaluation.failed:
         counts[str(evaluation.prefilter)] = int(np.count_nonzero(looked_at))
     for verdict in evaluation.verdicts:
-        for reason, nodes in verdict.among(looked_at).reasons.items():
+        for reason, nodes in verdict.restricted_to(looked_at).reasons.items():
             counts[reason] += int(np.count_nonzero(nodes))
     return counts
 

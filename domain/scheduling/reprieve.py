@@ -21,7 +21,7 @@ from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.claim_usage import ClaimUsage
-from ganger.domain.nodes.filter import allowed_by_other_pods_at
+from ganger.domain.nodes.filter import passes_pod_rules_at
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.topology_counts import topology_counts_of
 from ganger.domain.scheduling.pod_rules import current_shape
@@ -145,7 +145,7 @@ class PreemptorNodes:
         if asked is None:
             usage, asked = self._usage, []
             if usage.profile.checks_resources:
-                ask = usage.ask(shape)
+                ask = usage.request_vector(shape)
                 asked = [(usage.columns.column[PODS], 1), *ask.columns, *ask.if_offered]
             self._asked[shape] = asked
         return asked
@@ -196,7 +196,7 @@ class PreemptorPods:
 
     def _assume_if_fits(self, one: tuple[PodShape, int]) -> bool:
         shape, row = one
-        fits = allowed_by_other_pods_at(self._counts[shape], self._usage, row)
+        fits = passes_pod_rules_at(self._counts[shape], self._usage, row)
         if fits:
             self._usage.assume(row, shape)
         return fits
@@ -211,7 +211,7 @@ class PreemptorClaims:
 
     def __init__(self, state: State, usage: NodeUsage, claims: ClaimUsage, placed: ShapesOnRows) -> None:
         self._usage = usage
-        self._claims = claims.within(usage.columns)
+        self._claims = claims.copy_for_nodes(usage.columns)
         self._on_row: dict[int, list[str]] = {}
         self._rivals: dict[str, list[int]] = {}
         """The rows of the preemptor's Pods that need a claim for one Pod, by the Pod that uses it now."""
@@ -255,7 +255,7 @@ class PreemptorClaims:
 def _exclusive_claim_users(state: State, claims: Iterable[str]) -> Iterator[str]:
     """The Pods on nodes that use one of the `claims` with the access mode ReadWriteOncePod."""
     for key in claims:
-        if key in state.volumes.claims and state.volumes.claims[key].is_for_one_pod:
+        if key in state.volumes.claims and state.volumes.claims[key].is_read_write_once_pod:
             yield from state.claims.cluster.users.get(key, ())
 
 

@@ -20,16 +20,16 @@ from msgspec.structs import replace
 from numpy.typing import NDArray
 
 from ganger.domain.kube import messages as texts
-from ganger.domain.kube.messages import fit_error
+from ganger.domain.kube.messages import fit_error_text
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.resources import PODS, at_rest, shortage
+from ganger.domain.kube.resources import PODS, insufficient_text, to_stored_amount
 from ganger.domain.log.events import PlacementFinding
-from ganger.domain.nodes.eligibility import eligibility
-from ganger.domain.nodes.filter import evaluate, feasible
+from ganger.domain.nodes.eligibility import node_eligibility
+from ganger.domain.nodes.filter import feasible_nodes, run_filters
 from ganger.domain.nodes.greedy import Numbers
-from ganger.domain.nodes.node_columns import NO_DOMAIN, Domains, Mask, Whole
+from ganger.domain.nodes.node_columns import NO_DOMAIN, AmountArray, Domains, Mask
 from ganger.domain.nodes.node_usage import NodeCache, NodeUsage
-from ganger.domain.nodes.score import by_resources
+from ganger.domain.nodes.score import score_by_usage
 from ganger.domain.scheduling.gang import UnfitMembers
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.quorum import QuorumCheck, check_quorum
@@ -62,7 +62,7 @@ class PodCapacity(NodeCache):
         super().__init__(usage)
         self._shape, key = about
         self._domains = usage.columns.domains(key)
-        self._allowed = eligibility(usage, self._shape).allowed
+        self._allowed = node_eligibility(usage, self._shape).allowed
         self._recount_all_nodes(usage)
 
     def by_node(self, limit: int) -> Numbers:
@@ -75,9 +75,9 @@ class PodCapacity(NodeCache):
 
     def _recount_all_nodes(self, usage: NodeUsage) -> None:
         self._by_node: Numbers = np.where(
-            self._allowed, usage.capacity(self._shape, slice(None), _UNLIMITED), 0
+            self._allowed, usage.count_fitting_pods(self._shape, slice(None), _UNLIMITED), 0
         )
-        self._by_domain: Numbers = self._domains.sums(self._by_node).astype(np.int64, copy=False)
+        self._by_domain: Numbers = self._domains.sum_by_domain(self._by_node).astype(np.int64, copy=False)
 
     def _update(self, usage: NodeUsage, touched: list[int]) -> None:
         if len(touched) > _MAX_UPDATED_SINGLY:
@@ -86,11 +86,11 @@ class PodCapacity(NodeCache):
         for row in dict.fromkeys(touched):
             if self._allowed[row]:
                 before = int(self._by_node[row])
-                self._by_node[row] = now = usage.capacity_at(self._shape, row, _UNLIMITED)
+                self._by_node[row] = now = usage.count_fitting_pods_at(self._shape, row, _UNLIMITED)
                 if (domain := self._domains.of[row]) != NO_DOMAIN:
                     self._by_domain[domain] += now - before
 
-    def _own_arrays(self) -> None:
+    def _unshare_arrays(self) -> None:
         self._by_node, self._by_domain = self._by_node.copy(), self._by_domain.copy()
 
 
@@ -184,7 +184,7 @@ class FilledDomains(NamedTuple):
 
     succeeded: NDArray[np.bool_]
     placed: Numbers
-    asked: Whole
+    asked: AmountArray
 
 
 def can_fill_domains(branch: GroupToTry, usage: NodeUsage) -> bool:
@@ -199,7 +199,7 @@ def can_fill_domains(branch: GroupToTry, usage: NodeUsage) -> bool:
     shapes = {shape for _, shape in branch.members}
     if any(shape.peer is not None or shape.host_ports or shape.claimant for shape in shapes):
         return False
-    return all(eligibility(usage, shape).indifferent for shape in shapes)
+    return all(node_eligibility(usage, shape).indifferent for shape in shapes)
 
 
 def fill_domains(branch: GroupToTry, usage: NodeUsage, key: str) -> FilledDomains:
@@ -208,7 +208,7 @@ def fill_domains(branch: GroupToTry, usage: NodeUsage, key: str) -> FilledDomain
     inside = usage.copy()
     minimum, members = branch.group.min_count, branch.members
     placed = np.zeros(len(domains), dtype=np.int64)
-    asked: Whole = np.zeros((len(usage.used), len(domains)), dtype=np.int64)
+    asked: AmountArray = np.zeros((len(usage.used), len(domains)), dtype=np.int64)
     remaining = np.full(len(domains), len(members), dtype=np.int64)
     possible = branch.bound + placed + remaining >= minimum
     for shape, alike in groupby(members, key=lambda member: member[1]):
@@ -217,7 +217,7 @@ def fill_domains(branch: GroupToTry, usage: NodeUsage, key: str) -> FilledDomain
             inside, shape, domains, np.where(possible, count, 0), branch.most, placed
         )
         placed += taken
-        asked = asked + np.multiply.outer(usage.taken(shape), taken)
+        asked = asked + np.multiply.outer(usage.usage_per_pod(shape), taken)
         remaining -= count
         possible &= branch.bound + placed + remaining >= minimum
     return FilledDomains(possible, placed, asked)
@@ -232,8 +232,8 @@ def _place_in_each_domain(
     """
     if most is not None:
         wanted = np.minimum(wanted, np.maximum(most - placed, 0))
-    open_: Mask = feasible(usage, shape)
-    points = by_resources(usage, shape)
+    open_: Mask = feasible_nodes(usage, shape)
+    points = score_by_usage(usage, shape)
     last = len(domains.rows) - 1
     taken = np.zeros(len(domains), dtype=np.int64)
     while True:
@@ -246,8 +246,8 @@ def _place_in_each_domain(
         rows = domains.rows[last - best[fits] % (last + 1)]
         usage.assume_each(rows, shape)
         taken += fits
-        open_[rows] = usage.capacity(shape, rows, limit=1) > 0
-        points[rows] = by_resources(usage, shape, rows)
+        open_[rows] = usage.count_fitting_pods(shape, rows, limit=1) > 0
+        points[rows] = score_by_usage(usage, shape, rows)
 
 
 # What each topology domain lacks for a group that must be in one domain.
@@ -290,13 +290,13 @@ def shortfall_findings(
     branch: GroupToTry, usage: NodeUsage, domain_survey: DomainSurvey, numbers: Sequence[int]
 ) -> tuple[PlacementFinding, ...]:
     """Return a finding for each of the surveyed domains `numbers`, if `branch` fits in none."""
-    nodes = domain_survey.domains.sums(np.ones(len(usage), dtype=np.int64)).tolist()
+    nodes = domain_survey.domains.sum_by_domain(np.ones(len(usage), dtype=np.int64)).tolist()
     reasons = _top_reason_by_domain(usage, domain_survey, nodes)
     resources = _resources_by_reason(domain_survey.shape)
     short = {reason: resources[reason] for reason in dict.fromkeys(reasons) if reason in resources}
     asked = {reason: _minimum_request(branch, resource) for reason, resource in short.items()}
     free = {
-        reason: domain_survey.domains.sums(
+        reason: domain_survey.domains.sum_by_domain(
             _free_on_eligible_nodes(usage, domain_survey.shape, resource)
         ).tolist()
         for reason, resource in short.items()
@@ -319,7 +319,7 @@ def shortfall_findings(
 
 def _with_shortage(finding: PlacementFinding, resource: str, asked: int, free: int) -> PlacementFinding:
     """Return `finding` with the amounts of `resource`, of which too little is free."""
-    return replace(finding, resource=resource, asked=at_rest(asked), free=at_rest(free))
+    return replace(finding, resource=resource, asked=to_stored_amount(asked), free=to_stored_amount(free))
 
 
 def _quorum_failure_text(branch: GroupToTry, tally: PredictedOutcome) -> str | None:
@@ -328,8 +328,10 @@ def _quorum_failure_text(branch: GroupToTry, tally: PredictedOutcome) -> str | N
         return None
     minimum = branch.group.min_count
     if not branch.is_leaf:
-        return texts.groups_not_satisfiable(minimum, tally.scheduled, tally.remaining)
-    return texts.flagged(texts.minimum_not_satisfiable(minimum, tally.scheduled, tally.remaining))
+        return texts.min_groups_unmet_text(minimum, tally.scheduled, tally.remaining)
+    return texts.group_unschedulable_text(
+        texts.min_count_unmet_text(minimum, tally.scheduled, tally.remaining)
+    )
 
 
 def _minimum_request(branch: GroupToTry, resource: str) -> int:
@@ -340,28 +342,30 @@ def _minimum_request(branch: GroupToTry, resource: str) -> int:
     return sum(1 if resource == PODS else shape.requested(resource) for _, shape in needed)
 
 
-def _free_on_eligible_nodes(usage: NodeUsage, shape: PodShape, resource: str) -> Whole:
+def _free_on_eligible_nodes(usage: NodeUsage, shape: PodShape, resource: str) -> AmountArray:
     """Return the free amount of `resource` on each node; 0 on nodes that `shape` is not allowed on."""
     column = usage.columns.column.get(resource)
     if column is None:
         return np.zeros(len(usage), dtype=np.int64)
-    free: Whole = np.where(eligibility(usage, shape).allowed, np.maximum(usage.free(column), 0), 0)
+    free: AmountArray = np.where(node_eligibility(usage, shape).allowed, np.maximum(usage.free(column), 0), 0)
     return free
 
 
 def _resources_by_reason(shape: PodShape) -> dict[str, str]:
-    return {shortage(resource): resource for resource in (PODS, *(name for name, _ in shape.requests))}
+    return {
+        insufficient_text(resource): resource for resource in (PODS, *(name for name, _ in shape.requests))
+    }
 
 
 def _top_reason_by_domain(usage: NodeUsage, found: DomainSurvey, nodes: Sequence[int]) -> list[str]:
     """The most frequent reason in each domain, once as many Pods as fit are there."""
-    evaluation = evaluate(usage.filled(found.members_fitting_by_node(), found.shape), found.shape)
+    evaluation = run_filters(usage.copy_with_pods(found.members_fitting_by_node(), found.shape), found.shape)
     if evaluation.prefilter is not None:
-        return [fit_error(count, {}, evaluation.prefilter) for count in nodes]
-    counts: dict[str, Whole] = {}
+        return [fit_error_text(count, {}, evaluation.prefilter) for count in nodes]
+    counts: dict[str, AmountArray] = {}
     for verdict in evaluation.verdicts:
         for reason, mask in verdict.reasons.items():
-            counts[reason] = counts.get(reason, 0) + found.domains.sums(mask.astype(np.int64))
+            counts[reason] = counts.get(reason, 0) + found.domains.sum_by_domain(mask.astype(np.int64))
     if not counts:  # no filter refuses a Pod: there are too few Pods or groups
         return [""] * len(nodes)
     reasons = sorted(counts)

@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from ganger.domain.kube.node_selectors import LabelSelector, label_selector_of, selects
+from ganger.domain.kube.node_selectors import LabelSelector, parse_selector, selects_labels
 from ganger.domain.state.objects import Pod
 
 
@@ -40,7 +40,7 @@ class DisruptionBudget(msgspec.Struct, frozen=True, gc=False, array_like=True):
         """Whether evicting `pod` counts against this budget."""
         if not self.selector or pod.namespace != self.namespace:
             return False
-        return selects(self.selector, dict(pod.labels))
+        return selects_labels(self.selector, dict(pod.labels))
 
 
 class BudgetCounts(NamedTuple):
@@ -61,7 +61,7 @@ def parse_budget(key: str, manifest: Mapping[str, Any]) -> DisruptionBudget:
         )
     return DisruptionBudget(
         key=key,
-        selector=label_selector_of(spec.get("selector")),
+        selector=parse_selector(spec.get("selector")),
         min_available=spec.get("minAvailable"),
         max_unavailable=spec.get("maxUnavailable"),
         observed=observed,

@@ -20,7 +20,7 @@ from typing import Final, NamedTuple, TypeAlias
 from msgspec.structs import replace
 
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, at_rest
+from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, to_stored_amount
 from ganger.domain.state.refused import NAMESPACE, Demand, EntityQueue, SortKey
 
 _ROUNDED: Final = (CPU, MEMORY, EPHEMERAL_STORAGE)
@@ -156,7 +156,7 @@ def _partition_of(order: SortKey) -> Partition:
 @lru_cache(maxsize=1024)
 def _round_down_shape(shape: PodShape) -> PodShape:
     requests = tuple(
-        (name, at_rest(1 << (int(amount).bit_length() - 1)) if name in _ROUNDED else amount)
+        (name, to_stored_amount(1 << (int(amount).bit_length() - 1)) if name in _ROUNDED else amount)
         for name, amount in shape.requests
     )
     return replace(shape, requests=requests, scored_cpu=0, scored_memory=0)

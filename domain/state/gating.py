@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterable
 from typing import Final
 
-from ganger.domain.kube.messages import skipped
+from ganger.domain.kube.messages import pod_skipped_text
 from ganger.domain.state.conditions import describe_chain_flaw
 from ganger.domain.state.gpu.minimum import followers_complete_minimum, is_below_task_minimum
 from ganger.domain.state.group_forest import Chain
@@ -114,7 +114,7 @@ def _gate_for_scheduling_gates(pod: Pod) -> QueueGate:
 
 
 def _terminating_gate(pod: Pod) -> QueueGate:
-    return QueueGate(Lane.GATED, OWN_PLUGIN, skipped(pod.key))
+    return QueueGate(Lane.GATED, OWN_PLUGIN, pod_skipped_text(pod.key))
 
 
 def parse_gang_minimum(text: str) -> int | None:

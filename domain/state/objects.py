@@ -21,9 +21,9 @@ from ganger.domain.devices.resource_claims import ClaimEntry
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.kube.uids import KeptUid, uid_text
+from ganger.domain.kube.uids import PackedUid, unpack_uid
 from ganger.domain.log.events import Deletion, Wait
-from ganger.domain.nodes.plugins.claims.claim_cycle import ContainerRequest, ExtendedClaim, Generated
+from ganger.domain.nodes.plugins.claims.claim_cycle import ClaimStatuses, ContainerRequest, ExtendedClaim
 from ganger.domain.volumes.facts import VolumeNeeds
 
 PREEMPT_LOWER = "PreemptLowerPriority"
@@ -121,7 +121,7 @@ class RarePodFields(msgspec.Struct, frozen=True, kw_only=True, gc=False, array_l
     run_us: int | None = None
     disruption: StatusCondition | None = None
     deletion_observed: bool = False
-    generated: Generated = ()
+    generated: ClaimStatuses = ()
     assumed: int | None = None
     extended_claim: ExtendedClaim | None = None
     refusals: int = 0
@@ -169,11 +169,11 @@ class _Namespaced:
 
     __slots__ = ()
     key: str
-    kept_uid: KeptUid
+    kept_uid: PackedUid
 
     @property
     def uid(self) -> str:
-        return uid_text(self.kept_uid)
+        return unpack_uid(self.kept_uid)
 
     @property
     def namespace(self) -> str:
@@ -188,7 +188,7 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
     """A Pod. `queued_us` is when it was last added to the queue; `attempts` counts those that failed."""
 
     key: str
-    kept_uid: KeptUid
+    kept_uid: PackedUid
     spec: SchedulingSpec
     group: str | None
     node: str | None
@@ -233,7 +233,7 @@ class Pod(_Namespaced, msgspec.Struct, gc=False):
     """How long the simulated kubelet lets it run; None: until it is deleted."""
     disruption = _InRareFields[StatusCondition | None]("disruption")
     """The condition DisruptionTarget: the scheduler has evicted it."""
-    generated = _InRareFields[Generated]("generated")
+    generated = _InRareFields[ClaimStatuses]("generated")
     """The claims that were made for it from templates."""
     assumed = _InRareFields[int | None]("assumed")
     """Since when it has waited for its volumes or devices. It counts on `node`, but is not bound yet."""
@@ -281,7 +281,7 @@ class GroupClaims(msgspec.Struct, frozen=True, gc=False, array_like=True):
     """The `resourceClaims` of a PodGroup, and the claims that were made for it from templates."""
 
     entries: tuple[ClaimEntry, ...] = ()
-    generated: Generated = ()
+    generated: ClaimStatuses = ()
 
 
 class AlphaOrigin(msgspec.Struct, frozen=True, gc=False, array_like=True):
@@ -345,7 +345,7 @@ class Group(_Namespaced, msgspec.Struct, gc=False):
     """
 
     key: str
-    kept_uid: KeptUid
+    kept_uid: PackedUid
     policy: str
     min_count: int
     priority: int
@@ -384,7 +384,7 @@ class Group(_Namespaced, msgspec.Struct, gc=False):
         return self.claims.entries
 
     @property
-    def generated(self) -> Generated:
+    def generated(self) -> ClaimStatuses:
         return self.claims.generated
 
     @property

@@ -33,7 +33,7 @@ from ganger.domain.kube.kinds import (
     RESOURCE_CLAIM_TEMPLATE,
 )
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.pod_affinity import Peer, near, spread_over
+from ganger.domain.kube.pod_affinity import Peer, counts_for_spread, term_selects_peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS
 from ganger.domain.nodes.pods_that_fit import pods_that_fit
@@ -221,7 +221,7 @@ def claim_allocation(state: State, kind: str, key: str) -> object:
 
 
 def on_node_added(state: State, node: str, position: int) -> None:
-    if state.nodes.pods_on_nodes.terms_on(node):
+    if state.nodes.pods_on_nodes.has_affinity_terms_on(node):
         state.queue.record_and_wake(ChangeKind.MOVE, position)
     _wake_for_node(state, None, state.nodes.facts(node), position)
 
@@ -231,7 +231,7 @@ def on_node_changed(state: State, before: NodeFacts, position: int) -> None:
     after = state.nodes.facts(before.name)
     if after == before:
         return
-    if after.labels != before.labels and state.nodes.pods_on_nodes.terms_on(before.name):
+    if after.labels != before.labels and state.nodes.pods_on_nodes.has_affinity_terms_on(before.name):
         # Anti-affinity of Pods there now applies to another domain.
         state.queue.record_and_wake(ChangeKind.FREED, position)
     _wake_for_node(state, before, after, position)
@@ -240,7 +240,7 @@ def on_node_changed(state: State, before: NodeFacts, position: int) -> None:
 def on_node_deleted(state: State, node: str, position: int) -> None:
     wake_nominated_to(state, node, position)
     # Anti-affinity of Pods there does not apply to its domain any more.
-    had_terms = state.nodes.pods_on_nodes.terms_on(node)
+    had_terms = state.nodes.pods_on_nodes.has_affinity_terms_on(node)
     state.queue.record_and_wake(ChangeKind.FREED if had_terms else ChangeKind.MOVE, position)
 
 
@@ -277,9 +277,9 @@ def _is_node_eligible(state: State, node: NodeFacts, shape: PodShape) -> bool:
 
 @cache
 def _eligibility_check() -> Callable[[NodeFacts, PodShape, Container[str]], bool]:
-    from ganger.domain.nodes.eligibility import could_have  # many folds need no plugins
+    from ganger.domain.nodes.eligibility import fits_if_empty  # many folds need no plugins
 
-    return could_have
+    return fits_if_empty
 
 
 def _is_eligible_for_any(state: State, node: NodeFacts | None, wake_condition: WakeCondition) -> bool:
@@ -372,7 +372,9 @@ def _hard_rule_matches(state: State, shape: PodShape, peer: Peer) -> bool:
         return False
     namespaces = state.nodes.pods_on_nodes.namespaces
     terms = () if own.terms is None else (*own.terms.affinity, *own.terms.anti_affinity)
-    return any(near(term, peer, namespaces) for term in terms) or _spread_rule_matches(shape, peer, hard=True)
+    return any(term_selects_peer(term, peer, namespaces) for term in terms) or _spread_rule_matches(
+        shape, peer, hard=True
+    )
 
 
 def _preference_matches(state: State, shape: PodShape, peer: Peer) -> bool:
@@ -382,7 +384,7 @@ def _preference_matches(state: State, shape: PodShape, peer: Peer) -> bool:
         return False
     namespaces = state.nodes.pods_on_nodes.namespaces
     preferences = () if own.terms is None else own.terms.preferred
-    is_near = any(near(preference.term, peer, namespaces) for preference in preferences)
+    is_near = any(term_selects_peer(preference.term, peer, namespaces) for preference in preferences)
     return is_near or _spread_rule_matches(shape, peer, hard=False)
 
 
@@ -391,7 +393,7 @@ def _spread_rule_matches(shape: PodShape, peer: Peer, *, hard: bool) -> bool:
     assert shape.peer is not None
     stays = replace(peer, leaving=False)
     return any(
-        spread_over(constraint, shape.peer.namespace, stays)
+        counts_for_spread(constraint, shape.peer.namespace, stays)
         for constraint in shape.spread
         if constraint.hard is hard
     )

@@ -33,11 +33,11 @@ from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.kinds import DEVICE_KINDS, VOLUME_KINDS
 from ganger.domain.kube.messages import GATED_MESSAGE, PREEMPTED
 from ganger.domain.kube.times import EARLIEST, SECOND, rfc3339
-from ganger.domain.kube.uids import kept_uid
+from ganger.domain.kube.uids import pack_uid
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.nodes.plugins.claims.claim_cycle import ExtendedClaim
-from ganger.domain.nodes.plugins.claims.extended_resources import made_claims
+from ganger.domain.nodes.plugins.claims.extended_resources import existing_extended_claims
 from ganger.domain.state import queueing_hints as hints
 from ganger.domain.state.asks import asks_of
 from ganger.domain.state.claims.claim_changes import manifest_after_change, preserve_choice
@@ -145,7 +145,7 @@ def _apply_pod_added(state: State, added: ev.PodAdded, position: int, at: int) -
     metadata, status = manifest.metadata, manifest.status
     pod = Pod(
         key=added.key,
-        kept_uid=kept_uid(metadata.uid),
+        kept_uid=pack_uid(metadata.uid),
         spec=state.specs.read(manifest),
         group=state.intern_group_key(added.group),
         node=state.intern_node_name(added.node),
@@ -871,7 +871,11 @@ def _apply_claim_reserved(state: State, reserved: ev.ClaimReserved, position: in
     pod, claims = state.pods.get(reserved.consumer.removeprefix("Pod/")), state.devices.claims
     if state.schedules:
         return  # such a claim is refused there
-    if pod and pod.spec.extended and claims[reserved.claim] in made_claims(state.claimant(pod), claims):
+    if (
+        pod
+        and pod.spec.extended
+        and claims[reserved.claim] in existing_extended_claims(state.claimant(pod), claims)
+    ):
         requests = tuple(first.name for first, *_ in claims[reserved.claim].spec.requests)
         made = ExtendedClaim(reserved.claim.partition("/")[2], requests)
         pod = state.writable_pod(pod.key)

@@ -18,7 +18,7 @@ import msgspec
 import numpy as np
 
 from ganger.domain.devices.device_objects import DeviceObjects
-from ganger.domain.kube.gpu_names import gpu_devices_in
+from ganger.domain.kube.gpu_names import count_gpu_devices
 from ganger.domain.kube.kinds import DEVICE_KINDS, VOLUME_KINDS
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape
@@ -28,7 +28,7 @@ from ganger.domain.log.events import ClusterObserved, SchedulerConfigured
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_table import NodeTable
 from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant, ContainerRequest
-from ganger.domain.nodes.plugins.gpu_packing import packing
+from ganger.domain.nodes.plugins.gpu_packing import with_gpu_packing
 from ganger.domain.state.budgets import DisruptionBudget
 from ganger.domain.state.claims.claim_index import ClaimIndex
 from ganger.domain.state.claims.gpu_claims import GpuClaims, gpu_device_classes
@@ -150,7 +150,7 @@ class State:
     def set_observed_cluster(self, observed: ClusterObserved) -> None:
         """Make this the State of an observed cluster, with the rules of its Kubernetes version."""
         self.observed = observed
-        self.nodes.count_empty_labels(as_domain=observed.version.empty_label_is_domain)
+        self.nodes.set_empty_label_rule(as_domain=observed.version.empty_label_is_domain)
         self.configure(self.config)
 
     def configure(self, config: SchedulerConfigured) -> None:
@@ -158,7 +158,7 @@ class State:
         self.config, self.gpu.policy = config, None if self.others_decide else config.gpu
         self.queue.configure(by_clock=config.retry == "byClock", by_demand=self.policy is not None)
         self.gpu_claims.named = () if self.policy is None else self.policy.gpu_resources
-        self.nodes.count_as_gpus(self.gpu_claims.named)
+        self.nodes.set_gpu_resources(self.gpu_claims.named)
         self._count_gpu_devices()
 
     @property
@@ -208,7 +208,9 @@ class State:
 
     def requests_served_by_devices(self, spec: SchedulingSpec) -> tuple[ContainerRequest, ...]:
         """The requests in `spec` for extended resources that a DeviceClass serves."""
-        return tuple(each for each in spec.extended if self.devices.class_for(each.resource) is not None)
+        return tuple(
+            each for each in spec.extended if self.devices.class_for_resource(each.resource) is not None
+        )
 
     def claimant(self, pod: Pod) -> Claimant:
         """Return the current view of `pod` for the volume and device plugins."""
@@ -229,7 +231,9 @@ class State:
 
         It does not change between `add_pod` and `remove_pod`.
         """
-        requested = gpu_devices_in(pod.spec.shape.requests, self.gpu_claims.named) if pod.spec.extended else 0
+        requested = (
+            count_gpu_devices(pod.spec.shape.requests, self.gpu_claims.named) if pod.spec.extended else 0
+        )
         counted = self.gpu_claims.pods.get(pod.key)
         return requested if counted is None else requested + counted.gpus
 
@@ -269,7 +273,7 @@ class State:
         )
         if not (had_classes or index.classes or index.pods):
             return False
-        for node in filter(None, devices.pools.nodes() if nodes is None else nodes):
+        for node in filter(None, devices.pools.node_names() if nodes is None else nodes):
             self.nodes.put_gpu_devices(node, index.count_node_gpus(devices, node))
         index.most_on_a_node = max(self.nodes.gpu_devices.values(), default=0)
         return nodes is None or most != index.most_on_a_node
@@ -304,7 +308,7 @@ class State:
     def profile_of(self, scheduler: str) -> Profile:
         """The profile by which `scheduler` decides, with the score of the policy."""
         profile = self.config.profile_of(scheduler)
-        return profile if self.policy is None else packing(profile)
+        return profile if self.policy is None else with_gpu_packing(profile)
 
     def peer_of(self, pod: Pod) -> Peer:
         """Return the current view of `pod` for the affinity and spread rules of other Pods."""
@@ -314,7 +318,7 @@ class State:
     @property
     def has_affinity_terms(self) -> bool:
         """Whether some Pod on a node, or nominated to a node, has affinity rules about other Pods."""
-        return self.nodes.pods_on_nodes.has_terms or any(
+        return self.nodes.pods_on_nodes.has_affinity_terms or any(
             self.pods[key].spec.peer.terms is not None for key in self.nominated
         )
 
@@ -437,7 +441,7 @@ class State:
     def _count_on_node(self, node: str, pod: Pod, count: int) -> None:
         """Count `count` Pods like `pod` on `node`."""
         spec = pod.spec
-        self.nodes.take(node, self.shape_of(pod), self.peer_of(pod), count)
+        self.nodes.add_pods(node, self.shape_of(pod), self.peer_of(pod), count)
         self.gpu.update_usage(node, pod, count, self.gpus_of)
         self.bound_priorities[spec.priority] = self.bound_priorities.get(spec.priority, 0) + count
 
@@ -474,7 +478,7 @@ class State:
             assert pod.node is not None
             self.assumed.pop(pod.key, None)
             spec = pod.spec
-            self.nodes.give_back(pod.node, self.shape_of(pod), self.peer_of(pod))
+            self.nodes.remove_pod(pod.node, self.shape_of(pod), self.peer_of(pod))
             self.gpu.update_usage(pod.node, pod, -1, self.gpus_of)
             left = self.bound_priorities[spec.priority] - 1
             if left:

@@ -13,17 +13,17 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.devices.resource_claims import claim_entries, generated_claims
+from ganger.domain.devices.resource_claims import claim_entries, generated_claim_names
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.alpha_groups import alpha_version_of
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
 from ganger.domain.kube.pod_affinity import NAME_LABEL, Peer, peer_of
 from ganger.domain.kube.pod_shape import PodShape, shape_of
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.domain.kube.resources import amounts_of, is_sidecar
+from ganger.domain.kube.resources import is_sidecar, parse_amounts
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.kube.uids import kept_uid
-from ganger.domain.nodes.plugins.claims.claim_cycle import ContainerRequest, Generated
+from ganger.domain.kube.uids import pack_uid
+from ganger.domain.nodes.plugins.claims.claim_cycle import ClaimStatuses, ContainerRequest
 from ganger.domain.state.budgets import DisruptionBudget, parse_budget
 from ganger.domain.state.objects import (
     POD_GROUP,
@@ -110,7 +110,7 @@ class ObservedStatus(msgspec.Struct, gc=False, rename="camel"):
     resource_claim_statuses: list[dict[str, str | None]] | None = None
 
     @property
-    def generated_claims(self) -> Generated:
+    def generated_claims(self) -> ClaimStatuses:
         return _parse_generated_claims({"resourceClaimStatuses": self.resource_claim_statuses})
 
 
@@ -176,7 +176,7 @@ def read_group(raw: msgspec.Raw, kind: str = POD_GROUP, *, arrival: int, created
     minimum = 1 if gang is None else gang["minCount" if kind == POD_GROUP else "minGroupCount"]
     return Group(
         key=metadata.key,
-        kept_uid=kept_uid(metadata.uid),
+        kept_uid=pack_uid(metadata.uid),
         policy="basic" if gang is None else "gang",
         min_count=0 if foreign and spec.get(NEEDS_NO_POD) else minimum,
         priority=spec.get("priority", 0),
@@ -232,8 +232,8 @@ def _parse_group_claims(group: dict[str, Any]) -> GroupClaims:
     return GroupClaims(claim_entries(group["spec"]), _parse_generated_claims(group.get("status") or {}))
 
 
-def _parse_generated_claims(status: dict[str, Any]) -> Generated:
-    return tuple(generated_claims(status).items())
+def _parse_generated_claims(status: dict[str, Any]) -> ClaimStatuses:
+    return tuple(generated_claim_names(status).items())
 
 
 def read_priority_class(raw: msgspec.Raw) -> PriorityClassFacts:
@@ -432,7 +432,7 @@ def _extended_requests(spec: dict[str, Any]) -> Iterator[ContainerRequest]:
     for place, container in enumerate((*first, *(spec.get("containers") or ()))):
         requests = (container.get("resources") or {}).get("requests") or {}
         ends_early = place < len(first) and not is_sidecar(container)
-        amounts = amounts_of(requests)
+        amounts = parse_amounts(requests)
         for rank, name in enumerate(sorted(requests)):
             if "/" in name and (amount := min(amounts.get(name, 0), _MAX_DEVICES)):
                 yield ContainerRequest(container.get("name") or "", place, rank, name, amount, ends_early)

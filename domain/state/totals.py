@@ -5,7 +5,7 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.kube.readable_amounts import scarce_first
+from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
 from ganger.domain.state.objects import SchedulingSpec
 from ganger.domain.state.state import State
@@ -45,9 +45,9 @@ def totals_of(state: State) -> Totals:
     """The totals of `state`, with all extended resources that a node has or a DeviceClass serves."""
     nodes = state.nodes.totals()
     waiting, pods = _sum_pending_requests(state)
-    offered = {*nodes, *filter(state.devices.class_for, waiting)}
+    offered = {*nodes, *filter(state.devices.class_for_resource, waiting)}
     names = sorted(filter(is_extended_resource, offered))
-    others = sorted(filter(is_extended_resource, waiting.keys() - offered), key=scarce_first)
+    others = sorted(filter(is_extended_resource, waiting.keys() - offered), key=gpus_first_key)
     return Totals(
         resources={
             name: Amounts(*nodes.get(name, (0, 0)), waiting.get(name, 0)) for name in (CPU, MEMORY, *names)

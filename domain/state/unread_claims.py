@@ -53,7 +53,7 @@ def _unread_kinds_for_claim(state: State, pod: Pod, claim: VolumeClaimFacts) -> 
         name = claim.request.storage_class
         if name and _may_be_unread(state, pod, STORAGE_CLASS, name):
             yield STORAGE_CLASS
-    elif storage_class.waits_for_consumer and not storage_class.provisions:
+    elif storage_class.waits_for_consumer and not storage_class.has_provisioner:
         yield from never_read_kinds(state, PERSISTENT_VOLUME)
 
 

@@ -1,4 +1,4 @@
-"""Volumes and their claims: what scheduling reads of them, and which volume serves which claim.
+"""Volumes and their claims: the fields that scheduling reads, and which volume serves which claim.
 
 Start with `facts.py`, then `supply.py`.
 """

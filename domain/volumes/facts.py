@@ -1,4 +1,4 @@
-"""What scheduling reads of volumes, claims, storage classes, CSI objects, and the volumes of a Pod.
+"""The fields that scheduling reads of volumes, claims, storage classes, CSI objects and Pods' volumes.
 
 Sizes are in bytes. Claims are named by `namespace/name`.
 """
@@ -8,8 +8,14 @@ from typing import Any, TypeAlias
 
 import msgspec
 
-from ganger.domain.kube.node_selectors import LabelSelector, Requirement, Term, label_selector_of, term_of
-from ganger.domain.kube.quantities import whole
+from ganger.domain.kube.node_selectors import (
+    LabelSelector,
+    Requirement,
+    SelectorTerm,
+    parse_selector,
+    parse_term,
+)
+from ganger.domain.kube.quantities import to_whole_units
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION
 
 BIND_COMPLETED = "pv.kubernetes.io/bind-completed"
@@ -17,13 +23,13 @@ BOUND_BY_CONTROLLER = "pv.kubernetes.io/bound-by-controller"
 SELECTED_NODE = "volume.kubernetes.io/selected-node"
 NO_PROVISIONER = "kubernetes.io/no-provisioner"
 
-_LARGEST = 2**63 - 1
+_MAX_SIZE = 2**63 - 1
 
 Json: TypeAlias = Mapping[str, Any]
 
 
 class VolumeRequest(msgspec.Struct, frozen=True, kw_only=True, gc=False, cache_hash=True):
-    """What a claim asks of a volume. The claims of one gang mostly have equal requests."""
+    """The requirements of a claim for its volume. The claims of one gang mostly have equal requests."""
 
     storage_class: str
     size: int
@@ -55,7 +61,7 @@ class VolumeClaimFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False):
         return self.volume is not None and self.bind_completed
 
     @property
-    def is_for_one_pod(self) -> bool:
+    def is_read_write_once_pod(self) -> bool:
         return "ReadWriteOncePod" in self.request.access_modes
 
 
@@ -73,7 +79,7 @@ class VolumeFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     access_modes: tuple[str, ...]
     mode: str
     attributes_class: str
-    affinity: tuple[Term, ...] | None
+    affinity: tuple[SelectorTerm, ...] | None
     claim: str | None
     claim_uid: str
     driver: str
@@ -81,7 +87,7 @@ class VolumeFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     phase: str
     deleting: bool
 
-    def names(self, claim: VolumeClaimFacts) -> bool:
+    def refers_to_claim(self, claim: VolumeClaimFacts) -> bool:
         """Whether its `claimRef` means `claim`, and not an earlier claim of the same name."""
         return self.claim == claim.key and self.claim_uid in ("", claim.uid)
 
@@ -92,10 +98,10 @@ class StorageClassFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     name: str
     provisioner: str
     waits_for_consumer: bool
-    allowed_topologies: tuple[Term, ...] | None
+    allowed_topologies: tuple[SelectorTerm, ...] | None
 
     @property
-    def provisions(self) -> bool:
+    def has_provisioner(self) -> bool:
         return self.provisioner not in ("", NO_PROVISIONER)
 
 
@@ -130,46 +136,48 @@ class AttachmentFacts(msgspec.Struct, frozen=True, kw_only=True, gc=False):
 
 
 def claim_facts(key: str, manifest: Json) -> VolumeClaimFacts:
-    metadata, spec = _part(manifest, "metadata"), _part(manifest, "spec")
-    annotations = _part(metadata, "annotations")
+    metadata, spec = _nested_field(manifest, "metadata"), _nested_field(manifest, "spec")
+    annotations = _nested_field(metadata, "annotations")
     owners = metadata.get("ownerReferences") or ()
     return VolumeClaimFacts(
         key=key,
         uid=metadata.get("uid") or "",
         request=VolumeRequest(
-            storage_class=_class_name(manifest),
-            size=_size(_part(spec, "resources", "requests").get("storage")),
+            storage_class=_storage_class_name(manifest),
+            size=_parse_size(_nested_field(spec, "resources", "requests").get("storage")),
             access_modes=tuple(spec.get("accessModes") or ()),
             mode=spec.get("volumeMode") or "Filesystem",
             attributes_class=spec.get("volumeAttributesClassName") or "",
-            selector=label_selector_of(spec.get("selector")) or (),
+            selector=parse_selector(spec.get("selector")) or (),
         ),
         volume=spec.get("volumeName") or None,
         bind_completed=BIND_COMPLETED in annotations,
         selected_node=annotations.get(SELECTED_NODE),
-        phase=_part(manifest, "status").get("phase") or "Pending",
+        phase=_nested_field(manifest, "status").get("phase") or "Pending",
         deleting=bool(metadata.get("deletionTimestamp")),
         owner_uid=next((owner.get("uid") for owner in owners if owner.get("controller")), None),
     )
 
 
 def volume_facts(name: str, manifest: Json) -> VolumeFacts:
-    metadata, spec = _part(manifest, "metadata"), _part(manifest, "spec")
-    required, claim = _part(spec, "nodeAffinity").get("required"), _part(spec, "claimRef")
+    metadata, spec = _nested_field(manifest, "metadata"), _nested_field(manifest, "spec")
+    required, claim = _nested_field(spec, "nodeAffinity").get("required"), _nested_field(spec, "claimRef")
     return VolumeFacts(
         name=name,
-        labels=dict(_part(metadata, "labels")),
-        storage_class=_class_name(manifest),
-        size=_size(_part(spec, "capacity").get("storage")),
+        labels=dict(_nested_field(metadata, "labels")),
+        storage_class=_storage_class_name(manifest),
+        size=_parse_size(_nested_field(spec, "capacity").get("storage")),
         access_modes=tuple(spec.get("accessModes") or ()),
         mode=spec.get("volumeMode") or "Filesystem",
         attributes_class=spec.get("volumeAttributesClassName") or "",
-        affinity=None if required is None else tuple(map(term_of, required.get("nodeSelectorTerms") or ())),
+        affinity=None
+        if required is None
+        else tuple(map(parse_term, required.get("nodeSelectorTerms") or ())),
         claim=f"{claim.get('namespace') or ''}/{claim.get('name') or ''}" if claim else None,
         claim_uid=claim.get("uid") or "",
-        driver=_part(spec, "csi").get("driver") or "",
-        handle=_part(spec, "csi").get("volumeHandle") or "",
-        phase=_part(manifest, "status").get("phase") or "Pending",
+        driver=_nested_field(spec, "csi").get("driver") or "",
+        handle=_nested_field(spec, "csi").get("volumeHandle") or "",
+        phase=_nested_field(manifest, "status").get("phase") or "Pending",
         deleting=bool(metadata.get("deletionTimestamp")),
     )
 
@@ -184,12 +192,14 @@ def storage_class_facts(name: str, manifest: Json) -> StorageClassFacts:
 
 
 def csi_node_facts(manifest: Json) -> CsiNodeFacts:
-    drivers = _part(manifest, "spec").get("drivers") or ()
-    return CsiNodeFacts({each.get("name") or "": _part(each, "allocatable").get("count") for each in drivers})
+    drivers = _nested_field(manifest, "spec").get("drivers") or ()
+    return CsiNodeFacts(
+        {each.get("name") or "": _nested_field(each, "allocatable").get("count") for each in drivers}
+    )
 
 
 def csi_driver_facts(manifest: Json) -> CsiDriverFacts:
-    spec = _part(manifest, "spec")
+    spec = _nested_field(manifest, "spec")
     return CsiDriverFacts(
         reports_capacity=bool(spec.get("storageCapacity")),
         required_on_node=bool(spec.get("preventPodSchedulingIfMissing")),
@@ -200,40 +210,40 @@ def capacity_facts(manifest: Json) -> CapacityFacts:
     capacity, largest = manifest.get("capacity"), manifest.get("maximumVolumeSize")
     return CapacityFacts(
         storage_class=manifest.get("storageClassName") or "",
-        topology=label_selector_of(manifest.get("nodeTopology")),
-        capacity=_size(capacity),
-        largest_volume=_size(capacity if largest is None else largest),
+        topology=parse_selector(manifest.get("nodeTopology")),
+        capacity=_parse_size(capacity),
+        largest_volume=_parse_size(capacity if largest is None else largest),
     )
 
 
 def attachment_facts(manifest: Json) -> AttachmentFacts:
-    spec = _part(manifest, "spec")
+    spec = _nested_field(manifest, "spec")
     return AttachmentFacts(
         driver=spec.get("attacher") or "",
         node=spec.get("nodeName") or "",
-        volume=_part(spec, "source").get("persistentVolumeName") or "",
+        volume=_nested_field(spec, "source").get("persistentVolumeName") or "",
     )
 
 
-def _part(manifest: Json, *path: str) -> Json:
+def _nested_field(manifest: Json, *path: str) -> Json:
     for field in path:
         manifest = manifest.get(field) or {}
     return manifest
 
 
-def _size(quantity: str | int | None) -> int:
-    return min(whole(quantity or 0), _LARGEST)
+def _parse_size(quantity: str | int | None) -> int:
+    return min(to_whole_units(quantity or 0), _MAX_SIZE)
 
 
-def _class_name(manifest: Json) -> str:
-    """The old annotation comes before the field, as in Kubernetes."""
-    field = _part(manifest, "spec").get("storageClassName") or ""
-    return str(_part(manifest, "metadata", "annotations").get(CLASS_ANNOTATION, field))
+def _storage_class_name(manifest: Json) -> str:
+    """Return the StorageClass name. The old annotation comes before the field, as in Kubernetes."""
+    field = _nested_field(manifest, "spec").get("storageClassName") or ""
+    return str(_nested_field(manifest, "metadata", "annotations").get(CLASS_ANNOTATION, field))
 
 
-def _topology_term(term: Json) -> Term:
+def _topology_term(term: Json) -> SelectorTerm:
     wanted = term.get("matchLabelExpressions") or ()
-    return Term(
+    return SelectorTerm(
         tuple(Requirement(one.get("key") or "", "In", tuple(one.get("values") or ())) for one in wanted), ()
     )
 
@@ -245,7 +255,7 @@ def with_claim_ref(volume: Json, claim: VolumeClaimFacts) -> dict[str, Any]:
     """The manifest of `volume`, set aside for `claim`."""
     namespace, _, name = claim.key.partition("/")
     if not volume["spec"].get("claimRef"):
-        volume = annotated(volume, BOUND_BY_CONTROLLER, "yes")
+        volume = with_annotation(volume, BOUND_BY_CONTROLLER, "yes")
     kind = {"apiVersion": "v1", "kind": "PersistentVolumeClaim"}
     reference = {**kind, "name": name, "namespace": namespace, "uid": claim.uid}
     return {**volume, "spec": {**volume["spec"], "claimRef": reference}}
@@ -253,10 +263,10 @@ def with_claim_ref(volume: Json, claim: VolumeClaimFacts) -> dict[str, Any]:
 
 def with_selected_node(claim: Json, node: str) -> dict[str, Any]:
     """The manifest of `claim`, with the node for which its volume is to be made."""
-    return annotated(claim, SELECTED_NODE, node)
+    return with_annotation(claim, SELECTED_NODE, node)
 
 
-def annotated(manifest: Json, key: str, value: str) -> dict[str, Any]:
+def with_annotation(manifest: Json, key: str, value: str) -> dict[str, Any]:
     metadata = manifest["metadata"]
     annotations = {**(metadata.get("annotations") or {}), key: value}
     return {**manifest, "metadata": {**metadata, "annotations": annotations}}
@@ -295,10 +305,10 @@ class VolumeNeeds(msgspec.Struct, frozen=True, gc=False, array_like=True, cache_
 
 
 def volume_needs(spec: Json) -> VolumeNeeds | None:
-    """None for a Pod spec that has no such volumes, as most have."""
+    """Return the claims and inline disks of a Pod spec; None if it has neither, as most have."""
     volumes = spec.get("volumes") or ()
     claims = dict.fromkeys(use for volume in volumes if (use := _claim_use(volume)))
-    disks = dict.fromkeys(disk for volume in volumes for disk in _disks(volume))
+    disks = dict.fromkeys(disk for volume in volumes for disk in _inline_disks(volume))
     return VolumeNeeds(tuple(claims), tuple(disks)) if claims or disks else None
 
 
@@ -308,8 +318,8 @@ def _claim_use(volume: Json) -> ClaimUse | None:
     return ClaimUse(volume.get("name") or "", ephemeral=True) if "ephemeral" in volume else None
 
 
-def _disks(volume: Json) -> Iterator[InlineDisk]:
-    """An rbd image has one name for each monitor, since one common monitor makes a conflict."""
+def _inline_disks(volume: Json) -> Iterator[InlineDisk]:
+    """Yield the inline disks. An rbd image gives one for each monitor: one common monitor is a conflict."""
     for source, field in (("gcePersistentDisk", "pdName"), ("iscsi", "iqn")):
         if disk := volume.get(source):
             yield InlineDisk(f"{source} {disk.get(field)}", bool(disk.get("readOnly")))

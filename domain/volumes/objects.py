@@ -44,7 +44,7 @@ _READERS: dict[str, Callable[[str, Json], StorageFacts]] = {
 
 VOLUME_KIND_NAMES = tuple(_READERS)
 
-_REMEMBERED = 256
+_MAX_CACHE_ENTRIES = 256
 
 T = TypeVar("T")
 
@@ -93,17 +93,17 @@ class VolumeObjects:
             if not self._by_claim[facts.claim]:
                 del self._by_claim[facts.claim]
 
-    def volumes_naming(self, claim: str | None) -> list[VolumeFacts]:
+    def volumes_with_claim_ref(self, claim: str | None) -> list[VolumeFacts]:
         """The volumes whose `claimRef` has the key `claim` (None: which have none), by size and name."""
         return sorted(self._by_claim.get(claim, {}).values(), key=lambda volume: (volume.size, volume.name))
 
-    def limits_on(self, node: str) -> Mapping[str, int | None]:
+    def attach_limits_on(self, node: str) -> Mapping[str, int | None]:
         """The CSI drivers of a node, each with its largest number of volumes, if it has one."""
         return self.csi_nodes[node].limits if node in self.csi_nodes else {}
 
     def attachments_on(self, node: str) -> Mapping[str, AttachmentFacts]:
         """The VolumeAttachments of a node, sorted by name."""
-        return self.remembered("VolumeAttachment", _attachments_by_node).get(node, {})
+        return self.cached("VolumeAttachment", _attachments_by_node).get(node, {})
 
     def class_of(self, claim: VolumeClaimFacts) -> StorageClassFacts | None:
         return self.classes.get(claim.request.storage_class)
@@ -112,19 +112,19 @@ class VolumeObjects:
         """The volume that `claim` names, if that exists."""
         return None if claim.volume is None else self.volumes.get(claim.volume)
 
-    def is_delayed(self, claim: VolumeClaimFacts) -> bool:
+    def has_delayed_binding(self, claim: VolumeClaimFacts) -> bool:
         """Whether `claim` gets its volume only after the scheduler has chosen a node."""
         storage_class = self.class_of(claim)
         return claim.volume is None and storage_class is not None and storage_class.waits_for_consumer
 
-    def remembered(self, kind: str, what: Callable[..., T], *more: Hashable) -> T:
-        """`what(self, *more)`, which may read only objects of `kind`. Kept until one of them changes."""
-        known = self._remembered.setdefault(kind, {})
-        found: T | None = known.get((what, more))
+    def cached(self, kind: str, what: Callable[..., T], *more: Hashable) -> T:
+        """Return `what(self, *more)`, cached until an object of `kind` changes. It may read no others."""
+        cache = self._remembered.setdefault(kind, {})
+        found: T | None = cache.get((what, more))
         if found is None:
-            if len(known) >= _REMEMBERED:
-                known.clear()
-            found = known[what, more] = what(self, *more)
+            if len(cache) >= _MAX_CACHE_ENTRIES:
+                cache.clear()
+            found = cache[what, more] = what(self, *more)
         return found
 
     def copy(self) -> "VolumeObjects":

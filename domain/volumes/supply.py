@@ -1,4 +1,4 @@
-"""What one node offers to claims that wait for their first consumer: existing volumes, or new ones.
+"""The volumes that one node offers to claims that wait for their first consumer: existing or new ones.
 
 Source: kube-scheduler 1.37, VolumeBinding, FindPodVolumes.
 """
@@ -8,10 +8,10 @@ from collections.abc import Container, Sequence
 from typing import NamedTuple
 
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.node_selectors import Term, selects
+from ganger.domain.kube.node_selectors import SelectorTerm, selects_labels
 from ganger.domain.volumes.facts import CapacityFacts, VolumeClaimFacts, VolumeFacts, VolumeRequest
 from ganger.domain.volumes.objects import VolumeObjects
-from ganger.domain.volumes.topology import ReachIndex, keys_in, reaches
+from ganger.domain.volumes.topology import ReachIndex, label_keys_in, node_matches_terms
 
 
 class DelayedClaim(NamedTuple):
@@ -22,7 +22,7 @@ class DelayedClaim(NamedTuple):
     volume: str | None = None
 
 
-class VolumeSource(NamedTuple):
+class VolumeOffer(NamedTuple):
     """An existing `volume`, or None for a new one. `capacity` is what the score counts, if that is known."""
 
     volume: str | None = None
@@ -30,7 +30,7 @@ class VolumeSource(NamedTuple):
 
 
 class VolumeLack(enum.Enum):
-    """Why a claim gets no volume on a node."""
+    """The reason why a claim gets no volume on a node."""
 
     OTHER_NODE = enum.auto()
     SET_ASIDE = enum.auto()
@@ -46,50 +46,55 @@ class UnservedClaim(NamedTuple):
     lack: VolumeLack
 
 
-def supply(
+def find_volumes_on_node(
     objects: VolumeObjects, claims: Sequence[DelayedClaim], node: NodeFacts, taken: Container[str] = ()
-) -> list[VolumeSource] | UnservedClaim:
-    """A source on `node` for each of `claims`, which are in `serving_order`. `taken` volumes are not free."""
+) -> list[VolumeOffer] | UnservedClaim:
+    """Return a source on `node` for each of `claims`, which are in `claim_sort_key`, or the first unserved.
+
+    The `taken` volumes are not free.
+    """
     for number, claim in enumerate(claims):
         if claim.selected_node not in (None, node.name):
             return UnservedClaim(number, VolumeLack.OTHER_NODE)
-    sources: list[VolumeSource] = []
+    sources: list[VolumeOffer] = []
     for number, claim in enumerate(claims):
-        source = _existing(objects, claim, node, taken, sources) or _new(objects, claim.request, node)
+        source = _find_existing_volume(objects, claim, node, taken, sources) or _provision_new_volume(
+            objects, claim.request, node
+        )
         if isinstance(source, VolumeLack):
             return UnservedClaim(number, source)
         sources.append(source)
     return sources
 
 
-def labels_read(objects: VolumeObjects, claim: DelayedClaim) -> set[str]:
-    """The keys of all labels of a node on which `supply` can depend for `claim`."""
+def relevant_node_labels(objects: VolumeObjects, claim: DelayedClaim) -> set[str]:
+    """The keys of all labels of a node on which `find_volumes_on_node` can depend for `claim`."""
     storage_class = objects.classes[claim.request.storage_class]
     return (
-        keys_in(None if claim.volume is None else objects.volumes[claim.volume].affinity)
-        | keys_in(storage_class.allowed_topologies)
-        | objects.remembered("PersistentVolume", _volumes_for, claim.request).keys
-        | objects.remembered("CSIStorageCapacity", _capacities_of, storage_class.name).keys
+        label_keys_in(None if claim.volume is None else objects.volumes[claim.volume].affinity)
+        | label_keys_in(storage_class.allowed_topologies)
+        | objects.cached("PersistentVolume", _index_available_volumes, claim.request).keys
+        | objects.cached("CSIStorageCapacity", _index_capacities, storage_class.name).keys
     )
 
 
 def delayed_claim(objects: VolumeObjects, claim: VolumeClaimFacts) -> DelayedClaim:
-    volume = volume_set_aside(objects, claim)
+    volume = prebound_volume(objects, claim)
     return DelayedClaim(claim.request, claim.selected_node, None if volume is None else volume.name)
 
 
-def serving_order(claim: DelayedClaim) -> int:
+def claim_sort_key(claim: DelayedClaim) -> int:
     """The sort key: claims with a selected node come first, then the others from small to large."""
     return claim.request.size if claim.selected_node is None else -1
 
 
-def _existing(
+def _find_existing_volume(
     objects: VolumeObjects,
     claim: DelayedClaim,
     node: NodeFacts,
     taken: Container[str],
-    earlier: Sequence[VolumeSource],
-) -> VolumeSource | VolumeLack | None:
+    earlier: Sequence[VolumeOffer],
+) -> VolumeOffer | VolumeLack | None:
     """The smallest volume for `claim` on `node`; None if a new one is needed."""
     if claim.selected_node is not None:
         return None
@@ -97,51 +102,59 @@ def _existing(
         # No new volume instead: the PV controller binds the claim to this one in any case.
         own = objects.volumes[claim.volume]
         return (
-            VolumeSource(own.name, own.size) if reaches(own.affinity, node.labels) else VolumeLack.SET_ASIDE
+            VolumeOffer(own.name, own.size)
+            if node_matches_terms(own.affinity, node.labels)
+            else VolumeLack.SET_ASIDE
         )
     used = [source.volume for source in earlier]
-    groups = objects.remembered("PersistentVolume", _volumes_for, claim.request).groups_on(node.labels)
+    groups = objects.cached("PersistentVolume", _index_available_volumes, claim.request).reachable_groups(
+        node.labels
+    )
     firsts = (
         next((one for one in group if one.name not in taken and one.name not in used), None)
         for group in groups
     )
     best = min(filter(None, firsts), key=lambda volume: (volume.size, volume.name), default=None)
-    return None if best is None else VolumeSource(best.name, best.size)
+    return None if best is None else VolumeOffer(best.name, best.size)
 
 
-def _volumes_for(objects: VolumeObjects, request: VolumeRequest) -> ReachIndex[VolumeFacts]:
+def _index_available_volumes(objects: VolumeObjects, request: VolumeRequest) -> ReachIndex[VolumeFacts]:
     return ReachIndex((volume.affinity, volume) for volume in available_volumes(objects, request))
 
 
-def _new(objects: VolumeObjects, request: VolumeRequest, node: NodeFacts) -> VolumeSource | VolumeLack:
+def _provision_new_volume(
+    objects: VolumeObjects, request: VolumeRequest, node: NodeFacts
+) -> VolumeOffer | VolumeLack:
     storage_class = objects.classes[request.storage_class]
-    if not storage_class.provisions:
+    if not storage_class.has_provisioner:
         return VolumeLack.PROVISIONER
-    if not reaches(storage_class.allowed_topologies, node.labels):
+    if not node_matches_terms(storage_class.allowed_topologies, node.labels):
         return VolumeLack.TOPOLOGY
     driver = objects.drivers.get(storage_class.provisioner)
     if driver is None or not driver.reports_capacity:
-        return VolumeSource()
+        return VolumeOffer()
     reports = capacities_on(objects, storage_class.name, node)
     enough = next((each for each in reports if each.largest_volume >= request.size), None)
-    return VolumeLack.CAPACITY if enough is None else VolumeSource(capacity=enough.capacity)
+    return VolumeLack.CAPACITY if enough is None else VolumeOffer(capacity=enough.capacity)
 
 
 def capacities_on(objects: VolumeObjects, storage_class: str, node: NodeFacts) -> list[CapacityFacts]:
     """The CSIStorageCapacities of a class for `node`, by name."""
-    groups = objects.remembered("CSIStorageCapacity", _capacities_of, storage_class).groups_on(node.labels)
+    groups = objects.cached("CSIStorageCapacity", _index_capacities, storage_class).reachable_groups(
+        node.labels
+    )
     return [objects.capacities[key] for key in sorted(key for group in groups for key in group)]
 
 
-def _capacities_of(objects: VolumeObjects, storage_class: str) -> ReachIndex[str]:
+def _index_capacities(objects: VolumeObjects, storage_class: str) -> ReachIndex[str]:
     return ReachIndex(
-        ((Term(each.topology, ()),) if each.topology else None, key)
+        ((SelectorTerm(each.topology, ()),) if each.topology else None, key)
         for key, each in objects.capacities.items()
         if each.storage_class == storage_class and each.topology is not None
     )
 
 
-def capacity_score(claims: Sequence[DelayedClaim], sources: Sequence[VolumeSource]) -> int:
+def capacity_score(claims: Sequence[DelayedClaim], sources: Sequence[VolumeOffer]) -> int:
     """The percentage of the capacity that stays free, as a mean over storage classes; 0 if none is known.
 
     If a claim gets an existing volume, only such claims count. New volumes of a class share one capacity.
@@ -161,7 +174,7 @@ def capacity_score(claims: Sequence[DelayedClaim], sources: Sequence[VolumeSourc
 
 
 class VolumeFlaw(enum.StrEnum):
-    """Why a volume does not serve a request, to follow its name."""
+    """The reason why a volume does not serve a request, as words that follow the volume's name."""
 
     DELETING = "is being deleted"
     SIZE = "is too small"
@@ -172,7 +185,7 @@ class VolumeFlaw(enum.StrEnum):
     LABELS = "does not match the selector of the claim"
 
 
-def flaw_of(volume: VolumeFacts, request: VolumeRequest) -> VolumeFlaw | None:
+def volume_mismatch(volume: VolumeFacts, request: VolumeRequest) -> VolumeFlaw | None:
     """The first flaw, in the order of VolumeFlaw; None if `volume` serves `request`."""
     found = (
         volume.deleting,
@@ -181,21 +194,28 @@ def flaw_of(volume: VolumeFacts, request: VolumeRequest) -> VolumeFlaw | None:
         volume.attributes_class != request.attributes_class,
         any(mode not in volume.access_modes for mode in request.access_modes),
         volume.storage_class != request.storage_class,
-        not selects(request.selector, volume.labels),
+        not selects_labels(request.selector, volume.labels),
     )
     return list(VolumeFlaw)[found.index(True)] if any(found) else None
 
 
 def available_volumes(objects: VolumeObjects, request: VolumeRequest) -> list[VolumeFacts]:
     """The volumes without a claim which serve `request`, by size and name."""
-    unclaimed = objects.volumes_naming(None)
-    return [each for each in unclaimed if each.phase == "Available" and flaw_of(each, request) is None]
+    unclaimed = objects.volumes_with_claim_ref(None)
+    return [
+        each for each in unclaimed if each.phase == "Available" and volume_mismatch(each, request) is None
+    ]
 
 
-def volume_set_aside(objects: VolumeObjects, claim: VolumeClaimFacts) -> VolumeFacts | None:
+def prebound_volume(objects: VolumeObjects, claim: VolumeClaimFacts) -> VolumeFacts | None:
     """The volume whose `claimRef` names `claim`. Its class and its labels do not matter."""
     harmless = (None, VolumeFlaw.CLASS, VolumeFlaw.LABELS)
-    naming = objects.volumes_naming(claim.key)
+    naming = objects.volumes_with_claim_ref(claim.key)
     return next(
-        (each for each in naming if each.names(claim) and flaw_of(each, claim.request) in harmless), None
+        (
+            each
+            for each in naming
+            if each.refers_to_claim(claim) and volume_mismatch(each, claim.request) in harmless
+        ),
+        None,
     )

@@ -1,9 +1,9 @@
-"""Which nodes can reach a volume: by its node affinity, and by its zone labels."""
+"""The nodes that can reach a volume: by its node affinity, and by its zone labels."""
 
 from collections.abc import Iterable, Iterator, Mapping
 from typing import Generic, TypeAlias, TypeVar
 
-from ganger.domain.kube.node_selectors import Requirement, Term, selects
+from ganger.domain.kube.node_selectors import Requirement, SelectorTerm, selects_labels
 from ganger.domain.volumes.facts import VolumeFacts
 
 ZONE = "topology.kubernetes.io/zone"
@@ -17,24 +17,24 @@ _CURRENT_KEYS = {
     REGION: REGION,
 }
 
-Reach: TypeAlias = tuple[Term, ...] | None
+Reach: TypeAlias = tuple[SelectorTerm, ...] | None
 """Terms of which a node must meet one; None allows all nodes."""
 
 T = TypeVar("T")
 
 
-def reaches(terms: Reach, labels: Mapping[str, str]) -> bool:
+def node_matches_terms(terms: Reach, labels: Mapping[str, str]) -> bool:
     """Whether a node with `labels` is allowed. Kubernetes does not read `matchFields` here."""
     return terms is None or any(
-        (term.labels or term.fields) and selects(term.labels, labels) for term in terms
+        (term.labels or term.fields) and selects_labels(term.labels, labels) for term in terms
     )
 
 
-def keys_in(terms: Reach) -> set[str]:
+def label_keys_in(terms: Reach) -> set[str]:
     return {required.key for term in terms or () for required in term.labels}
 
 
-def zones_of(volume: VolumeFacts) -> Iterator[Requirement]:
+def zone_requirements(volume: VolumeFacts) -> Iterator[Requirement]:
     """The zone and region labels of `volume`. `a__b` means both; a label with an empty part is ignored."""
     for key in _CURRENT_KEYS:
         values = tuple(value.strip() for value in volume.labels.get(key, "").split("__"))
@@ -42,14 +42,14 @@ def zones_of(volume: VolumeFacts) -> Iterator[Requirement]:
             yield Requirement(key, "In", values)
 
 
-def in_zones(zones: Iterable[Requirement], labels: Mapping[str, str]) -> bool:
+def is_node_in_zones(zones: Iterable[Requirement], labels: Mapping[str, str]) -> bool:
     """Whether a node with `labels` is in all `zones`. One without any zone or region label is."""
     if not any(key in labels for key in _CURRENT_KEYS):
         return True
     return all(labels.get(zone.key, labels.get(_CURRENT_KEYS[zone.key])) in zone.values for zone in zones)
 
 
-def _narrowest(term: Term) -> Requirement | None:
+def _narrowest_requirement(term: SelectorTerm) -> Requirement | None:
     """The `In` requirement of `term` which probably allows the fewest nodes; None if it has none."""
     listed = (each for each in term.labels if each.operator == "In")
     return min(listed, key=lambda each: (each.key != HOSTNAME, each.key in _CURRENT_KEYS), default=None)
@@ -66,26 +66,26 @@ class ReachIndex(Generic[T]):
         for terms, item in items:
             grouped.setdefault(terms, []).append(item)
         self._groups = list(grouped.items())
-        self.keys = {key for terms in grouped for key in keys_in(terms)}
-        """The labels that `groups_on` reads."""
+        self.keys = {key for terms in grouped for key in label_keys_in(terms)}
+        """The labels that `reachable_groups` reads."""
         self._by_label: dict[str, dict[str, list[int]]] = {}
         self._unfiled: list[int] = []
         for number, terms in enumerate(grouped):
-            for required in [None] if terms is None else map(_narrowest, terms):
-                self._file(number, required)
+            for required in [None] if terms is None else map(_narrowest_requirement, terms):
+                self._index_group(number, required)
 
-    def _file(self, number: int, required: Requirement | None) -> None:
+    def _index_group(self, number: int, required: Requirement | None) -> None:
         if required is None:
             self._unfiled.append(number)
             return
         for value in required.values:
             self._by_label.setdefault(required.key, {}).setdefault(value, []).append(number)
 
-    def groups_on(self, labels: Mapping[str, str]) -> list[list[T]]:
+    def reachable_groups(self, labels: Mapping[str, str]) -> list[list[T]]:
         """The items for a node with `labels`. Those with equal terms are one group, in their given order."""
         numbers = self._unfiled.copy()
         for key, by_value in self._by_label.items():
             if key in labels:
                 numbers += by_value.get(labels[key], ())
         groups = (self._groups[number] for number in dict.fromkeys(numbers))
-        return [items for terms, items in groups if reaches(terms, labels)]
+        return [items for terms, items in groups if node_matches_terms(terms, labels)]

@@ -60,10 +60,10 @@ def _validate_kind_is_new(declaration: JobKind, others: Iterable[JobKind]) -> No
 def describe_kind_mismatch(declaration: JobKind, other: Kind) -> str:
     """Return a sentence if `declaration` seems to be meant for the `other` kind, and does not match it."""
     own, title = declaration.job_kind, f"the JobKind {declaration.metadata.name} is not used"
-    if own.qualified == other.qualified:
+    if own.qualified_name == other.qualified_name:
         return "" if other.namespaced else f"{title}: its CRD must be namespaced, and is cluster-wide"
     is_meant = own.singular == other.singular or own.resource == other.resource
-    return f"{title} for {other.qualified}: it declares {own.qualified}" if is_meant else ""
+    return f"{title} for {other.qualified_name}: it declares {own.qualified_name}" if is_meant else ""
 
 
 def declarations_among(manifests: Iterable[Mapping[str, Any]]) -> tuple[JobKind, ...]:

@@ -119,7 +119,9 @@ def is_not_installed(state: State, kind: Kind) -> bool:
     if state.observed is None or state.observed.source != "api" or not _has_listed_from_server(state):
         return False
     is_unread = is_forbidden(state, kind) or not has_listed_all(state, kind)  # its list may have failed
-    return "." in kind.group and not is_unread and all(name != kind.qualified for name, _ in state.listed)
+    return (
+        "." in kind.group and not is_unread and all(name != kind.qualified_name for name, _ in state.listed)
+    )
 
 
 def lacks_other_namespaces(state: State, *, for_certain: bool = False) -> bool:

@@ -11,7 +11,7 @@ from typing import Final
 
 from ganger.advising.logged_advice import last_advice
 from ganger.advising.second_scheduler import SecondScheduler
-from ganger.domain.describing.advice import advice_on
+from ganger.domain.describing.advice import advice_on_entity
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Advised, Event
@@ -114,7 +114,7 @@ class Adviser:
         self._findings = {name: digest for name, digest in self._findings.items() if name in entities}
         for entity in entities.values():
             settled = entity.gate is not None and entity.changed <= position
-            if settled and (advice := advice_on(state, entity, now)) is not None:
+            if settled and (advice := advice_on_entity(state, entity, now)) is not None:
                 yield advice
 
     def _is_news(self, advice: Advised, state: State) -> bool:

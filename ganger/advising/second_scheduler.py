@@ -16,7 +16,7 @@ from msgspec.structs import replace
 
 from ganger.advising.not_judged import UNREAD_PODS, not_judged_for, unknown_plugins
 from ganger.advising.unjudged_reasons import kind_of_reason, unjudged_reasons_for
-from ganger.domain.describing.advice import advice_on, advice_on_binding, with_not_judged
+from ganger.domain.describing.advice import advice_on_binding, advice_on_entity, with_not_judged
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
@@ -30,7 +30,7 @@ from ganger.worker.cluster import Cluster
 
 ATTEMPT_TOLD_WITHIN_US: Final = 10 * SECOND
 
-_LIFTED_BY_OTHER_PODS: Final = (inter_pod_affinity.FAR, pod_topology_spread.REASON)
+_LIFTED_BY_OTHER_PODS: Final = (inter_pod_affinity.AFFINITY_UNMET, pod_topology_spread.REASON)
 
 
 class _ToldAttempt(NamedTuple):
@@ -132,7 +132,7 @@ class SecondScheduler:
 
     def _on_refusal(self, entity: Entity) -> ev.Advised | None:
         state = self.state
-        advice = advice_on(state, entity, state.at) if entity.gate is None else None
+        advice = advice_on_entity(state, entity, state.at) if entity.gate is None else None
         if advice is None or advice.agreement == ev.AGREES:
             return advice
         pods = list(state.pending_of(entity))

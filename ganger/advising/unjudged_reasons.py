@@ -14,7 +14,7 @@ from ganger.domain.kube.kinds import (
     VOLUME_KINDS,
     Kind,
 )
-from ganger.domain.kube.resources import PODS, shortage
+from ganger.domain.kube.resources import PODS, insufficient_text
 from ganger.domain.nodes.plugins import inter_pod_affinity, node_ports, pod_topology_spread
 from ganger.domain.nodes.plugins.claims import (
     dynamic_resources,
@@ -42,11 +42,11 @@ _JUDGED = (
     *(plugin.conflict for plugin in NODE_FILTERS if plugin.conflict),
     node_ports.REASON,
     pod_topology_spread.REASON,
-    inter_pod_affinity.FAR,
-    inter_pod_affinity.AVOIDED,
-    inter_pod_affinity.REPELLED,
-    shortage(PODS),
-    shortage(""),
+    inter_pod_affinity.AFFINITY_UNMET,
+    inter_pod_affinity.ANTI_AFFINITY_UNMET,
+    inter_pod_affinity.EXISTING_ANTI_AFFINITY,
+    insufficient_text(PODS),
+    insufficient_text(""),
     "node(s) didn't satisfy plugin",
     "node(s) had taint",
     "node(s) didn't match node selector",
@@ -85,7 +85,7 @@ _OF_KAI = (
 )
 
 _KINDS_BEHIND = {
-    node_volume_limits.TOO_MANY: (CSI_NODE, VOLUME_ATTACHMENT),
+    node_volume_limits.TOO_MANY_VOLUMES: (CSI_NODE, VOLUME_ATTACHMENT),
     volume_binding.NO_STORAGE: (CSI_DRIVER, CSI_STORAGE_CAPACITY),
     "CSI driver is not installed": (CSI_DRIVER, CSI_NODE),
 }
@@ -119,7 +119,8 @@ def left_to_extender(state: State, pods: Sequence[Pod], messages: Sequence[str])
     return tuple(
         name
         for name in sorted(asked - listed)
-        if state.devices.class_for(name) is None and not any(shortage(name) in each for each in messages)
+        if state.devices.class_for_resource(name) is None
+        and not any(insufficient_text(name) in each for each in messages)
         if (has_own_reason and name.partition("/")[0] in vendors)
         or any(map(_OF_EXTENDER.search, reasons))
         or (pods[0].spec.scheduler, name) in resources_in_use(state)
@@ -138,8 +139,15 @@ def known_reasons(message: str, pods: Sequence[Pod]) -> list[str]:
     kube-scheduler, and the list is empty if a reason is not known.
     """
     requested = {name for spec in {pod.spec for pod in pods} for name, _ in spec.shape.requests}
-    phrases = {*_JUDGED, *_OF_VOLUMES, *_OF_DEVICES, *_KINDS_BEHIND, *_OF_KAI, *map(shortage, requested)}
-    phrases -= {shortage(""), _OF_NAMED_CLAIM}
+    phrases = {
+        *_JUDGED,
+        *_OF_VOLUMES,
+        *_OF_DEVICES,
+        *_KINDS_BEHIND,
+        *_OF_KAI,
+        *map(insufficient_text, requested),
+    }
+    phrases -= {insufficient_text(""), _OF_NAMED_CLAIM}
     found = []
     for count, reason in _listed_reasons(_in_common_form(message)):
         if _CLAIM_NOT_FOUND.fullmatch(reason):

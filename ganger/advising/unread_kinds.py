@@ -4,7 +4,7 @@ from collections.abc import Iterable, Sequence
 from typing import Final
 
 from ganger.domain.kube.kinds import NODE, RESOURCE_CLAIM, RESOURCE_SLICE, Kind
-from ganger.domain.kube.wording import named
+from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import never_read_kinds, unread_device_kinds, unread_volume_kinds
@@ -66,7 +66,7 @@ def about_unread(state: State, kinds: Sequence[Kind]) -> str:
     """Sentences about the unread `kinds`. It does not help to save a slice again that is not understood."""
     slices = sorted(state.devices.not_understood) if RESOURCE_SLICE in kinds else []
     missing = [kind for kind in kinds if kind is not RESOURCE_SLICE or not slices]
-    sentences = [f"ganger does not understand ResourceSlice {named(slices)}"] if slices else []
+    sentences = [f"ganger does not understand ResourceSlice {first_few(slices)}"] if slices else []
     if forbidden := [kind.plural for kind in missing if is_forbidden(state, kind)]:
         sentences.append(f"ganger could not read {', '.join(dict.fromkeys(forbidden))}")
     if allowed := [kind for kind in missing if not is_forbidden(state, kind)]:

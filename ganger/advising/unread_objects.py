@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from ganger.domain.kube.kinds import NODE, POD
-from ganger.domain.kube.wording import named, number_of, so_many
+from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.log.events import NodeAdded, NotUnderstood, PodAdded
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import (
@@ -44,8 +44,11 @@ def unread_nodes(cluster: Cluster, state: State) -> UnreadNodes | None:
     names = sorted(_used_but_never_read(cluster, state))
     if not names:
         return None
-    were = number_of(len(names), "was", "were")
-    text = f"Pods run on {so_many(len(names), 'Node')} that {were} not read ({named(names)}). {_SAVE_NODES}"
+    were = by_count(len(names), "was", "were")
+    text = (
+        f"Pods run on {count_noun(len(names), 'Node')} that "
+        f"{were} not read ({first_few(names)}). {_SAVE_NODES}"
+    )
     return UnreadNodes(text, all_of_them=False)
 
 

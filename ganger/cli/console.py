@@ -233,7 +233,7 @@ def progress(title: str) -> Iterator[Bar]:
 
 def counted(kinds: Counter[str]) -> str:
     """`12 Nodes, 98 Pods`."""
-    from ganger.domain.kube.wording import so_many
+    from ganger.domain.kube.wording import count_noun
 
     ranked = sorted(kinds.items(), key=lambda item: (-item[1], item[0]))
-    return ", ".join(so_many(count, kind) for kind, count in ranked)
+    return ", ".join(count_noun(count, kind) for kind, count in ranked)

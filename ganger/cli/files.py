@@ -13,7 +13,7 @@ from msgspec.structs import replace
 
 from ganger.cli.console import counted, note, warn
 from ganger.cli.errors import CannotDo
-from ganger.domain.admission.documents import MOST_VALUES, Document
+from ganger.domain.admission.documents import MAX_JSON_VALUES, Document
 from ganger.domain.errors import Refused
 from ganger.domain.workloads.skipped_kinds import POD_CHANGING_KINDS, is_skipped_kind
 from ganger.sources.saved.reader import read_saved
@@ -62,12 +62,12 @@ class Manifests(Sequence[dict[str, Any]]):
     @property
     def place(self) -> str:
         """File, document and line of the manifest that was read last; empty before the first."""
-        return "" if self._reached is None else self._reached.place
+        return "" if self._reached is None else self._reached.location
 
     def place_of(self, refusal: Refused) -> str:
         """That of the only manifest which `refusal` names, else `place`."""
         named = [each for each in self.documents if _is_named(each.value, refusal)]
-        return named[0].place if len(named) == 1 else self.place
+        return named[0].location if len(named) == 1 else self.place
 
 
 def _is_named(manifest: dict[str, Any], refusal: Refused) -> bool:
@@ -137,9 +137,9 @@ def _with_pods_for_job(document: Document) -> list[Document]:
     try:
         manifests = expand_job_to_pods(document.value)
     except Refused as refusal:
-        raise CannotDo(f"{document.place}: {refusal}") from refusal
+        raise CannotDo(f"{document.location}: {refusal}") from refusal
     if not manifests:
-        note(f"{document.place}: this {document.value['kind']} is suspended or wants no Pods")
+        note(f"{document.location}: this {document.value['kind']} is suspended or wants no Pods")
     return [replace(document, value=each) for each in manifests]
 
 
@@ -148,7 +148,7 @@ def read_kinds(paths: Sequence[str | PastedText]) -> "tuple[JobKind, ...]":
     from ganger.domain.workloads.own_kinds import read_declarations
 
     documents = (each for path in paths for each in _documents_in(path, recursive=False))
-    return read_declarations((each.value, each.place) for each in documents)
+    return read_declarations((each.value, each.location) for each in documents)
 
 
 def read_configuration(path: str | PastedText) -> Manifests:
@@ -189,8 +189,8 @@ def _documents_in(path: str | PastedText, *, recursive: bool) -> Iterator[Docume
         saved = read_saved(source, name, recursive=recursive)
     except BadArchive as error:
         raise CannotDo(f"{name}, {error}") from error
-    if sum(file.most_values() for file in saved.files) > MOST_VALUES:  # all are kept as plain data
-        raise CannotDo(f"{name} has more than {MOST_VALUES:,} values: split it")
+    if sum(file.most_values() for file in saved.files) > MAX_JSON_VALUES:  # all are kept as plain data
+        raise CannotDo(f"{name} has more than {MAX_JSON_VALUES:,} values: split it")
     for sentence in (*saved.notes, *saved.lacks):
         note(sentence)
     for file in saved.files:

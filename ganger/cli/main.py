@@ -23,7 +23,7 @@ from ganger.cli.source.flags import (
 )
 from ganger.domain.errors import GangerError
 from ganger.domain.log.scheduler_version import VERSION
-from ganger.domain.nodes.plugins.installed import load_with
+from ganger.domain.nodes.plugins.installed import set_plugin_loader
 from ganger.tables.unsafe_characters import visible
 from ganger.worker.load_plugins import load_installed_plugin
 
@@ -170,7 +170,7 @@ def _asked_by_kubectl(context: click.Context) -> ObservedCluster | None:
 
 def run(arguments: Sequence[str], program: str = "ganger") -> int:
     """Run a command line and return its exit code. `program` is the name in help and errors."""
-    load_with(load_installed_plugin)
+    set_plugin_loader(load_installed_plugin)
     try:
         with ganger.make_context(program, list(arguments)) as context:
             code = ganger.invoke(context)

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 from ganger.cli.console import note
 from ganger.cli.targets import NamedObject, NameParts, split_name
 from ganger.domain.findings.phrase import Audience, Ref
-from ganger.domain.kube.kinds import POD, POD_GROUP, WORKLOAD, Kind, known_kind
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.kinds import POD, POD_GROUP, WORKLOAD, Kind, find_kind
+from ganger.domain.kube.wording import count_noun
 
 if TYPE_CHECKING:
     from ganger.domain.state.state import State
@@ -74,7 +74,7 @@ def job_in(words: tuple[str, ...]) -> NameParts | None:
 def _first(cluster: "Cluster", state: "State", name: str, found: "Sequence[FoundObject]") -> tuple[Kind, str]:
     """The first of what was `found` for `name`, with a note."""
     first, *others = found
-    more = f", and {so_many(len(others), 'other object')}" if others else ""
+    more = f", and {count_noun(len(others), 'other object')}" if others else ""
     verb = "has made" if first.asked else "is"
     note(f"{first.asked or name} {verb} {first.kind.singular}/{first.key}{more}")
     if cluster.is_observed and first.kind is POD and not first.key.endswith(f"/{name}"):
@@ -86,7 +86,7 @@ def _note_lost_pods(cluster: "Cluster", state: "State", job: str, namespace: str
     from ganger.history.observed_preemptions import lost_pods
 
     if (lost := lost_pods(cluster, state, job, namespace)) is not None:
-        note(f"of its deleted Pods, {Audience().text(lost.phrase)}")
+        note(f"of its deleted Pods, {Audience().render(lost.phrase)}")
 
 
 def find_gang(
@@ -101,7 +101,7 @@ def find_gang(
     gangs = gangs_of_workload(cluster, cluster.state if position is None else cluster.state_at(position), key)
     if not gangs:
         return kind, key
-    more = f", and {so_many(len(gangs) - 1, 'other gang')}" if len(gangs) > 1 else ""
+    more = f", and {count_noun(len(gangs) - 1, 'other gang')}" if len(gangs) > 1 else ""
     note(f"workload/{key} has podgroup/{gangs[0]}{more}")
     return POD_GROUP, gangs[0]
 
@@ -121,9 +121,9 @@ def _kind_of_gang(name: str) -> Kind | None:
     """The kind that `name` means, None for a workload. As kubectl prints them, gangs of other systems have
     names such as `podgroup.scheduling.volcano.sh`."""
     if "." not in name:
-        return known_kind(name)
+        return find_kind(name)
     from ganger.domain.workloads.gang_systems.registry import adapter_for_kind
 
     short, _, group = name.lower().partition(".")
-    kind = known_kind(short)
-    return kind if kind is not None and adapter_for_kind(group, kind.name) else known_kind(name)
+    kind = find_kind(short)
+    return kind if kind is not None and adapter_for_kind(group, kind.name) else find_kind(name)

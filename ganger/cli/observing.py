@@ -216,7 +216,7 @@ def tell_what_was_read(
     """
     skipped = f"; skipped: {counted(tally.skipped)}" if tally.skipped else ""
     moment = "the log ends at" if log else "the cluster as of"
-    rules = "" if of is None else f"; {of.version.in_words}"
+    rules = "" if of is None else f"; {of.version.description}"
     when = f"{moment} {rfc3339(now)}" if now else "the objects have no times"
     note(f"read {counted(tally.read)}{skipped}; {when}{rules}")
     for sentence in (*tally.notes, *summarize_missing_rights(missing)):

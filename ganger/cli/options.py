@@ -13,7 +13,7 @@ from click.shell_completion import CompletionItem
 
 from ganger.cli.moments import OF_STORES, MomentText
 from ganger.cli.settings import DEFAULT_NAMESPACE, ObservedCluster, Settings
-from ganger.domain.admission.label_selectors import LabelSelector, parse_labels
+from ganger.domain.admission.label_selectors import LabelSelector, parse_label_selector
 from ganger.domain.kube.kinds import KINDS
 from ganger.sources.api_server.overrides import NO_OVERRIDES
 
@@ -67,7 +67,7 @@ class SelectorText(click.ParamType):
         if not isinstance(value, str):
             return value
         try:
-            return parse_labels(value)
+            return parse_label_selector(value)
         except ValueError as error:
             self.fail(f"{value!r}: {error}", param, ctx)
 

@@ -7,7 +7,7 @@ from typing import NamedTuple
 import click
 
 from ganger.cli.settings import ObservedCluster
-from ganger.domain.kube.kinds import Kind, kind_named, known_kind
+from ganger.domain.kube.kinds import Kind, find_kind, kind_named
 
 
 class NamedObject(NamedTuple):
@@ -50,7 +50,7 @@ class NameParts(NamedTuple):
 def split_name(words: tuple[str, ...]) -> NameParts:
     """The parts of `NAME`, `KIND/NAME`, `KIND/NAMESPACE/NAME`, or of these with a space after the kind."""
     parts = "/".join(words).split("/")
-    if len(parts) == 1 and parts[0] and known_kind(parts[0]) is None:
+    if len(parts) == 1 and parts[0] and find_kind(parts[0]) is None:
         return NameParts(None, None, parts[0])
     if len(words) > 2 or len(parts) not in (2, 3) or not all(parts):
         raise _usage("give one object: KIND/NAME, KIND/NAMESPACE/NAME or a name")
@@ -61,7 +61,7 @@ def names_one(words: tuple[str, ...]) -> bool:
     """Whether `words` have the form of one name, with or without a kind."""
     if "/" in words[0]:
         return len(words) == 1
-    return "," not in words[0] and len(words) == 1 + (len(words) == 2 or known_kind(words[0]) is not None)
+    return "," not in words[0] and len(words) == 1 + (len(words) == 2 or find_kind(words[0]) is not None)
 
 
 def parse_target(words: tuple[str, ...], namespace: str) -> NamedObject:

@@ -1,6 +1,6 @@
 """The differences between two points in time of a cluster."""
 
-from ganger.domain.describing.difference import StateDifference, difference
+from ganger.domain.describing.difference import StateDifference, diff_states
 from ganger.history.times.moments import Moment
 from ganger.worker.cluster import Cluster
 
@@ -10,8 +10,8 @@ def compare(cluster: Cluster, since: Moment, until: Moment | None = None) -> Sta
     before = cluster.state_at(since.position)
     if until is not None:
         after, now = cluster.state_at(until.position), until.now
-        return difference(before, after, then=since.now, now=now)
+        return diff_states(before, after, then=since.now, now=now)
     with cluster.lock:
         cluster.refresh()
         now = cluster.clock.now()
-        return difference(before, cluster.state, then=since.now, now=now)
+        return diff_states(before, cluster.state, then=since.now, now=now)

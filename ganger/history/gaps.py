@@ -6,10 +6,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.event_summaries import gap_sentence
+from ganger.domain.describing.event_summaries import describe_watch_gap
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import NotWatched
 from ganger.record.logged_gaps import LoggedGap, gaps_by_kind
 from ganger.store.log import EventLog
@@ -34,16 +34,16 @@ def gaps_between(log: EventLog, since: int, until: int | None) -> list[LoggedGap
 def gap_notes(log: EventLog, since: int, until: int) -> list[str]:
     """A gap in the last second gets no note: each record ends with such a one."""
     gaps = [each.gap for each in gaps_between(log, since, until - SECOND)] if since < until else []
-    notes = [f"The record has a gap: {gap_sentence(gap)}." for gap in gaps[:MOST_GAPS]]
+    notes = [f"The record has a gap: {describe_watch_gap(gap)}." for gap in gaps[:MOST_GAPS]]
     if len(gaps) > MOST_GAPS:
-        notes.append(f"The record has {so_many(len(gaps) - MOST_GAPS, 'more gap')} in this time.")
+        notes.append(f"The record has {count_noun(len(gaps) - MOST_GAPS, 'more gap')} in this time.")
     return notes
 
 
 def not_watched_at(log: EventLog, at: int) -> tuple[str, ...]:
     """A sentence for each gap that a moment is in, also for one that a killed recorder could not write."""
     gaps = [each.gap for each in gaps_between(log, at, at)]
-    sentences = tuple(map(gap_sentence, gaps))
+    sentences = tuple(map(describe_watch_gap, gaps))
     last = log.recorded_until()
     if last is None or at < last + OVERDUE_US or any(gap.cause == "stopped" for gap in gaps):
         return sentences

@@ -56,7 +56,7 @@ class GroupTitles:
         return self._origins[subject]
 
     def _looked_up(self, subject: str) -> _Origin | None:
-        if self._log is None or Ref.of(subject).kind != POD_GROUP.name:
+        if self._log is None or Ref.parse(subject).kind != POD_GROUP.name:
             return None
         from ganger.domain.workloads.gang_systems.registry import (
             adapter_for_system,

@@ -13,7 +13,7 @@ from msgspec import UNSET
 
 from ganger.advising.logged_advice import ADVISED, advice_in
 from ganger.domain.describing.changed_fields import changed_fields
-from ganger.domain.describing.event_summaries import summary_of
+from ganger.domain.describing.event_summaries import summarize_event
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, Kind
 from ganger.domain.kube.times import SECOND, rfc3339_micro
@@ -107,7 +107,7 @@ def gap_entries(cluster: Cluster, subject: str, since: int | None, until: int | 
         until = min(last.at, until or last.at)
     since = max(first.at - _CATCHING_UP_US, since or 0)
     for stored, gaps in groupby(gaps_between(cluster.log, since, until), key=lambda each: each.first):
-        summary = ". ".join(summary_of(each.gap, subject) for each in gaps)
+        summary = ". ".join(summarize_event(each.gap, subject) for each in gaps)
         yield msgspec.structs.replace(_entry(stored, subject, cluster.event, {}, {}), summary=summary)
 
 
@@ -285,7 +285,7 @@ def _entry(
         position=stored.position,
         at=rfc3339_micro(stored.at),
         type=stored.type,
-        summary=summary_of(payload, subject, found, changed),
+        summary=summarize_event(payload, subject, found, changed),
         actor=envelope.actor,
         cause=envelope.cause,
         batch=envelope.batch,

@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import asdict
 
-from ganger.domain.describing.contention import Occupants, holders, overtakers
+from ganger.domain.describing.contention import Occupants, capacity_users, overtakers
 from ganger.domain.describing.figures import Holder
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
@@ -151,7 +151,7 @@ def _held(cluster: Cluster, waited: _LastWait | None, since: Moment, until: Mome
     anything = waited.wait.contention._replace(since=-1)  # also what was created before
     first = cluster.state_at(max(cluster.log.position_at(began), since.position))
     gone, _ = deleted_since(cluster, wait._replace(since=began), anything)
-    found = {each.subject: each for each in (*holders(first, anything), *gone)}
+    found = {each.subject: each for each in (*capacity_users(first, anything), *gone)}
     found |= {each.subject: each for each in (*overtakers(last, anything), *wait.holders)}
     manifests = {
         stored.position: EVENT_READER.decode_event(stored.type, stored.line)

@@ -4,9 +4,9 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from typing import NamedTuple
 
-from ganger.domain.describing.contention import started
+from ganger.domain.describing.contention import pod_start_time
 from ganger.domain.kube.kinds import POD, POD_GROUP
-from ganger.domain.kube.readable_amounts import scarce_first
+from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.log.events import PodAdded, PodGroupAdded, PodUpdated
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Group, Pod
@@ -76,7 +76,7 @@ def _progress(subject: str, pods: Sequence[Pod]) -> JobProgress:
         requests=_requests(pods),
         nodes=len({pod.node for pod in placed}),
         created=min(pod.created_us for pod in pods),
-        started=min(map(started, placed), default=None),
+        started=min(map(pod_start_time, placed), default=None),
         last_end=max(pod.revision for pod in pods) if seen_to_end else None,
     )
 
@@ -86,4 +86,4 @@ def _requests(pods: Iterable[Pod]) -> dict[str, int]:
     for pod in pods:
         for resource, amount in pod.spec.shape.requests:
             total[resource] += int(amount)
-    return {resource: total[resource] for resource in sorted(total, key=scarce_first)}
+    return {resource: total[resource] for resource in sorted(total, key=gpus_first_key)}

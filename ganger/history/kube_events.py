@@ -6,13 +6,13 @@ from typing import Any
 
 from ganger.domain.describing.kube_events import (
     HOUR,
+    EventAggregator,
     KubeEvent,
-    OnePod,
+    OnePodView,
     Preemptor,
-    Recorder,
-    Regarding,
-    WholeCluster,
-    occurrences,
+    RegardedPod,
+    WholeClusterView,
+    occurrences_of_event,
 )
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.kinds import EVENT, EVENT_OF_GROUP, POD, kind_named
@@ -36,16 +36,16 @@ def events_about(cluster: Cluster, key: str, *, until: int | None = None) -> lis
 
     The cost depends on the history of the Pod.
     """
-    pod = OnePod(
+    pod = OnePodView(
         key,
         lambda position: attempt_in(cluster.event(position)),
         lambda evicted, position: _preemptor_at(cluster, evicted.preemptor, position),
     )
-    recorder = Recorder()
+    recorder = EventAggregator()
     for event in _decoded(events_of(cluster.log, POD, key, until=until)):
-        for occurrence in occurrences(event, pod):
+        for occurrence in occurrences_of_event(event, pod):
             recorder.record(occurrence)
-        pod.move_on(event)
+        pod.apply_event(event)
     return recorder.events
 
 
@@ -58,10 +58,10 @@ def recent_events(cluster: Cluster, *, now: int, until: int | None = None) -> li
     head = cluster.log.head().position if until is None else until
     begin = min(head, cluster.log.position_at((now - TTL_US) // HOUR * HOUR - 1))
     state = cluster.state_at(begin)
-    world = WholeCluster(state, lambda position: attempt_in(cluster.event(position)))
-    recorder = Recorder()
+    world = WholeClusterView(state, lambda position: attempt_in(cluster.event(position)))
+    recorder = EventAggregator()
     for event in _decoded(cluster.log.read(begin, head)):
-        for occurrence in occurrences(event, world):
+        for occurrence in occurrences_of_event(event, world):
             recorder.record(occurrence)
         fold(state, (event,))
     return [event for event in recorder.events if event.last_at > now - TTL_US]
@@ -129,11 +129,11 @@ def _common(event: KubeEvent) -> dict[str, Any]:
     return shown
 
 
-def _instance(regarding: Regarding) -> str:
+def _instance(regarding: RegardedPod) -> str:
     return f"{regarding.scheduler}-ganger"
 
 
-def _pod(regarding: Regarding) -> dict[str, str]:
+def _pod(regarding: RegardedPod) -> dict[str, str]:
     return _reference("Pod", regarding.key, regarding.uid, regarding.revision)
 
 

@@ -6,10 +6,10 @@ from itertools import chain, takewhile
 from typing import Final, NamedTuple
 
 from ganger.advising.scheduler_verdicts import verdicts_about, verdicts_about_pod
-from ganger.domain.findings.phrase import Listed, Phrase
+from ganger.domain.findings.phrase import Phrase, RefList
 from ganger.domain.kube.messages import PREEMPTED
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.kube.wording import named, number_of
+from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.log.events import VerdictObserved
 from ganger.domain.state.objects import DISRUPTION_TARGET, Group, Pod
 from ganger.domain.state.state import State
@@ -37,8 +37,8 @@ class ObservedPreemption(NamedTuple):
     @property
     def phrase(self) -> Phrase:
         """`batch-0, batch-1 were preempted at 2026-12-17T07:27:14Z by PodGroup urgent`."""
-        by: Phrase = () if self.by is None else (" by ", Listed.of(self.by))
-        pods = f"{named(self.pods)} {number_of(len(self.pods), 'was', 'were')}" if self.pods else "it was"
+        by: Phrase = () if self.by is None else (" by ", RefList.of(self.by))
+        pods = f"{first_few(self.pods)} {by_count(len(self.pods), 'was', 'were')}" if self.pods else "it was"
         if self.reason not in PREEMPTION_REASONS:
             return (f"{pods} evicted at {rfc3339(self.at)} ({self.reason})",)
         return (f"{pods} preempted at {rfc3339(self.at)}", *by)

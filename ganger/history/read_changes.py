@@ -11,9 +11,9 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from ganger.domain.findings.finding import Quoted
-from ganger.domain.findings.phrase import Audience, Phrase, Ref, joined, refs_in
-from ganger.domain.kube.kinds import known_kind
-from ganger.domain.kube.wording import so_many
+from ganger.domain.findings.phrase import Audience, Phrase, Ref, join_phrases, refs_in
+from ganger.domain.kube.kinds import find_kind
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import ObjectGone, ObjectObserved, Payload, PodDeleted
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
@@ -138,7 +138,7 @@ class AdmissionTeller:
 
 def job_of_workload(workload: ReadObject) -> Ref:
     """Its owner; the Workload itself if it has none."""
-    itself, owners = Ref.of(f"Workload/{workload.key}"), Maker.of(workload.manifest["metadata"]).owners
+    itself, owners = Ref.parse(f"Workload/{workload.key}"), Maker.of(workload.manifest["metadata"]).owners
     return Ref(owners[0].kind, itself.namespace, owners[0].name) if owners else itself
 
 
@@ -192,7 +192,7 @@ class ReadChanges:
     """
 
     def __init__(self, subject: str, cluster: Cluster | None = None) -> None:
-        self._asked = Ref.of(subject)
+        self._asked = Ref.parse(subject)
         self._admissions = AdmissionTeller(cluster)
         self._readers = READER_OF if cluster is None else readers_in(cluster.state)
         self._facts: dict[str, JobFacts] = {}
@@ -205,7 +205,7 @@ class ReadChanges:
             self._deleted_uids.add(payload.uid)
         if not isinstance(payload, ObjectObserved | ObjectGone):
             return None
-        ref = Ref.of(f"{payload.kind.partition('.')[0]}/{payload.key}")
+        ref = Ref.parse(f"{payload.kind.partition('.')[0]}/{payload.key}")
         if isinstance(payload, ObjectGone):
             turn = Turn.ENDED if payload.kind in self._readers else Turn.MINOR
             is_status = payload.kind == POD_STATUS.name
@@ -224,8 +224,8 @@ class ReadChanges:
         if payload.kind == KUEUE_WORKLOAD.name and (
             steps := self._admissions.told(payload, manifest, stored)
         ):
-            told = joined((step.phrase for step in steps), "; ")
-            text = Audience(self._asked.namespace).text((ref, " ", *told))
+            told = join_phrases((step.phrase for step in steps), "; ")
+            text = Audience(self._asked.namespace).render((ref, " ", *told))
             return ReadChange(text, steps[-1].holds, turn=steps[0].turn, preemptors=tuple(refs_in([told])))
         change = self._of_job(payload, manifest)
         return change._replace(text=f"{self._name(ref)} {change.text}")
@@ -246,16 +246,16 @@ class ReadChanges:
         return ReadChange(", ".join(steps), bool(facts.suspended or facts.failed), turn=_turn(before, facts))
 
     def _name(self, ref: Ref) -> str:
-        return Audience(self._asked.namespace).text((ref,))
+        return Audience(self._asked.namespace).render((ref,))
 
     def _of(self, ref: Ref) -> str:
-        return "" if ref == self._asked and known_kind(ref.kind) else f" of {self._name(ref)}"
+        return "" if ref == self._asked and find_kind(ref.kind) else f" of {self._name(ref)}"
 
 
 def _steps(before: JobFacts | None, now: JobFacts) -> Iterator[str]:
     """The first version in a history need not be the one that was created, so it is only described."""
     if before is None or _wanted(before) != _wanted(now):
-        yield f"wants {so_many(_wanted(now), 'Pod')}"
+        yield f"wants {count_noun(_wanted(now), 'Pod')}"
     if bool(now.suspended) != bool(before and before.suspended):
         yield "suspended" if now.suspended else "resumed"
     if now.failed and not (before and before.failed):

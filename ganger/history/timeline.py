@@ -16,7 +16,7 @@ from msgspec.structs import replace
 from ganger.domain.describing.contention import waiting_since
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.gpu_names import is_gpu
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, Kind, not_found
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD, Kind, not_found_error
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
@@ -198,7 +198,7 @@ def named_in_log(cluster: Cluster, kind: Kind, key: str) -> tuple[Kind, str]:
     for each in (kind, POD_GROUP, COMPOSITE_POD_GROUP) if is_gang else (kind,):
         if next(cluster.log.history(f"{each.name}/{key}", limit=1), None) is not None:
             return each, key
-    raise not_found(kind, key.rpartition("/")[2])
+    raise not_found_error(kind, key.rpartition("/")[2])
 
 
 def life_of(

@@ -11,16 +11,16 @@ from typing import Final, NamedTuple
 from ganger.domain.describing.contention import (
     Contention,
     Occupants,
+    capacity_users,
     contention_of,
-    holders,
     overtakers,
     waiting_since,
 )
 from ganger.domain.describing.figures import Holder, Overtaker
-from ganger.domain.kube.readable_amounts import readable
-from ganger.domain.kube.resources import effective_requests, quantity_of
+from ganger.domain.kube.readable_amounts import format_amount
+from ganger.domain.kube.resources import effective_requests, to_quantity
 from ganger.domain.kube.times import parse_rfc3339, rfc3339_micro
-from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.log.events import PodAdded, PodAssumed, PodBound, PodPlaced
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
@@ -86,7 +86,7 @@ def wait_in(state: State, record: Pod | Group) -> WaitInState | None:
         state.position,
         next(state.pending_of(entity)).manifest,
         contention,
-        holders(state, contention),
+        capacity_users(state, contention),
         overtakers(state, contention),
         _with_nodes(state),
     )
@@ -197,7 +197,7 @@ def holder_of(workload: str | None, pods: Occupants, resource: str) -> Holder:
         pods=pods.pods,
         nodes=len(pods.nodes),
         resource=resource,
-        amount=quantity_of(resource, pods.amount),
+        amount=to_quantity(resource, pods.amount),
         since=rfc3339_micro(pods.started),
     )
 
@@ -206,8 +206,10 @@ def _used_by(siblings: _Owned, resource: str) -> str:
     """What other Pods of the same workload use: they compete with nothing."""
     kind, _, name = (siblings.workload or "").split("/")
     pods = siblings.pods
-    others = f"{so_many(pods.pods, 'other Pod')} of {kind} {name} {number_of(pods.pods, 'runs', 'run')}"
-    return f"{others} and {number_of(pods.pods, 'uses', 'use')} {readable(resource, pods.amount)} {resource}"
+    others = f"{count_noun(pods.pods, 'other Pod')} of {kind} {name} {by_count(pods.pods, 'runs', 'run')}"
+    return (
+        f"{others} and {by_count(pods.pods, 'uses', 'use')} {format_amount(resource, pods.amount)} {resource}"
+    )
 
 
 def _overtaker(owned: _Owned) -> Overtaker:

@@ -8,7 +8,7 @@ from pathlib import Path
 from ganger.cli.errors import CannotDo
 from ganger.cli.files import read_kinds
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, DEFAULT_STORE, ObservedCluster, Settings
-from ganger.domain.nodes.plugins.installed import load_with
+from ganger.domain.nodes.plugins.installed import set_plugin_loader
 from ganger.library.arguments import StrPath, quietly
 from ganger.library.opened_cluster import OpenedCluster
 from ganger.store.location import is_store_location
@@ -31,7 +31,7 @@ def open(  # noqa: A001 - as in `gzip.open`
     `context` and `kubeconfig` name a running cluster, as for kubectl. Names are looked for in `namespace`
     first. `kinds` are the files of `--kinds`. Raises GangerError, with the message of the command.
     """
-    load_with(load_installed_plugin)
+    set_plugin_loader(load_installed_plugin)
     with quietly():
         settings = _settings(source, cluster, context, kubeconfig)
         if kinds is not None:

@@ -7,9 +7,9 @@ N - 1 is not. Which runs it asks for depends on their results alone, not on how 
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from ganger.domain.kube.ages import duration_of_seconds
+from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.times import SECOND
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.plan.job_sets import GoalRun, SetWaits, set_waits, waited_in_vain
 from ganger.plan.load import Job, Load
 from ganger.plan.run import Run
@@ -142,7 +142,7 @@ def replayed(load: Load, numbers: Sequence[int], waits: Mapping[int, int], by: s
 def why_far(goal: Goal, one: Replayed) -> str | None:
     """How the run differs, as a clause; None if it is not far from the record."""
     if never := one.ran.never_started:
-        return f"it never starts {so_many(never, 'job')} that did start"
+        return f"it never starts {count_noun(never, 'job')} that did start"
     for where, real, ran in _figures(goal, one):
         is_off = max(real, ran) > _FACTOR * min(real, ran) and abs(real - ran) > goal.seconds / 2
         if abs(real - ran) > NOISE_S and (is_off or ran <= goal.seconds < real):
@@ -167,5 +167,5 @@ def _figures(goal: Goal, one: Replayed) -> Iterator[tuple[str, float, float]]:
 
 def _difference(goal: Goal, where: str, real: float, ran: float) -> str:
     missed = ", which misses the goal" if ran <= goal.seconds < real else ""
-    wait = f"the {goal.figure} wait{where} is {duration_of_seconds(ran)}"
-    return f"{wait} in the run, but it was {duration_of_seconds(real)}{missed}"
+    wait = f"the {goal.figure} wait{where} is {format_seconds(ran)}"
+    return f"{wait} in the run, but it was {format_seconds(real)}{missed}"

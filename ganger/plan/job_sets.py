@@ -13,12 +13,12 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.gpus.cards import cards_of, gpu_amounts
+from ganger.domain.gpus.cards import gpu_amounts, node_cards
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.times import SECOND
-from ganger.domain.nodes.eligibility import could_have
+from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
-from ganger.domain.quota.stops import queue_of
+from ganger.domain.quota.stops import cluster_queue_of
 from ganger.domain.state.stored_manifests import read_node
 from ganger.plan.load import Job, Load
 from ganger.plan.node_pool import selects_by_name
@@ -64,7 +64,7 @@ def job_sets(load: Load, pool: Sequence[int]) -> JobSets:
     can_use = [True] * len(load.jobs) if len(pool) == len(load.nodes) else list(_can_use(load, nodes))
     have_gpus = list(load.have_gpus())
     jobs = list(enumerate(zip(have_gpus, can_use, strict=True)))
-    nodes_have_gpus = cards_of(nodes[0].labels, nodes[0].allocatable).total > 0
+    nodes_have_gpus = node_cards(nodes[0].labels, nodes[0].allocatable).total > 0
     nodes_have_gpus |= any(has and can for _, (has, can) in jobs)
     any_gpu_job = any(have_gpus)
     counts_gpu_jobs = nodes_have_gpus and any_gpu_job
@@ -79,7 +79,7 @@ def _can_use(load: Load, nodes: Sequence[NodeFacts]) -> Iterator[bool]:
     """Whether a Pod of each job could be on one of `nodes`. Of a job with GPUs, only Pods with GPUs count."""
     shapes = load.shapes()
     different = nodes if selects_by_name(load) else nodes[:1]
-    fits = {number: any(could_have(node, shape) for node in different) for number, shape in shapes.items()}
+    fits = {number: any(fits_if_empty(node, shape) for node in different) for number, shape in shapes.items()}
     with_gpus = {number for number, shape in shapes.items() if gpu_amounts(shape.requests)}
     versions = [objects for _, objects in objects_over_time(load)] if load.queues else []
 
@@ -110,7 +110,7 @@ def _has_flavors(
 ) -> bool | None:
     """Whether a job's ClusterQueue has flavors of `nodes` for what is `asked`; None without a queue."""
     workload = KueueWorkload(namespace=namespace, name="", queue=local_queue)
-    found = queue_of(objects, workload) if local_queue else objects.cluster_queues.get(queue)
+    found = cluster_queue_of(objects, workload) if local_queue else objects.cluster_queues.get(queue)
     if found is None:
         return None
     suitable = {

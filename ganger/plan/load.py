@@ -17,7 +17,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Event, NodeAdded
-from ganger.domain.nodes.eligibility import could_have
+from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.quota.objects import KueuePodSet
 from ganger.domain.state.objects import SchedulingSpec
 from ganger.domain.state.reducer import fold
@@ -342,7 +342,7 @@ def without_misfits(load: Load) -> Load:
     manifests = {each.manifest for node in load.nodes for each in node.history or (node,)}
     nodes = [read_node(msgspec.Raw(each)) for each in manifests if each is not None]
     shapes = load.shapes()
-    fitting = {shape for shape in set(shapes.values()) if any(could_have(node, shape) for node in nodes)}
+    fitting = {shape for shape in set(shapes.values()) if any(fits_if_empty(node, shape) for node in nodes)}
     jobs: dict[bool, list[Job]] = {True: [], False: []}
     for job in load.jobs:
         jobs[job.is_in_place or all(shapes[each.template] in fitting for each in job.pods)].append(job)

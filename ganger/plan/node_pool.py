@@ -11,11 +11,11 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.gpus.cards import MODEL_LABELS, model_of
+from ganger.domain.gpus.cards import MODEL_LABELS, gpu_model_of
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.resources import CPU, MEMORY, amounts_of
+from ganger.domain.kube.resources import CPU, MEMORY, parse_amounts
 from ganger.domain.kube.times import LATEST
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.stored_manifests import read_node
 from ganger.domain.state.totals import is_extended_resource
@@ -37,7 +37,7 @@ def with_nodes_like(load: Load, has: Mapping[str, str], most: int | None = None)
         for number, shape in load.shapes().items()
     }
     count = 1
-    for resource, of_node in amounts_of(has).items():
+    for resource, of_node in parse_amounts(has).items():
         changes: Counter[int] = Counter()
         for job in load.jobs:
             for pods in job.pods:
@@ -86,8 +86,8 @@ def what_nodes_counts(load: Load, pool: tuple[int, ...]) -> str | None:
     said, own = [], _with_successors(load, pool)
     others = [number for number in range(len(load.nodes)) if number not in own]
     if others and len(pool) < len(nodes_at_most(load)):
-        node, count = load.nodes[pool[0]], so_many(len(_at_most(load, others)), "other node")
-        model = model_of(read_node(msgspec.Raw(node.manifest)).labels)
+        node, count = load.nodes[pool[0]], count_noun(len(_at_most(load, others)), "other node")
+        model = gpu_model_of(read_node(msgspec.Raw(node.manifest)).labels)
         count = f"up to {count}, as recorded" if any(load.nodes[each].history for each in others) else count
         said.append(
             f"NODES counts the nodes like {node.name}{model and f' ({model})'}. Each run also has {count}."

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.kinds import NAMESPACE
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.profile import DEFAULT_PROFILE, DEFAULT_SCHEDULER
-from ganger.domain.kube.taints import may_be_tolerated
+from ganger.domain.kube.taints import is_safe_to_tolerate
 from ganger.domain.kube.times import LATEST
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
@@ -347,7 +347,7 @@ def _usual(versions: list[_Version], end: int) -> _Version:
     def rank(version: _Version, until: int) -> tuple[object, ...]:
         if (facts := version.facts) is None:
             return ()
-        in_service = not facts.unschedulable and all(map(may_be_tolerated, facts.taints))
+        in_service = not facts.unschedulable and all(map(is_safe_to_tolerate, facts.taints))
         has_devices = any(amount and is_extended_resource(name) for name, amount in facts.allocatable.items())
         is_wanted = all(each.effect != "PreferNoSchedule" for each in facts.taints)  # as by an autoscaler
         return in_service, has_devices, is_wanted, until - version.at

@@ -17,7 +17,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
-from ganger.domain.observing.gangs.memberships import also_called
+from ganger.domain.observing.gangs.memberships import suffixed_gang_key
 from ganger.domain.quota.objects import KueueWorkload
 from ganger.domain.state import objects
 from ganger.domain.state.read_objects import ReadObject
@@ -121,7 +121,7 @@ class RecordedWorkloads:
 
     def _note_job(self, queued: Queued) -> None:
         key, groups = queued.found.key, self._state.groups
-        group = groups.get(also_called(key, "Kueue")) or groups.get(key)
+        group = groups.get(suffixed_gang_key(key, "Kueue")) or groups.get(key)
         if group is not None and group.uid == queued.found.uid:
             queued.job = self._tracker.id_of(group) or queued.job
             queued.groups = ((group, self._group_template(group)),)

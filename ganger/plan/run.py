@@ -7,7 +7,7 @@ from heapq import heapify, heappop, heappush
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.job_life import Life
+from ganger.domain.job_life import JobLifecycle
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
@@ -157,7 +157,7 @@ class Running(JobController[_Active]):
             self._clock.now(),
             max(job.submitted_us, self._begin_us),
         )  # no run can shorten an earlier wait
-        active = self._active[number] = _Active(Life(came - job.delay_us), job.needs, 0, job, number)
+        active = self._active[number] = _Active(JobLifecycle(came - job.delay_us), job.needs, 0, job, number)
         if job.is_in_place:
             active.was_in_place = True
             self.owed.start(number, now)
@@ -270,7 +270,7 @@ class Running(JobController[_Active]):
         if (active := self._active.get(number)) is None:
             return
         if number not in self.waits:
-            self.withdrawals.count(sum(active.life.wait(self._clock.now())))
+            self.withdrawals.count(sum(active.life.wait_durations(self._clock.now())))
         for key in (number, *active.pods):
             self.owed.forgive(key)
         self._end(active)
@@ -340,7 +340,7 @@ class Running(JobController[_Active]):
             self._start_together(job, key)
         if job.on_nodes >= job.needs:
             if job.number not in self.waits and not job.was_in_place:
-                self.waits[job.number] = sum(job.life.wait(now))
+                self.waits[job.number] = sum(job.life.wait_durations(now))
                 self.owed.start(job.number, now)
             self._has_nodes(job)
 

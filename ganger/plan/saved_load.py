@@ -12,7 +12,7 @@ from typing import Any, Final, NoReturn
 
 from msgspec.structs import replace
 
-from ganger.domain.creation.defaults import with_defaults
+from ganger.domain.creation.defaults import with_pod_defaults
 from ganger.domain.kube.times import LATEST, rfc3339
 from ganger.domain.observing.observer import Observation
 from ganger.domain.state.state import State
@@ -131,7 +131,7 @@ class _History:
                 "namespace": metadata.text("namespace") or moment.key.partition("/")[0],
                 "uid": f"{uid}-{number}",
             }
-            own_spec = {**with_defaults(template.at("spec").fields, (), None), "nodeName": "unknown"}
+            own_spec = {**with_pod_defaults(template.at("spec").fields, (), None), "nodeName": "unknown"}
             times = {"creationTimestamp": rfc3339(start), "ownerReferences": [owner]}
             phase = {"phase": "Succeeded" if end else "Running", "startTime": rfc3339(start)}
             yield Section(

@@ -5,8 +5,8 @@ from typing import Literal
 
 import msgspec
 
-from ganger.domain.kube.ages import duration_of_seconds
-from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.kube.ages import format_seconds
+from ganger.domain.kube.wording import by_count, count_noun
 from ganger.plan.goal import Goal, Replayed, near_miss, why_far
 from ganger.plan.job_sets import GoalRun, JobSets, SetWaits
 from ganger.plan.load import Load
@@ -47,7 +47,7 @@ class Enough(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
             return "the number of nodes is unknown"
         if self.nodes is None:
             return "no number of nodes is enough"
-        return f"{so_many(self.nodes, 'node')} {number_of(self.nodes, 'is', 'are')} enough"
+        return f"{count_noun(self.nodes, 'node')} {by_count(self.nodes, 'is', 'are')} enough"
 
 
 def doubts_of(
@@ -61,11 +61,11 @@ def doubts_of(
     left_out = {why: n for why, count in load.left_out.items() if (n := count - harmless.get(why, 0)) > 0}
     doubts = []
     if count := sum(left_out.values()):
-        jobs = so_many(count, "job") + (" that may need GPUs" if sets.counts_gpu_jobs else "")
+        jobs = count_noun(count, "job") + (" that may need GPUs" if sets.counts_gpu_jobs else "")
         reasons = "; ".join(f"{each} {why}" for why, each in left_out.items())
         doubts.append(Doubt("leftOut", f"The runs leave out {jobs}: {reasons}."))
     if load.with_fractions:
-        jobs = so_many(load.with_fractions, "job")
+        jobs = count_noun(load.with_fractions, "job")
         doubts.append(
             Doubt("leftOut", f"The runs leave out the GPUs of {jobs}: they are fractions in annotations.")
         )
@@ -74,7 +74,7 @@ def doubts_of(
             Doubt("farFromRecord", f"A run of the unchanged cluster is far from the record: {far}.")
         )
     if open_waits:
-        jobs = f"{so_many(len(open_waits), 'job')}, such as {open_waits[0]}"
+        jobs = f"{count_noun(len(open_waits), 'job')}, such as {open_waits[0]}"
         doubts.append(
             Doubt(
                 "stillWaiting",
@@ -106,7 +106,9 @@ def notes_of(
         yield "No job that the goal counts can use this kind of node."
     if not goal.is_met_by(run.elsewhere):
         need = (
-            "" if for_counted is None else f" The jobs that can use it need {so_many(for_counted, 'node')}."
+            ""
+            if for_counted is None
+            else f" The jobs that can use it need {count_noun(for_counted, 'node')}."
         )
         yield (
             f"Jobs that cannot use this kind of node miss the goal: {_miss(goal, run.elsewhere)}. "
@@ -114,19 +116,19 @@ def notes_of(
         )
     elif for_counted is not None and for_counted < run.nodes:
         yield (
-            f"The jobs that can use this kind of node need {so_many(for_counted, 'node')}. "
+            f"The jobs that can use this kind of node need {count_noun(for_counted, 'node')}. "
             "The further nodes make room for jobs that can run only on other kinds."
         )
     if sets.without_gpus:
-        jobs = f"{so_many(len(sets.without_gpus), 'job')} without GPUs"
+        jobs = f"{count_noun(len(sets.without_gpus), 'job')} without GPUs"
         note = f"The goal does not count the waits of {jobs}."
         if not goal.is_met_by(run.without_gpus):
-            note += f" With {so_many(run.nodes, 'node')}, {_miss(goal, run.without_gpus)}."
+            note += f" With {count_noun(run.nodes, 'node')}, {_miss(goal, run.without_gpus)}."
         yield note
     if alone is not None:
         yield (
             "Jobs without GPUs take capacity from jobs with GPUs. "
-            f"If they ran on other nodes, the runs would need {so_many(alone, 'node')}, not {run.nodes}."
+            f"If they ran on other nodes, the runs would need {count_noun(alone, 'node')}, not {run.nodes}."
         )
 
 
@@ -134,14 +136,14 @@ def _miss(goal: Goal, waits: SetWaits) -> str:
     """How these jobs miss the goal, as a clause."""
     pods = waits.pod_waits
     if never := waits.never_started - waits.withdrawn.jobs:
-        return f"{never} of these jobs never {number_of(never, 'starts', 'start')}"
+        return f"{never} of these jobs never {by_count(never, 'starts', 'start')}"
     if pods.stranded:
-        return f"Pods of {so_many(pods.stranded, 'job')} are left without a node, such as {pods.job}"
+        return f"Pods of {count_noun(pods.stranded, 'job')} are left without a node, such as {pods.job}"
     if waits.withdrawn.max > goal.seconds:
-        return f"one of these jobs waits {duration_of_seconds(waits.withdrawn.max)} until it is deleted"
+        return f"one of these jobs waits {format_seconds(waits.withdrawn.max)} until it is deleted"
     rows = [("", waits.wait_seconds)]
     rows += ((f" in {each.name}", each.wait_seconds) for each in waits.groups if goal.in_each_group)
     for where, figures in rows:
         if (wait := goal.figure_of(figures)) > goal.seconds:
-            return f"their {goal.figure} wait{where} is {duration_of_seconds(wait)}"
-    return f"a Pod of {pods.job} waits {duration_of_seconds(pods.max)} for a node"
+            return f"their {goal.figure} wait{where} is {format_seconds(wait)}"
+    return f"a Pod of {pods.job} waits {format_seconds(pods.max)} for a node"

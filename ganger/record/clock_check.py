@@ -10,7 +10,7 @@ import math
 from collections.abc import Callable
 from typing import Final
 
-from ganger.domain.kube.ages import duration
+from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND
 from ganger.sources.api_server.errors import ClusterError
 from ganger.store.clock_skew import JUMP_US, TOLERANCE_US, describe_clock_skew
@@ -58,11 +58,13 @@ class ClockCheck:
             try:
                 self._compare(clock)
             except ClusterError as error:
-                jumped = f"this machine's clock has jumped by {duration(abs(wall - before))}, and {error}"
+                jumped = (
+                    f"this machine's clock has jumped by {format_duration(abs(wall - before))}, and {error}"
+                )
                 self._problem = jumped if abs(wall - before) > TOLERANCE_US else ""
                 self._again_at = clock.steady() + AGAIN_US
             if (leap := clock.offset_us - before) > TOLERANCE_US:
-                log.warning("this machine has slept for %s, by the API server's clock", duration(leap))
+                log.warning("this machine has slept for %s, by the API server's clock", format_duration(leap))
         return self._problem
 
     def warn(self) -> None:

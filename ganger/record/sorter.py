@@ -21,8 +21,8 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.observing.gangs.memberships import namings_of
-from ganger.domain.observing.observer import UNREADABLE, Observation
+from ganger.domain.observing.gangs.memberships import gang_refs_of
+from ganger.domain.observing.observer import PARSE_ERRORS, Observation
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.workloads.gang_systems.labelled import Labelled
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
@@ -88,7 +88,7 @@ def depends_on(change: Changed) -> DependsOn:
 def _has_no_owner(job: Observation) -> bool:
     try:
         return not decode_as(job.object, TrimmedObject).metadata.owner_references
-    except UNREADABLE:
+    except PARSE_ERRORS:
         return False  # the observer reports it
 
 
@@ -101,7 +101,7 @@ def _of_new_pod(pod: TrimmedPod) -> DependsOn:
     if pod.spec.node_name or _names_objects(pod):
         return DependsOn.ALL
     owners = [(each.api_version, each.kind) for each in pod.metadata.owner_references or ()]
-    others = [each for each in namings_of(pod) if each.system != Labelled.system]
+    others = [each for each in gang_refs_of(pod) if each.system != Labelled.system]
     if not owners and not others:
         return DependsOn.NOTHING
     is_of_job = owners == [(f"{_JOB.group}/{_JOB.version}", _JOB.name)]

@@ -15,8 +15,8 @@ from ganger.domain.errors import Forbidden, Unfoldable
 from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.log.events import ClusterObserved, Event, NotWatched, Payload
 from ganger.domain.log.events import Keep as Keep
-from ganger.domain.observing.journal import Journal, Journaled
-from ganger.domain.observing.observer import ObjectName, Observation, Observer, deletion_of
+from ganger.domain.observing.journal import Journal, JournaledDict
+from ganger.domain.observing.observer import ObjectName, Observation, Observer, deletion_observation
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.record.arrivals import Scope
@@ -36,8 +36,8 @@ class _Memory(NamedTuple):
 
     journal: Journal
     observer: Observer
-    versions: Journaled[str, str]
-    revisions: Journaled[str, int]
+    versions: JournaledDict[str, str]
+    revisions: JournaledDict[str, int]
     """For each of `versions`, the OBSERVER_REVISION which wrote it."""
 
 
@@ -120,7 +120,9 @@ class RecordWriter:
             for number, seen in enumerate(observations):
                 starts.append(len(payloads))
                 error = refused.get(number)
-                said = observer.observe(seen, now) if error is None else observer.refuse(seen, error)
+                said = (
+                    observer.observe(seen, now) if error is None else observer.report_unreadable(seen, error)
+                )
                 payloads += reconciled(said)
             try:
                 return self._commit(memory, payloads, versions, now, listing=listing)
@@ -145,7 +147,7 @@ class RecordWriter:
         """The list is complete: objects that were not written since it began are deleted."""
         gone = sorted(self._unlisted.intersection(self._names(api_group, kind, namespace)))
         try:
-            return self.write(list(map(deletion_of, gone)), versions, facts)
+            return self.write(list(map(deletion_observation, gone)), versions, facts)
         except BaseException:
             self._unlisted.update(gone)  # for the next call
             raise
@@ -212,7 +214,7 @@ class RecordWriter:
 
     def _names(self, api_group: str, kind: str, namespace: str | None) -> list[ObjectName]:
         prefix = "" if namespace is None else f"{namespace}/"
-        keys = self._recall().observer.keys_of(api_group, kind)
+        keys = self._recall().observer.known_keys(api_group, kind)
         return [(api_group, kind, key) for key in keys if key.startswith(prefix)]
 
 

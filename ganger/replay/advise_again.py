@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 from itertools import dropwhile
 
-from ganger.domain.describing.advice import advice_again
+from ganger.domain.describing.advice import recompute_advice
 from ganger.domain.log.events import Advised
 from ganger.domain.state.state import State
 
@@ -29,7 +29,7 @@ class AdviceAgain:
             if self._next is None or self._next[1].snapshot > self._state.position:
                 return
             (position, advice), self._next = self._next, None
-            self._made[position] = advice_again(self._state, advice)
+            self._made[position] = recompute_advice(self._state, advice)
 
     def take(self, position: int) -> Advised | None:
         """What the advice at `position` should be; None if there should be none."""

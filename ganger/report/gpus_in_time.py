@@ -16,9 +16,9 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.gpus.cards import CARD, Gpus, as_number
+from ganger.domain.gpus.cards import CARD, Gpus, to_card_count
 from ganger.domain.kube.times import LATEST, parse_rfc3339
-from ganger.domain.kube.wording import guessed_shares
+from ganger.domain.kube.wording import guessed_shares_note
 from ganger.history.timeline import GpusInTime, Timeline, TimelineMoment
 from ganger.report.projection import projection_of
 from ganger.report.rows import JobRow, Period, Projection, capacity_periods, lasting
@@ -70,7 +70,9 @@ def moments_with_gpus(
     counted = [
         replace(
             moment,
-            gpus=GpusInTime(allocatable=as_number(has), in_use=as_number(uses), waiting=as_number(waits)),
+            gpus=GpusInTime(
+                allocatable=to_card_count(has), in_use=to_card_count(uses), waiting=to_card_count(waits)
+            ),
         )
         for moment, has, uses, waits in zip(moments, allocatable, in_use, waiting, strict=True)
     ]
@@ -79,7 +81,7 @@ def moments_with_gpus(
 
 def guessed_in(projection: Projection, begin: int, end: int) -> str:
     """A sentence about the shares of cards between two times that are guesses; empty without any."""
-    return guessed_shares(_unknown_shares(projection, begin, end))
+    return guessed_shares_note(_unknown_shares(projection, begin, end))
 
 
 def _unknown_shares(projection: Projection, begin: int, end: int) -> Iterator[str]:
@@ -196,7 +198,8 @@ def cards_at(projection: Projection, times: Sequence[int], is_shown: Callable[[s
         (each for job in shown for each in _until(job.admitted, job.waiting)),
     )
     return [
-        Level(*map(as_number, sums)) for sums in zip(*(sampled(each, times) for each in layers), strict=True)
+        Level(*map(to_card_count, sums))
+        for sums in zip(*(sampled(each, times) for each in layers), strict=True)
     ]
 
 

@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import TypeAlias
 
-from ganger.domain.gpus.cards import Gpus, Need
+from ganger.domain.gpus.cards import GpuNeed, Gpus
 from ganger.report.rows import Capacity, Health, JobRow, Period, lasting
 
 
@@ -95,7 +95,7 @@ def _add(amounts: dict[int, int], key: int, amount: int) -> None:
         amounts.pop(key, None)
 
 
-_Asks: TypeAlias = tuple[Need, ...]
+_Asks: TypeAlias = tuple[GpuNeed, ...]
 _Sinks: TypeAlias = tuple[tuple[str, Gpus, int], ...]
 """Of a node: for all its GPUs, or those of each resource, how many there are and the number of their sink."""
 
@@ -175,11 +175,11 @@ class _Reach:
         self._flow = flow
         self._sinks: dict[tuple[int, ...], int] = {}
         self._known: dict[object, _Sinks] = {}
-        self._by_label = defaultdict[tuple[str, str] | None, list[tuple[int, Need]]](list)
+        self._by_label = defaultdict[tuple[str, str] | None, list[tuple[int, GpuNeed]]](list)
         for source, asks in enumerate(sources):
-            for need in asks or (Need(),):
+            for need in asks or (GpuNeed(),):
                 self._by_label[need.node_selector[0] if need.node_selector else None].append((source, need))
-        self._names_nodes = any(need.names_nodes for asks in sources for need in asks)
+        self._names_nodes = any(need.selects_by_node_name for asks in sources for need in asks)
 
     def sinks_of(self, step: Capacity) -> _Sinks:
         if step.health is not Health.SCHEDULABLE or not step.gpus:

@@ -9,12 +9,12 @@ from zlib import crc32
 
 import msgspec
 
-from ganger.domain.creation.defaults import with_defaults
+from ganger.domain.creation.defaults import with_pod_defaults
 from ganger.domain.errors import CorruptLog
-from ganger.domain.gpus.cards import Gpus, Need
-from ganger.domain.gpus.counts import GpuCounts, PodGpus, total_of
-from ganger.domain.gpus.fractions import fraction_in
-from ganger.domain.kube.resources import amounts_of
+from ganger.domain.gpus.cards import GpuNeed, Gpus
+from ganger.domain.gpus.counts import GpuCounts, PodGpus, total_gpus
+from ganger.domain.gpus.fractions import parse_gpu_fraction
+from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.state.objects import SchedulingSpec
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
@@ -50,7 +50,7 @@ class TemplateGpus(NamedTuple):
             msgspec.convert(template.get("spec") or {}, TrimmedPodSpec)
             template = with_admission_defaults(self.state, namespace, template)
         spec = _spec_in(msgspec.json.encode(template.get("spec") or {}))
-        fraction = fraction_in((template.get("metadata") or {}).get("annotations"))
+        fraction = parse_gpu_fraction((template.get("metadata") or {}).get("annotations"))
         return self.counts.of_spec(namespace, spec, fraction)
 
     def lacks_claim(self, holder: Mapping[str, Any], template: Mapping[str, Any] | None) -> bool:
@@ -81,7 +81,7 @@ class Part(msgspec.Struct, array_like=True, gc=False):
     pods: int = 0
     needs: int = 0
     gpus: Gpus = 0
-    asks: tuple[Need, ...] = ()
+    asks: tuple[GpuNeed, ...] = ()
     labels: dict[str, str] = {}
     holds: bool = False
     is_inactive: bool = False
@@ -142,13 +142,13 @@ class Part(msgspec.Struct, array_like=True, gc=False):
         """A Workload of Kueue has the templates of its Pods, and a PodGroup of Volcano their sum."""
         spec = manifest["spec"]
         with suppress(*UNREADABLE):  # the Pods then tell the GPUs
-            summed = gpus.counts.of_amounts(amounts_of(spec.get("requests") or {}))
+            summed = gpus.counts.of_amounts(parse_amounts(spec.get("requests") or {}))
             sets = ((each["number"], gpus.of(manifest, each)) for each in spec.get("podSets", ()))
             self._ask([(1, summed), *sets])
 
     def _ask(self, pods: Iterable[tuple[int, PodGpus]]) -> None:
         pods = list(pods)
-        self.gpus = total_of(pods)
+        self.gpus = total_gpus(pods)
         self.asks = tuple(each.need for number, each in pods if number and each.need is not None)
 
     def read_queued(self, kind: str, found: ReadObject, seen: Seen) -> list[int]:
@@ -248,4 +248,4 @@ def _labels_of(template: Mapping[str, Any] | None) -> dict[str, str]:
 def _spec_in(text: bytes) -> SchedulingSpec:
     """A template often has only limits, which become the requests of its Pods."""
     spec = msgspec.json.decode(msgspec.json.encode(msgspec.json.decode(text, type=TrimmedPodSpec)))
-    return read_template(msgspec.json.encode(with_defaults(spec, (), None)))
+    return read_template(msgspec.json.encode(with_pod_defaults(spec, (), None)))

@@ -14,9 +14,9 @@ from msgspec import UNSET
 from msgspec.structs import replace
 
 from ganger.domain.errors import BadRequest
-from ganger.domain.gpus.cards import CARD, as_number, rounded_up
+from ganger.domain.gpus.cards import CARD, ceil_to_cards, to_card_count
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
-from ganger.domain.kube.wording import guessed_shares, number_of, so_many
+from ganger.domain.kube.wording import by_count, count_noun, guessed_shares_note
 from ganger.report.idle import idle_time
 from ganger.report.rows import Health, JobRow, Period, Projection, lasting
 from ganger.report.totals import (
@@ -131,7 +131,7 @@ class _Sums:
         return total
 
     def add_job(self, job: JobRow, now: int) -> None:
-        queue, scheduling, startup = job.life.wait(now)
+        queue, scheduling, startup = job.life.wait_durations(now)
         self.queue += queue
         self.scheduling += scheduling
         self.startup += startup
@@ -180,11 +180,11 @@ def _with_job(group: ReportGroup, job: JobRow) -> ReportGroup:
         namespace=job.namespace,
         kind=job.kind,
         queue=job.queue or None,
-        gpus=rounded_up(job.gpus),
+        gpus=ceil_to_cards(job.gpus),
         created=rfc3339(job.created),
         started=None if job.started is None else rfc3339(job.started),
         ended=None if job.ended is None else rfc3339(job.ended),
-        exact_gpus=as_number(job.gpus),
+        exact_gpus=to_card_count(job.gpus),
         model=job.model or None,
         stage=job.stage.name.lower(),
     )
@@ -201,17 +201,20 @@ def _window_notes(projection: Projection, since: int | None, until: int | None, 
     elif (since is not None and since <= begin - SECOND) or (until is not None and until >= end + SECOND):
         yield f"{covered}, so a part of the window is missing."
     if older:
-        were = number_of(older, "was", "were")
-        yield f"{so_many(older, 'job')} {were} created before {rfc3339(begin)}. GPU-hours count from then on."
+        were = by_count(older, "was", "were")
+        yield (
+            f"{count_noun(older, 'job')} {were} created before {rfc3339(begin)}. "
+            f"GPU-hours count from then on."
+        )
 
 
 def _hours_notes(jobs: Iterable[JobRow], unknown: Collection[str]) -> Iterator[str]:
     """`unknown` are the resources whose share of a card is a guess."""
     if count := sum(bool(job.gpus) and job.started is not None and not job.allocated for job in jobs):
-        jobs_without = so_many(count, "job")
+        jobs_without = count_noun(count, "job")
         yield f"The GPU-hours of {jobs_without} are missing: the Pods were deleted before they were read."
     if unknown:
-        yield guessed_shares(unknown)
+        yield guessed_shares_note(unknown)
 
 
 def _gpu_hours(gpu_time: int) -> float:

@@ -11,8 +11,8 @@ from typing import NamedTuple
 
 import msgspec
 
-from ganger.domain.gpus.cards import Gpus, Need
-from ganger.domain.job_life import Life, Stage
+from ganger.domain.gpus.cards import GpuNeed, Gpus
+from ganger.domain.job_life import JobLifecycle, JobState
 from ganger.domain.kube.taints import Taint
 
 
@@ -35,8 +35,8 @@ class Period(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaul
 class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A run of a job. `id` tells it from an earlier one with the same name.
 
-    Its times and its `stage` are those of its `Life`. A job without a queue that was never suspended is
-    admitted when it is created. `queue` is empty if it has none.
+    Its times and its `stage` are those of its `JobLifecycle`. A job without a queue that was never suspended
+    is admitted when it is created. `queue` is empty if it has none.
     """
 
     id: str
@@ -60,18 +60,18 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The GPUs that it requested and did not have, except while a user had suspended it."""
     needs: int = 1
     """How many of its Pods need nodes for it to be `bound`."""
-    stage: Stage = Stage.QUEUED
+    stage: JobState = JobState.QUEUED
     serves: int | None = None
     """When the first replica of a service ran, which can be long before all did."""
-    asks: tuple[Need, ...] = ()
+    asks: tuple[GpuNeed, ...] = ()
     """It could use a node that meets one of these. Without any, it could use every node."""
     labels: dict[str, str] = {}
     unknown: tuple[str, ...] = ()
     """The resources of its Pods whose share of a card is a guess."""
 
     @property
-    def life(self) -> Life:
-        return Life(self.created, self.stage, self.admitted, self.bound, self.started, self.ended)
+    def life(self) -> JobLifecycle:
+        return JobLifecycle(self.created, self.stage, self.admitted, self.bound, self.started, self.ended)
 
     @property
     def model(self) -> str | None:

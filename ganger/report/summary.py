@@ -2,8 +2,8 @@
 
 from msgspec.structs import astuple
 
-from ganger.domain.kube.ages import duration_of_seconds
-from ganger.domain.kube.wording import number_of
+from ganger.domain.kube.ages import format_seconds
+from ganger.domain.kube.wording import by_count
 from ganger.report.totals import GpuHours, Report, ReportGroup
 
 
@@ -37,11 +37,11 @@ def percent(part: float, whole: float) -> str:
 def _waits(total: ReportGroup) -> list[str]:
     if not total.jobs:
         return ["No job was created in that time."]
-    mean, longest = map(duration_of_seconds, (total.wait_seconds.mean, total.wait_seconds.max))
-    created = f"{total.jobs:,} {number_of(total.jobs, 'job was', 'jobs were')} created"
+    mean, longest = map(format_seconds, (total.wait_seconds.mean, total.wait_seconds.max))
+    created = f"{total.jobs:,} {by_count(total.jobs, 'job was', 'jobs were')} created"
     if total.not_started:
         created += (
-            f", of which {total.not_started:,} {number_of(total.not_started, 'has', 'have')} not started"
+            f", of which {total.not_started:,} {by_count(total.not_started, 'has', 'have')} not started"
         )
     parts = total.wait_hours
     if not (waited := parts.queue + parts.scheduling + parts.startup):

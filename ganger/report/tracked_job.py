@@ -13,8 +13,8 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.gpus.cards import Gpus, Need
-from ganger.domain.job_life import Life, Stage, stage_of
+from ganger.domain.gpus.cards import GpuNeed, Gpus
+from ganger.domain.job_life import JobLifecycle, JobState, job_state_of
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.report.parts import Part
@@ -181,7 +181,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     id: str
     subject: str
     uid: str
-    life: Life = msgspec.field(default_factory=lambda: Life(LATEST))
+    life: JobLifecycle = msgspec.field(default_factory=lambda: JobLifecycle(LATEST))
     pods: dict[str, PodLife] = {}
     parts: dict[str, Part] = {}
     counts: PodCounts = msgspec.field(default_factory=PodCounts)
@@ -189,7 +189,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     changed: int = 0
     gpus: Gpus = 0
     needs: int = 1
-    asks: tuple[Need, ...] = ()
+    asks: tuple[GpuNeed, ...] = ()
     labels: dict[str, str] = {}
     namespace_labels: Mapping[str, str] = {}
     queue: str = ""
@@ -247,7 +247,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         if life.started is None:
             if not self.was_queued and (told.admitted or (told.is_held and not had_nodes)):
                 self.was_queued, life.admitted = True, None
-                life.stage, life.ended = Stage.QUEUED, None
+                life.stage, life.ended = JobState.QUEUED, None
             has_all = present and counts.active >= told.wanted
             self.gpus = present if has_all else max(told.gpus, present) or self.gpus or counts.gpus_of_all
             self._note_start(told)
@@ -292,7 +292,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         life, counts = self.life, self.counts
         needed = 1 if self.is_old_service else self._needed(told)
         if life.admitted is None and not told.is_held:
-            life.move_to(Stage.SCHEDULING, told.admitted or self.changed)
+            life.move_to(JobState.SCHEDULING, told.admitted or self.changed)
         if life.bound is None:  # it needs no fewer because it is being deleted
             self.needs = needed if told.needs or counts.placed else max(needed, self.needs)
         if self.is_service and self.serves is None and counts.ran:
@@ -304,9 +304,9 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             return
         pods = [pod for pod in self.pods.values() if not (counts.waiting and pod.is_leaving and needed > 1)]
         if life.bound is None and (bound := _nth(needed, (pod.bound for pod in pods))) is not None:
-            life.move_to(Stage.STARTING, bound)
+            life.move_to(JobState.STARTING, bound)
         if life.bound is not None and (started := _nth(needed, (pod.started for pod in pods))) is not None:
-            life.move_to(Stage.RUNNING, started)
+            life.move_to(JobState.RUNNING, started)
 
     def _note_stage(self, told: _Told) -> None:
         """A job without an object that tells has ended while it has no Pods left, and may go on later."""
@@ -320,12 +320,13 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         else:
             ended = self._end_of_groups()
         if ended is not None:
-            life.move_to(Stage.ENDED, ended)
+            life.move_to(JobState.ENDED, ended)
             life.ended = ended
             return
-        stage = stage_of(self._needed(told), counts.on_nodes, counts.running, is_held=told.is_held)
-        reached = Stage.SCHEDULING + (life.bound is not None) + (life.started is not None)
-        life.move_to(min(stage, Stage(reached)), self.changed)  # `_note_start` has the times of first steps
+        stage = job_state_of(self._needed(told), counts.on_nodes, counts.running, is_gated=told.is_held)
+        reached = JobState.SCHEDULING + (life.bound is not None) + (life.started is not None)
+        # `_note_start` has the times of first steps.
+        life.move_to(min(stage, JobState(reached)), self.changed)
 
     def _end_of_groups(self) -> int | None:
         """Where the object of a job was not read, its Workloads can tell that it has ended."""
@@ -379,9 +380,9 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         ]:
             life, seen = self.life, _nth(1, (pod.started for pod in self.pods.values()))
             at, ended = max(life.created, self.was_queued * (life.admitted or 0), seen or ran[0]), life.ended
-            life.move_to(Stage.RUNNING, at)
+            life.move_to(JobState.RUNNING, at)
             if ended is not None:
-                life.move_to(Stage.ENDED, ended)
+                life.move_to(JobState.ENDED, ended)
             self.accounts.want(0, at)
             waiting = self.accounts.waiting
             waiting[:] = [replace(each, end=min(each.end or at, at)) for each in waiting]
@@ -395,7 +396,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         """Its row, once it is settled. It adds what is still open to its own accounts."""
         self.note_run()
         accounts = self.accounts
-        life = (self.life if self.was_queued else replace(self.life, admitted=0)).in_order()
+        life = (self.life if self.was_queued else replace(self.life, admitted=0)).with_ordered_times()
         for pod in self.pods.values():
             accounts.add_pod(pod)
             if pod.stage == ON_NODE:

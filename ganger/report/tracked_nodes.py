@@ -6,9 +6,9 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.gpus.cards import Need
+from ganger.domain.gpus.cards import GpuNeed
 from ganger.domain.gpus.counts import GpuCounts
-from ganger.domain.kube.node_facts import is_ready
+from ganger.domain.kube.node_facts import is_node_ready
 from ganger.domain.kube.taints import CORDON_KEY, NOT_READY_TAINTS
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import parse_time_or
@@ -48,7 +48,7 @@ class TrackedNodes:
         """A simulated kubelet starts Pods on every node."""
         state, status = self._state, msgspec.json.decode(manifest, type=_Node).status
         conditions = (status and status.conditions) or []
-        if state.observed is None or is_ready(conditions, state.nodes.facts(node).taints):
+        if state.observed is None or is_node_ready(conditions, state.nodes.facts(node).taints):
             self.kept.not_ready.pop(node, None)
             return
         times = (each.get("lastTransitionTime") for each in conditions if each.get("type") == "Ready")
@@ -63,7 +63,7 @@ class TrackedNodes:
         A list does not tell of nodes that are gone. So those of the first list count from the time 0.
         """
         kept, changed = self.kept, set()
-        self.counts.forget(nodes)
+        self.counts.invalidate(nodes)
         for node in nodes:
             new, old = self._step(node, at), kept.latest.get(node, [Capacity(at, 0, node)])[-1]
             if new == replace(old, at=at):
@@ -74,7 +74,7 @@ class TrackedNodes:
             self._add(node, self._from_the_beginning(new) if kept.in_first_list else [new])
         return changed
 
-    def select(self, needs: Iterable[Need]) -> None:
+    def select(self, needs: Iterable[GpuNeed]) -> None:
         """Steps keep only the labels that these or earlier needs read."""
         kept = self.kept
         if keys := {key for need in needs for key in need.label_keys() if key not in kept.selected}:
@@ -110,7 +110,7 @@ class TrackedNodes:
             offers=cards.offers,
             labels=self._labels(node),
             taints=facts.taints,
-            by_resource=tuple(cards.by_resource().items()),
+            by_resource=tuple(cards.gpus_by_resource().items()),
             unknown=tuple(name for name, share in cards.shares if share.cards and not share.known),
         )
 

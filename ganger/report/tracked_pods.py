@@ -7,7 +7,7 @@ from typing import Final
 import msgspec
 from msgspec import UNSET
 
-from ganger.domain.gpus.fractions import GpuFraction, fraction_in, may_have_fraction
+from ganger.domain.gpus.fractions import GpuFraction, may_have_fraction, parse_gpu_fraction
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import DISRUPTION_TARGET, POD_GROUP, Pod
@@ -183,4 +183,4 @@ def _maker(owners: bytes, labels: tuple[tuple[str, str], ...]) -> Maker:
 
 @lru_cache(maxsize=1024)
 def _fraction(annotations: bytes) -> GpuFraction | None:
-    return fraction_in(msgspec.json.decode(annotations))
+    return parse_gpu_fraction(msgspec.json.decode(annotations))

@@ -12,8 +12,8 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET
 
-from ganger.domain.gpus.fractions import fraction_in, may_have_fraction
-from ganger.domain.job_life import Stage, fewest_pods
+from ganger.domain.gpus.fractions import may_have_fraction, parse_gpu_fraction
+from ganger.domain.job_life import JobState, min_pods_of_tree
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log import events as ev
 from ganger.domain.state.group_forest import Tree
@@ -128,7 +128,7 @@ class JobTracker:
         for pod, maker in Makers(cluster.manifests_at, {}).with_makers(pods):
             assert isinstance(pod, Pod)
             annotations = manifests.get(pod.manifest, {}).get("metadata", {}).get("annotations")
-            life = self._pods.add(pod, maker, fraction_in(annotations))
+            life = self._pods.add(pod, maker, parse_gpu_fraction(annotations))
             if (said := pod.disruption) and said.status == "True" and said.reason in PREEMPTION_REASONS:
                 life.preempted = said.since
         for key, found in sorted(state.read_objects.get(POD_STATUS.name, {}).items()):
@@ -300,7 +300,7 @@ class TrackedParts:
         if (above := self._filing.job_of.get(root.subject)) is not None:
             is_alone = root.kind == POD_GROUP
             above.parts[root.subject].needs = (
-                root.min_count if is_alone else fewest_pods(state.forest.tree(root))
+                root.min_count if is_alone else min_pods_of_tree(state.forest.tree(root))
             )
         self._filing.touch(job, 0)
 
@@ -378,7 +378,7 @@ class TrackedParts:
         job = self._filing.job_for(subject, part.maker)
         part.is_top = job.subject in (own, subject) and job.uid == found.uid
         if part.is_top and job.counts.placed:
-            job.life.take_back(Stage.STARTING)  # only now is it known how many Pods it needs
+            job.life.revert_to_before(JobState.STARTING)  # only now is it known how many Pods it needs
         self._filing.file(subject, part, job)
         self._note_template(job, part, manifest, is_update=False)
         self._filing.gather(own, found.uid, job)

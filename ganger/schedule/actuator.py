@@ -61,10 +61,10 @@ def node_problem(state: State, pod: Pod) -> str | None:
     if name not in state.nodes:
         return f'node "{name}" not found'
     node, shape, profile = state.nodes.facts(name), pod.spec.shape, state.profile_for([pod])
-    for plugin in map(filter_named, filter(profile.filters_by, _NODE_FILTERS)):
+    for plugin in map(filter_named, filter(profile.has_filter, _NODE_FILTERS)):
         if isinstance(plugin, NodeFilter) and plugin.rules_out(node, shape):
             return f"node {name} no longer takes Pod {pod.key}: {plugin.reason}"
-    if profile.filters_by("NodeResourcesFit"):
+    if profile.has_filter("NodeResourcesFit"):
         used = state.nodes.used(name)
         from_devices = {request.resource for request in state.requests_served_by_devices(pod.spec)}
         for resource in (PODS, *(resource for resource, _ in shape.requests)):

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Sequence
 from http import HTTPStatus
 from typing import Final, TypeAlias
 
-from ganger.domain.kube.messages import binding_was_refused
+from ganger.domain.kube.messages import binding_refused_text
 from ganger.domain.log.events import BindingFailed, NodeRefused, Payload, PodAssumed
 from ganger.domain.state.conditions import SCHEDULER_ERROR
 from ganger.domain.state.objects import Pod
@@ -158,7 +158,7 @@ class _Member:
             self.has_passed = True
             self.requests.node = None if is_dry else self.node
             return
-        message = binding_was_refused(self.requests.key, self.node, answer.message)
+        message = binding_refused_text(self.requests.key, self.node, answer.message)
         if answer.code in (HTTPStatus.CONFLICT, HTTPStatus.NOT_FOUND):
             self._conflict = message, self._sent_version
             return

@@ -95,7 +95,7 @@ def ignored_topology(state: State, pod: Pod) -> str:
 
 
 def _is_unknown(state: State, label: str) -> bool:
-    return not state.nodes.for_cycle().columns.domains(label)
+    return not state.nodes.usage_for_cycle().columns.domains(label)
 
 
 def _why_gated(state: State, entity: Entity) -> str:

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from http import HTTPStatus
 from typing import Any, Final
 
-from ganger.domain.describing.kube_events import PREEMPTED, RELEASED, What, cut
+from ganger.domain.describing.kube_events import PREEMPTED, RELEASED, EventType, truncate_note
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.state.objects import Pod
 from ganger.schedule.requests import MERGE_PATCH, Requests, ServerAnswer, WriteRequest
@@ -68,9 +68,9 @@ class EventWriter:
         self._named_us = 0
         self._problem: int | None = None
 
-    def add(self, pod: Pod, what: What, note: str, now: int, *, by: str = "") -> None:
+    def add(self, pod: Pod, what: EventType, note: str, now: int, *, by: str = "") -> None:
         """Something has happened to `pod`. It is reported `by` its own scheduler, unless another is given."""
-        key, note = (pod.uid, what.reason), cut(note)
+        key, note = (pod.uid, what.reason), truncate_note(note)
         series = self._series.pop(key, None)
         if series is not None and series.event["note"] == note:
             series.count, series.last_us = series.count + 1, now
@@ -136,7 +136,7 @@ class EventWriter:
         if series.count > series.told:
             self._waiting[series] = None
 
-    def _event(self, pod: Pod, what: What, note: str, now: int, by: str) -> dict[str, Any]:
+    def _event(self, pod: Pod, what: EventType, note: str, now: int, by: str) -> dict[str, Any]:
         self._named_us = max(self._named_us + 1, now)
         name = f"{pod.name[:230].rstrip('.-')}.{self._named_us * 1000:x}"
         regarding = {"apiVersion": "v1", "kind": "Pod", "namespace": pod.namespace, "name": pod.name}

@@ -106,7 +106,7 @@ class OutdatedStatuses:
         setbacks = state.gpu.setbacks
         reserved = [(each.entities, each.priority, each.nodes) for each in active_reservations(state, now)]
         refusing = setbacks.has_refusing_nodes and (state.position, next_timed_change(state, now))
-        surroundings = (reserved or refusing) and (reserved, refusing, state.nodes.arranged())
+        surroundings = (reserved or refusing) and (reserved, refusing, state.nodes.current_columns())
         if surroundings == self._surroundings:
             return []
         self._surroundings, self._needs_review = surroundings, True

@@ -12,7 +12,7 @@ import msgspec
 
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log import events as ev
-from ganger.domain.observing.observer import UNREADABLE, Observation
+from ganger.domain.observing.observer import PARSE_ERRORS, Observation
 from ganger.domain.state.objects import DISRUPTION_TARGET
 from ganger.domain.state.state import State
 from ganger.domain.workloads.needed_kinds import OWN
@@ -167,6 +167,6 @@ def _version_in(seen: Observation) -> tuple[str, str]:
     """The object's key and resourceVersion; both empty if it is unreadable, which the observer reports."""
     try:
         metadata = decode_as(seen.object, _VersionedObject).metadata
-    except UNREADABLE:
+    except PARSE_ERRORS:
         return "", ""
     return "/".join(filter(None, (metadata.namespace, metadata.name))), metadata.resource_version

@@ -14,14 +14,22 @@ from functools import cache
 from itertools import islice
 from typing import Final, TypeAlias
 
-from ganger.domain.describing.kube_events import FAILED, NOTE_BYTES, PREEMPTED, RELEASED, SCHEDULED, What, cut
-from ganger.domain.describing.setbacks import setback_told
+from ganger.domain.describing.kube_events import (
+    FAILED,
+    NOTE_BYTES,
+    PREEMPTED,
+    RELEASED,
+    SCHEDULED,
+    EventType,
+    truncate_note,
+)
+from ganger.domain.describing.setbacks import describe_setback
 from ganger.domain.kube.messages import (
     AVOIDED_NODES_MESSAGE,
     HELD_ROOM_MESSAGE,
     RELEASED_MESSAGE,
-    preempted_by,
-    successfully_assigned,
+    pod_assigned_text,
+    preempted_by_text,
 )
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log import events as ev
@@ -41,13 +49,13 @@ from ganger.schedule.outdated_statuses import MOST_A_TURN, OutdatedStatuses
 from ganger.schedule.status_patches import StatusPatches
 from ganger.worker.cluster import Cluster
 
-SHORT: Final = What("GangShort", "Warning", "Binding")
-IGNORED: Final = What("TopologyIgnored", "Warning", "Scheduling")
+SHORT: Final = EventType("GangShort", "Warning", "Binding")
+IGNORED: Final = EventType("TopologyIgnored", "Warning", "Scheduling")
 _SETBACKS: Final = {
-    ev.PodStuck: What("PodStuck", "Warning", "Scheduling"),
-    ev.NodeRefused: What("NodeAvoided", "Warning", "Scheduling"),
-    ev.PreemptionPaused: What("PreemptionPaused", "Warning", "Preempting"),
-    ev.HoldPaused: What("HoldPaused", "Normal", "Scheduling"),
+    ev.PodStuck: EventType("PodStuck", "Warning", "Scheduling"),
+    ev.NodeRefused: EventType("NodeAvoided", "Warning", "Scheduling"),
+    ev.PreemptionPaused: EventType("PreemptionPaused", "Warning", "Preempting"),
+    ev.HoldPaused: EventType("HoldPaused", "Normal", "Scheduling"),
 }
 SETTLE_US: Final = 2 * SECOND
 """How long a gang is gated before its Pods report it. Mostly, the missing members are just being created."""
@@ -83,7 +91,7 @@ class StatusReporter:
         """More of them, which wait for a search for their cause, and since when. The oldest is first."""
         self._causes: dict[str, tuple[bytes, str]] = {}
         """By unschedulable entity: the digest of its findings, and the cause that was found for them."""
-        self._victims: dict[str, tuple[Pod, What, str]] = {}
+        self._victims: dict[str, tuple[Pod, EventType, str]] = {}
         """By uid: the evicted Pods that may still be spared, each with its Event."""
         self._explains_from_s = 0.0
         self._next_reminder_us = 0
@@ -168,12 +176,12 @@ class StatusReporter:
 
     def _add_setback(self, pods: Iterable[Pod], who: str, setback: ev.Setback, now: int) -> None:
         for pod in pods:
-            self._events.add(pod, _SETBACKS[type(setback)], f"{who} {setback_told(setback)}.", now)
+            self._events.add(pod, _SETBACKS[type(setback)], f"{who} {describe_setback(setback)}.", now)
 
     def _add_event(self, state: State, pod: Pod, payload: ev.Payload, now: int) -> None:
         match payload:
             case ev.BindingCompleted(node=node):
-                self._events.add(pod, SCHEDULED, successfully_assigned(pod.key, node), now)
+                self._events.add(pod, SCHEDULED, pod_assigned_text(pod.key, node), now)
                 if note := ignored_topology(state, pod):
                     self._events.add(pod, IGNORED, note, now)
             case ev.BindingFailed(message=message) if pod.node is None:
@@ -183,7 +191,7 @@ class StatusReporter:
             case ev.PodEvicted(node=node, preemptor=subject):
                 kind, _, key = subject.partition("/")
                 if (by := state.pods.get(key) if kind == "Pod" else state.group_of(subject)) is not None:
-                    note = preempted_by(kind.lower(), by.uid, node if kind == "Pod" else "cluster")
+                    note = preempted_by_text(kind.lower(), by.uid, node if kind == "Pod" else "cluster")
                     self._victims[pod.uid] = pod, PREEMPTED, note
             case _:
                 pass
@@ -306,8 +314,8 @@ def with_cause(message: str, cause: str) -> str:
     if not cause:
         return message
     message = message.removesuffix(".") + "."
-    because = cut(f" Because: {cause}", max(NOTE_BYTES // 2, NOTE_BYTES - len(message.encode())))
-    return cut(message, NOTE_BYTES - len(because.encode())) + because
+    because = truncate_note(f" Because: {cause}", max(NOTE_BYTES // 2, NOTE_BYTES - len(message.encode())))
+    return truncate_note(message, NOTE_BYTES - len(because.encode())) + because
 
 
 def _is_ours(state: State, pod: Pod) -> bool:
@@ -320,7 +328,7 @@ def _is_ours(state: State, pod: Pod) -> bool:
 # nothing changes. The notes name no node and no other job.
 
 
-_HELD, _KEPT = What("NodesHeld", "Normal", "Scheduling"), What("RoomKept", "Normal", "Scheduling")
+_HELD, _KEPT = EventType("NodesHeld", "Normal", "Scheduling"), EventType("RoomKept", "Normal", "Scheduling")
 
 
 class NewReservations:
@@ -330,7 +338,7 @@ class NewReservations:
         self._last: Sequence[Reservation] = ()
         self._since_us: dict[tuple[str, ReservationPurpose], int] = {}
 
-    def notes(self, state: State, now: int) -> Iterator[tuple[Pod, What, str]]:
+    def notes(self, state: State, now: int) -> Iterator[tuple[Pod, EventType, str]]:
         """The Events for the reservations that have begun since the last call."""
         found = active_reservations(state, now)
         if found is self._last:
@@ -346,7 +354,7 @@ class NewReservations:
                 yield from ((pod, what, note) for pod in _pods_of(state, each.entity))
 
 
-def _event_for(state: State, reservation: Reservation) -> tuple[What, str]:
+def _event_for(state: State, reservation: Reservation) -> tuple[EventType, str]:
     count = len(reservation.nodes)
     nodes = "1 node" if count == 1 else f"{count} nodes"
     if reservation.purpose is ReservationPurpose.LONG_WAIT:

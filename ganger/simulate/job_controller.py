@@ -11,7 +11,7 @@ from typing import Generic, TypeVar
 
 from ganger.domain.gpus.cards import Gpus
 from ganger.domain.gpus.counts import GpuCounts
-from ganger.domain.job_life import Life, stage_of
+from ganger.domain.job_life import JobLifecycle, job_state_of
 from ganger.domain.log import events as ev
 from ganger.domain.state.state import State
 from ganger.worker.clocks import VirtualClock
@@ -22,14 +22,14 @@ from ganger.worker.cycle_worker import Worker
 class SimulatedJob:
     """It starts when as many Pods as it `needs` are `on_nodes`. Those that have run to their end count."""
 
-    life: Life
+    life: JobLifecycle
     needs: int
     on_nodes: int
 
     def count(self, more_on_nodes: int, at: int) -> None:
         """A simulated Pod runs as soon as it has a node."""
         self.on_nodes += more_on_nodes
-        self.life.move_to(stage_of(self.needs, self.on_nodes, self.on_nodes), at)
+        self.life.move_to(job_state_of(self.needs, self.on_nodes, self.on_nodes), at)
 
 
 def uids() -> Iterator[str]:
@@ -142,7 +142,7 @@ class GpuUse:
         self._allocated = self._allocatable = 0
 
     def node_changed(self, name: str, at: int) -> None:
-        self._counts.forget((name,))
+        self._counts.invalidate((name,))
         gpus = self._counts.of_node(name).total
         self._allocatable -= (gpus - self._of_nodes.get(name, 0)) * at
         self._of_nodes[name] = gpus

@@ -17,9 +17,9 @@ from functools import lru_cache
 from math import ceil
 from typing import Final
 
-from ganger.domain.gpus.cards import CARD, Gpus, Share, mig_share, rounded_up
+from ganger.domain.gpus.cards import CARD, Gpus, Share, ceil_to_cards, mig_share
 from ganger.domain.kube.gpu_names import is_gpu
-from ganger.domain.kube.wording import named, number_of, so_many
+from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.simulate.trace_jobs import (
     GPU,
     LONGEST_DEADLINE,
@@ -78,7 +78,7 @@ class GpuTally:
         count = devices.get(_GPU, sum(types.values()))
         if slices := [each for kind, n in types.items() if n and (each := self._slices(kind, n))]:
             used = max(count - sum(n for n, _ in slices), 0) * CARD + sum(gpus for _, gpus in slices)
-            count = max(rounded_up(used), min(count, nodes))
+            count = max(ceil_to_cards(used), min(count, nodes))
             self._sliced_jobs += 1
             self._counted_s += count * duration_s
             self._used_s += Fraction(used, CARD) * duration_s
@@ -97,7 +97,7 @@ class GpuTally:
                 f"{float(s / 3600):,.2f}".removesuffix(".00") for s in (self._counted_s, self._used_s)
             )
             yield (
-                f"{_jobs_have(self._sliced_jobs)} MIG slices ({named(sorted(self._profiles))}), "
+                f"{_jobs_have(self._sliced_jobs)} MIG slices ({first_few(sorted(self._profiles))}), "
                 "which are rounded up to whole GPUs for each job: "
                 f"they count as {counted} GPU-hours, but their slices were {used}"
             )
@@ -107,7 +107,7 @@ class GpuTally:
         """`count`, and what so many devices of this type are. None if they count as whole GPUs."""
         if (share := _share_of_type(kind)) is not None:
             self._profiles.add(kind)
-            return count, share.of(count)
+            return count, share.to_gpus(count)
         if _LIKE_A_SLICE.search(kind.lower()):
             self._doubts[f"{_GPU}:{kind}, {_UNKNOWN}: each is counted as a whole GPU"] += 1
         return None
@@ -122,7 +122,7 @@ def _share_of_type(kind: str) -> Share | None:
 
 
 def _jobs_have(count: int) -> str:
-    return f"{so_many(count, 'job')} {number_of(count, 'has', 'have')}"
+    return f"{count_noun(count, 'job')} {by_count(count, 'has', 'have')}"
 
 
 COMMAND: Final = (
@@ -194,7 +194,8 @@ def read_sacct(table: Table, notes: list[str]) -> list[Job]:
     notes += (f"{table.path}: {each}" for each in tally.notes())
     if cut_accounts:
         notes.append(
-            f"{table.path}: accounts that sacct has cut can stand for several: {named(sorted(cut_accounts))}"
+            f"{table.path}: accounts that sacct has cut can stand for several: "
+            f"{first_few(sorted(cut_accounts))}"
         )
     if jobs and not any(GPU in requests for job in jobs.values() for _, requests in job.pod_sets):
         notes.append(

@@ -15,7 +15,7 @@ from typing import Any, NotRequired, TypeAlias, TypedDict
 import msgspec
 
 from ganger.domain.admission.documents import read_documents
-from ganger.domain.describing.queue_listing import order_at
+from ganger.domain.describing.queue_listing import queue_sort_key
 from ganger.domain.errors import GangerError, NotFound, Refused
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, Kind, kind_named
 from ganger.domain.kube.messages import NOT_HELPFUL
@@ -341,7 +341,7 @@ class _ScenarioRun:
 
     def active_queue(self, expected: Sequence[str]) -> list[str]:
         now = self.clock.now()
-        order = order_at(self.cluster.state, now)
+        order = queue_sort_key(self.cluster.state, now)
         active = [
             entity.name
             for lane, entity in self.cluster.state.queue.entities_by_lane(now, order)

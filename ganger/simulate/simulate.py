@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from typing import Any
 
 from ganger.domain.errors import GangerError
-from ganger.domain.job_life import Life
+from ganger.domain.job_life import JobLifecycle
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, GroupAttempted, SchedulerConfigured
@@ -105,14 +105,14 @@ class _Simulation(JobController[SimulatedJob]):
         self._cluster, self._uids = cluster, uids()
         self._manifests: dict[str, dict[str, Any]] = {}
         """Of the Pods that have not ended, by key."""
-        self._gangs: dict[str, Life] = {}
+        self._gangs: dict[str, JobLifecycle] = {}
         self._first_rejection: dict[str, int] = {}
         self._bound = self._rejected = 0
         cluster.listen(self._note_rejections)
 
     def submit(self, job: Job, *, may_be_victim: bool) -> None:
         manifests = job.manifests()
-        simulated = SimulatedJob(Life(self._clock.now()), job.min_count if job.is_gang else 1, 0)
+        simulated = SimulatedJob(JobLifecycle(self._clock.now()), job.min_count if job.is_gang else 1, 0)
         if job.is_gang:
             self._gangs[f"PodGroup/{job.namespace}/{job.name}"] = simulated.life
         elif may_be_victim:  # only an owner makes a single Pod and its successor one job
@@ -139,7 +139,11 @@ class _Simulation(JobController[SimulatedJob]):
 
     def summary(self, *, nodes: int, jobs: int, skipped: int) -> SimulationSummary:
         end = max(self._cluster.state.at, VIRTUAL_START_US)
-        waits = {gang: sum(life.wait(end)) for gang, life in self._gangs.items() if life.started is not None}
+        waits = {
+            gang: sum(life.wait_durations(end))
+            for gang, life in self._gangs.items()
+            if life.started is not None
+        }
         longest, ordered = (
             max(waits, key=lambda gang: (waits[gang], gang), default=None),
             sorted(waits.values()),

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final, TypeAlias
 
 from ganger.domain.errors import GangerError
-from ganger.domain.kube.times import SECOND, nanoseconds_in
+from ganger.domain.kube.times import SECOND, parse_duration_nanos
 from ganger.store.errors import BadArchive
 from ganger.store.files.compression import open_archive, read_lines
 
@@ -78,7 +78,7 @@ class Row:
         if number is None and (clock := _CLOCK.fullmatch(value)):
             number = ((int(clock[1] or 0) * 24 + int(clock[2])) * 60 + int(clock[3])) * 60
             number += _number(clock[4]) or 0
-        elif number is None and (nanos := nanoseconds_in(value)) is not None:
+        elif number is None and (nanos := parse_duration_nanos(value)) is not None:
             number = Fraction(nanos, 10**9)
         if number is None or not 0 <= number <= _MOST:
             raise self.wrong(column, f"must be seconds from 0 to {_MOST}, or {or_else}")

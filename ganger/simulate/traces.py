@@ -11,11 +11,11 @@ from math import ceil
 from pathlib import Path
 from typing import Any, Final
 
-from ganger.domain.admission.names import label
+from ganger.domain.admission.names import dns_label_errors
 from ganger.domain.admission.priority import HIGHEST_USER_DEFINABLE
-from ganger.domain.kube.resources import CPU, MEMORY, amounts_of, quantity_of
+from ganger.domain.kube.resources import CPU, MEMORY, parse_amounts, to_quantity
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.kube.wording import by_count, count_noun
 from ganger.simulate import sacct
 from ganger.simulate.trace_jobs import (
     GPU,
@@ -82,7 +82,7 @@ def read_trace(path: Path) -> Trace:
         )
     jobs.sort(key=lambda job: (job.submit_s, job.name))
     requests = {tuple(each.items()) for job in jobs for _, each in job.pod_sets}
-    unlimited = without_limits(amounts_of(dict(each)) for each in requests)
+    unlimited = without_limits(parse_amounts(dict(each)) for each in requests)
     manifests = (node_manifest(name, unlimited | has, labels) for name, (has, labels) in nodes.items())
     return Trace(path.resolve().name, tuple(manifests), tuple(jobs), tuple(notes))
 
@@ -109,7 +109,7 @@ def without_limits(requests: Iterable[Mapping[str, int]]) -> dict[str, str]:
     """So much cpu and memory that Pods with these `requests`, in base units, never lack either on a node."""
     asked = list(requests)
     most = {name: max((each.get(name, 0) for each in asked), default=0) for name in (CPU, MEMORY)}
-    return {name: quantity_of(name, amount * _MOST_PODS) for name, amount in most.items() if amount}
+    return {name: to_quantity(name, amount * _MOST_PODS) for name, amount in most.items() if amount}
 
 
 def node_manifest(name: str, has: Mapping[str, str], labels: Mapping[str, str]) -> dict[str, Any]:
@@ -180,7 +180,7 @@ def _jobs(table: Table, notes: list[str], *, divided: bool, has_models: bool) ->
             f"{table.path}: jobs without wait_s count as never started in the row `as it was`: {unknown}"
         )
     if fractions:
-        have = f"{so_many(fractions, 'job')} {number_of(fractions, 'has', 'have')}"
+        have = f"{count_noun(fractions, 'job')} {by_count(fractions, 'has', 'have')}"
         notes.append(
             f"{table.path}: {have} a fraction of a GPU, which is rounded up to a whole GPU for each Pod"
         )
@@ -208,7 +208,7 @@ def _job(row: Row, *, divided: bool, has_models: bool) -> Job:
     if submit_s is None:
         raise row.wrong("submit_s", "must not be empty")
     namespace = row.fields.get("namespace") or NAMESPACE
-    if label(namespace):
+    if dns_label_errors(namespace):
         rule = "must be at most 63 lower-case letters, digits and '-', and must not begin or end with '-'"
         raise row.wrong("namespace", rule)
     limit_s = row.seconds("limit_s")

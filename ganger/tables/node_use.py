@@ -5,10 +5,10 @@ from collections.abc import Mapping
 from typing import Any, Final, NamedTuple
 
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.gpus.cards import Gpus, cards_of
+from ganger.domain.gpus.cards import Gpus, node_cards
 from ganger.domain.kube.kinds import NODE
-from ganger.domain.kube.node_facts import NodeFacts, is_ready
-from ganger.domain.kube.resources import PODS, amounts_of
+from ganger.domain.kube.node_facts import NodeFacts, is_node_ready
+from ganger.domain.kube.resources import PODS, parse_amounts
 from ganger.domain.kube.taints import CORDON_KEY, PREFER_NO_SCHEDULE
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
@@ -77,7 +77,7 @@ def use_of_nodes(cluster: Cluster, state: State, now: int) -> list[NodeUse]:
 
 def _state_of(facts: NodeFacts, conditions: list[Mapping[str, Any]]) -> str:
     refusing = {taint.key for taint in facts.taints if taint.effect != PREFER_NO_SCHEDULE}
-    if not is_ready(conditions, facts.taints):
+    if not is_node_ready(conditions, facts.taints):
         return NOT_READY
     if facts.unschedulable or CORDON_KEY in refusing:
         return CORDONED
@@ -86,4 +86,4 @@ def _state_of(facts: NodeFacts, conditions: list[Mapping[str, Any]]) -> str:
 
 def _installed(state: State, facts: NodeFacts, status: Mapping[str, Any]) -> Gpus:
     """The kubelet keeps an unhealthy device in the capacity, and takes it out of what is allocatable."""
-    return cards_of(facts.labels, amounts_of(status.get("capacity") or {}), state.gpu_claims.named).total
+    return node_cards(facts.labels, parse_amounts(status.get("capacity") or {}), state.gpu_claims.named).total

@@ -6,8 +6,8 @@
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from ganger.domain.kube.ages import age
-from ganger.domain.kube.resources import CPU, MEMORY, PODS, amounts_of, quantity_of
+from ganger.domain.kube.ages import format_age
+from ganger.domain.kube.resources import CPU, MEMORY, PODS, parse_amounts, to_quantity
 from ganger.tables.status_words import (
     Shown,
     access_modes,
@@ -63,7 +63,7 @@ def table_of(kind: str, objects: Sequence[Shown], facts: Facts) -> Table:
 
 def allocatable_of(node: Shown) -> dict[str, int]:
     """What a Node can give away, by resource in base units."""
-    return amounts_of((node.get("status") or {}).get("allocatable") or {})
+    return parse_amounts((node.get("status") or {}).get("allocatable") or {})
 
 
 def _column(name: str, cell: Cell, *, wide: bool = False) -> tuple[Header, Cell]:
@@ -88,7 +88,9 @@ def _length_of(field: str) -> Cell:
 
 
 def _taint_age(rule: Shown, facts: Facts) -> str:
-    return age(rule["spec"]["taint"].get("timeAdded") or rule["metadata"].get("creationTimestamp"), facts.now)
+    return format_age(
+        rule["spec"]["taint"].get("timeAdded") or rule["metadata"].get("creationTimestamp"), facts.now
+    )
 
 
 def _group_fact(fact: Callable[[GroupFacts], object]) -> Cell:
@@ -107,7 +109,7 @@ def _use_of(resource: str) -> Cell:
         if resource not in allocatable:
             return ""
         used = facts.used.get(node["metadata"]["name"], {}).get(resource, 0)
-        return f"{quantity_of(resource, used)}/{quantity_of(resource, allocatable[resource])}"
+        return f"{to_quantity(resource, used)}/{to_quantity(resource, allocatable[resource])}"
 
     return cell
 
@@ -132,7 +134,7 @@ def _node_columns(devices: Sequence[str]) -> Sequence[tuple[Header, Cell]]:
 
 
 _NAME = _column("Name", _field("metadata", "name"))
-_AGE = _column("Age", lambda shown, facts: age(shown["metadata"].get("creationTimestamp"), facts.now))
+_AGE = _column("Age", lambda shown, facts: format_age(shown["metadata"].get("creationTimestamp"), facts.now))
 _PRIORITY = _column("Priority", _field("spec", "priority"), wide=True)
 _POLICY = (
     _column("Policy", lambda shown, _: policy_of(shown)[0]),

@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 
-from ganger.domain.kube.ages import age
+from ganger.domain.kube.ages import format_age
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, is_default_class
-from ganger.domain.kube.taints import taint_of, written
+from ganger.domain.kube.taints import format_taint, parse_taint
 
 Shown = Mapping[str, Any]
 """An object as Kubernetes shows it."""
@@ -56,7 +56,7 @@ def group_of(shown: Shown) -> str:
 
 def taints_of(shown: Shown) -> list[str]:
     """The taints of a Node, as in kubectl."""
-    return [written(taint_of(taint)) for taint in _spec(shown).get("taints") or ()]
+    return [format_taint(parse_taint(taint)) for taint in _spec(shown).get("taints") or ()]
 
 
 def text_of(value: object, otherwise: str = "") -> str:
@@ -86,12 +86,12 @@ def source_of(event: Shown) -> str:
 
 def first_seen(event: Shown, now: int) -> str:
     """How long ago an Event first happened."""
-    return age(event.get("eventTime"), now)
+    return format_age(event.get("eventTime"), now)
 
 
 def last_seen(event: Shown, now: int) -> str:
     """How long ago an Event last happened."""
-    return age((event.get("series") or {}).get("lastObservedTime", event.get("eventTime")), now)
+    return format_age((event.get("series") or {}).get("lastObservedTime", event.get("eventTime")), now)
 
 
 def _spec(shown: Shown) -> Mapping[str, Any]:

@@ -9,9 +9,9 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import Final
 
-from ganger.domain.describing.event_summaries import summary_of
+from ganger.domain.describing.event_summaries import summarize_event
 from ganger.domain.kube.times import SECOND
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import Event, GroupAttempted, PodAdded
 from ganger.replay.replay import ArchivedLog, Source, StoredLog
 from ganger.store.chain import EMPTY_HEAD, LogHead
@@ -60,7 +60,7 @@ def steps(source: Source, position: int) -> Iterator[str]:
     if not events:
         return
     earlier = len(events) - _MOST_STEPS
-    yield f"The steps, without {so_many(earlier, 'earlier event')}:" if earlier > 0 else "The steps:"
+    yield f"The steps, without {count_noun(earlier, 'earlier event')}:" if earlier > 0 else "The steps:"
     for event in events[-_MOST_STEPS:]:
         seconds = (event.at - events[0].at) / SECOND
         yield f"  {event.position:>4} {seconds:>7g}s  {_step(event)}"
@@ -69,11 +69,11 @@ def steps(source: Source, position: int) -> Iterator[str]:
 def _step(event: Event) -> str:
     match event.payload:
         case GroupAttempted(entity=entity):
-            return f"{entity.replace('/', ' ', 1)}, {summary_of(event.payload, entity)}"
+            return f"{entity.replace('/', ' ', 1)}, {summarize_event(event.payload, entity)}"
         case PodAdded():
-            return summary_of(event.payload, "") + main_facts(manifest_in(event))
+            return summarize_event(event.payload, "") + main_facts(manifest_in(event))
         case other:
-            return summary_of(other, "")
+            return summarize_event(other, "")
 
 
 def saved(source: Source) -> Path:

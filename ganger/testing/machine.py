@@ -21,7 +21,7 @@ from hypothesis import strategies as st
 from hypothesis.errors import HypothesisException
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from ganger.domain.describing.event_summaries import summary_of
+from ganger.domain.describing.event_summaries import summarize_event
 from ganger.domain.errors import CorruptLog, PositionConflict
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
@@ -364,7 +364,7 @@ class ClusterMachine(RuleBasedStateMachine):
     def nobody_sleeps_who_could_start(self) -> None:
         for entity in missed_retries(self.state, self.clock.now()):
             made = fresh_attempt(self.state, entity, self.clock.now()).payloads[1]
-            unequal = Unequal(f"entities[{entity!r}]", "waits for a change", summary_of(made, ""))
+            unequal = Unequal(f"entities[{entity!r}]", "waits for a change", summarize_event(made, ""))
             what, sides = f"{entity} waits although it could start.", ("in the queue", "in a new attempt")
             command = f"ganger why {entity} -f {{log}}"
             assert_none(Difference(what, self.state.position, unequal, sides, command=command), self._log)

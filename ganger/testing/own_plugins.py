@@ -7,7 +7,7 @@ from pkgutil import resolve_name
 from typing import NamedTuple
 
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.domain.nodes.plugins.installed import install, installed, load_with
+from ganger.domain.nodes.plugins.installed import install, installed, set_plugin_loader
 from ganger.replay.replay import Source
 from ganger.testing.lines import events_of, first_state
 from ganger.worker.load_plugins import load_installed_plugin
@@ -48,7 +48,7 @@ def own_plugins(source: Source) -> list[OwnPlugin]:
 
 def install_all(plugins: Iterable[OwnPlugin]) -> None:
     """Make `plugins` and those of installed packages available in this process."""
-    load_with(load_installed_plugin)
+    set_plugin_loader(load_installed_plugin)
     for name, folder in plugins:
         if folder and folder not in sys.path:
             sys.path.append(folder)

@@ -93,13 +93,13 @@ def _answer(plugin: NodeFilter | NodeScore, columns: NodeColumns, shape: PodShap
     said: Answer = {}
     if isinstance(plugin, NodeFilter):
         said["rules_out"] = {node.name: bool(plugin.rules_out(node, shape)) for node in columns.facts}
-        said["refused"] = dict(zip(columns.names, plugin.refused(columns, shape).tolist(), strict=True))
+        said["refused"] = dict(zip(columns.names, plugin.refused_nodes(columns, shape).tolist(), strict=True))
         sentences = (
             plugin.explain(shape, ClusterFacts(columns.facts)) if any(said["refused"].values()) else ()
         )
-        said["explain"] = [Audience().text(phrase(each)) for each in sentences]
+        said["explain"] = [Audience().render(phrase(each)) for each in sentences]
     if isinstance(plugin, NodeScore):
-        said["rate"] = dict(zip(columns.names, plugin.raw(columns, shape).tolist(), strict=True))
+        said["rate"] = dict(zip(columns.names, plugin.raw_scores(columns, shape).tolist(), strict=True))
     return said
 
 

@@ -2,7 +2,7 @@
 
 from hypothesis import strategies as st
 
-from ganger.domain.admission.configuration.write import configuration_of
+from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.kube.policy import ORDERS, GpuPolicy
 from ganger.domain.kube.profile import (
     CPU_AND_MEMORY,
@@ -14,7 +14,7 @@ from ganger.domain.kube.profile import (
 )
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.domain.nodes.plugins.registry import FILTERS
+from ganger.domain.nodes.plugins.registry import FILTER_NAMES
 from ganger.testing.manifests import Manifest
 
 _WEIGHT = st.integers(0, 100)
@@ -39,8 +39,8 @@ def profiles() -> st.SearchStrategy[Profile]:
     return st.builds(
         Profile,
         curve=curves(),
-        disabled_filters=st.sets(st.sampled_from(FILTERS)).map(
-            lambda off: tuple(filter(off.__contains__, FILTERS))
+        disabled_filters=st.sets(st.sampled_from(FILTER_NAMES)).map(
+            lambda off: tuple(filter(off.__contains__, FILTER_NAMES))
         ),
         hard_pod_affinity_weight=_WEIGHT,
         resources=st.just(CPU_AND_MEMORY) | resources.map(tuple),
@@ -76,4 +76,4 @@ def configurations() -> st.SearchStrategy[Manifest]:
         profiles=st.tuples(profiles()),
         siblings=st.sampled_from(["greedy", "lean"]),
     )
-    return made.map(configuration_of)
+    return made.map(dump_configuration)

@@ -128,7 +128,7 @@ class Admissions:
             )
 
     def _ref(self, key: str) -> Ref | None:
-        group = Ref.of(f"{POD_GROUP}/{key}") if key in self._changed.state.groups else None
+        group = Ref.parse(f"{POD_GROUP}/{key}") if key in self._changed.state.groups else None
         return self._turns.jobs.get(key) or group
 
     def _answer(self, key: str, *, is_held: bool) -> QueueAnswer:

@@ -29,7 +29,7 @@ def apply_gang(cluster: Cluster, manifest: dict[str, Any]) -> RequestOutcome:
     key, trial = f"{namespace}/{name}", Trial(cluster, state, cluster.clock.now())
     known, read = (
         state.groups.get(key) or state.composites.get(key),
-        state.read_objects.get(kind.qualified, {}),
+        state.read_objects.get(kind.qualified_name, {}),
     )
     metadata = {"name": name, "namespace": namespace, "uid": trial.new_uid() if known is None else known.uid}
     status = read[key].manifest.get("status") if key in read else None

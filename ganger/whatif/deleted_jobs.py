@@ -5,7 +5,7 @@ from itertools import chain
 
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import NAMESPACE, Kind, known_kind
+from ganger.domain.kube.kinds import NAMESPACE, Kind, find_kind
 from ganger.domain.log.envelope import USER
 from ganger.domain.log.events import ObjectGone, Payload
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
@@ -20,7 +20,7 @@ from ganger.worker.cluster import Cluster
 
 def kind_to_delete(word: str) -> Kind:
     """One of ganger's own kinds, or else a kind of job that is called `word`. The cluster may know it."""
-    return known_kind(word) or _kind_of_job(word)
+    return find_kind(word) or _kind_of_job(word)
 
 
 def delete_any(cluster: Cluster, targets: Iterable[tuple[Kind, str]]) -> list[RequestOutcome]:
@@ -30,7 +30,7 @@ def delete_any(cluster: Cluster, targets: Iterable[tuple[Kind, str]]) -> list[Re
     for kind, key in dict.fromkeys(targets):
         if kind is NAMESPACE and cluster.state.observed is not None:  # a simulated one keeps its objects
             outcomes += _delete_jobs(cluster, all_jobs(cluster, cluster.state, key))
-        if known_kind(kind.name) is not None:
+        if find_kind(kind.name) is not None:
             objects.append((kind, key))
             continue
         namespace, _, name = key.partition("/")

@@ -14,10 +14,10 @@ from msgspec import Raw
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.node_selectors import selects
-from ganger.domain.kube.taints import NO_EXECUTE, tolerated, written
+from ganger.domain.kube.node_selectors import selects_labels
+from ganger.domain.kube.taints import NO_EXECUTE, format_taint, is_taint_tolerated
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.kube.wording import number_of
+from ganger.domain.kube.wording import by_count
 from ganger.domain.log.envelope import USER, canonical_json
 from ganger.domain.log.events import PodAdded
 from ganger.domain.state.budgets import DisruptionBudget, budget_status_among
@@ -152,7 +152,7 @@ class Drain:
             return told
         waits = any(each.pod in state.pods and state.pods[each.pod].node is None for each in spent)
         why = "a replacement gets no node" if waits else "too few Pods run again"
-        return f"{told}: after {len(spent)} {number_of(len(spent), 'eviction', 'evictions')}, {why}"
+        return f"{told}: after {len(spent)} {by_count(len(spent), 'eviction', 'evictions')}, {why}"
 
     def _note_gangs(self, leaving: list[Pod]) -> None:
         state = self._fork.state
@@ -207,7 +207,7 @@ def _covers(budget: DisruptionBudget, pod: Pod) -> bool:
     """For an eviction, unlike a preemption, an empty selector covers the whole namespace."""
     if budget.selector is None or pod.namespace != budget.namespace:
         return False
-    return selects(budget.selector, dict(pod.labels))
+    return selects_labels(budget.selector, dict(pod.labels))
 
 
 def _covered(budget: DisruptionBudget, state: State) -> list[Pod]:
@@ -251,7 +251,9 @@ def taint_evictions(before: State, after: State, nodes: Iterable[str]) -> Iterat
             pods = tuple(
                 pod.key
                 for pod in after.pods.values()
-                if pod.node == node and not pod.terminal and not tolerated(taint, pod.spec.shape.tolerations)
+                if pod.node == node
+                and not pod.terminal
+                and not is_taint_tolerated(taint, pod.spec.shape.tolerations)
             )
             if pods:
-                yield TaintEviction(node=node, taint=written(taint), pods=pods)
+                yield TaintEviction(node=node, taint=format_taint(taint), pods=pods)

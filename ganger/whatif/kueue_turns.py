@@ -8,7 +8,7 @@ from msgspec.structs import asdict, replace
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.quota.answers import Admission, QueueStop, QuotaEviction
-from ganger.domain.quota.cycles import settle
+from ganger.domain.quota.cycles import run_until_settled
 from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.queues.kueue.job_workloads import workload_of
@@ -81,7 +81,7 @@ def kueue_turns(fork: Fork, edited: Collection[Ref] = ()) -> KueueTurns:
     objects = replace(reading.objects, workloads=workloads, now_us=fork.clock.now())
     waiting = {key: found for key, found in stops.items() if found and workloads[key].reservation is None}
     taking_part = {key: each for key, each in workloads.items() if key not in waiting}
-    settled = settle(replace(objects, workloads=taking_part), TopologyRoom(state).fits)
+    settled = run_until_settled(replace(objects, workloads=taking_part), TopologyRoom(state).fits)
     unknown = {
         key: "; ".join(map(_doubt, found))
         for key, found in {**settled.unknown, **waiting}.items()
@@ -102,7 +102,7 @@ def holds_quota(workload: KueueWorkload | None) -> bool:
 def _jobs(fork: Fork) -> Iterator[tuple[Ref, str, bytes]]:
     for kind, reader in readers_in(fork.state).items():
         for key, each in sorted(fork.state.read_objects.get(kind, {}).items()):
-            yield Ref.of(f"{reader.declared.kind.name}/{key}"), each.uid, each.body
+            yield Ref.parse(f"{reader.declared.kind.name}/{key}"), each.uid, each.body
 
 
 def _doubt(stop: QueueStop) -> str:

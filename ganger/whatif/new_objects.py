@@ -63,8 +63,8 @@ def admit_new(
 
     new = [each for each in outcomes if each.change == "created" and each.object is not None]
     for each in new:
-        if each.kind.qualified in readers_in(changed.state):
-            _pass_kueue_webhook(changed, each, has_passed(Ref.of(f"{each.kind.name}/{each.key}")))
+        if each.kind.qualified_name in readers_in(changed.state):
+            _pass_kueue_webhook(changed, each, has_passed(Ref.parse(f"{each.kind.name}/{each.key}")))
     records = (changed.state.pods.get(each.key) for each in new if each.kind is POD)
     manifests = (changed.cluster.manifest_at(pod.manifest) for pod in records if pod and pod.node is None)
     pods = [_as_pod(each) for each in manifests if not each["metadata"].get("ownerReferences")]
@@ -86,7 +86,7 @@ def admit_new(
 
 def _pass_kueue_webhook(fork: Fork, job: RequestOutcome, has_passed: bool) -> None:
     """Raises BadRequest if the webhook would refuse the job."""
-    reader, state = readers_in(fork.state)[job.kind.qualified], fork.state
+    reader, state = readers_in(fork.state)[job.kind.qualified_name], fork.state
     declared = reader.declared
     stored = state.read_objects[declared.name][job.key]
     written = job.object or {}

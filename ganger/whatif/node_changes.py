@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.edits import ChangeObject
-from ganger.domain.kube.kinds import NODE, not_found
+from ganger.domain.kube.kinds import NODE, not_found_error
 from ganger.domain.kube.taints import NO_SCHEDULE
 from ganger.domain.log.envelope import USER
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON
@@ -91,7 +91,7 @@ def _cordon(cluster: Cluster, name: str) -> None:
     batch = cluster.new_batch()
     node = batch.get(NODE.name, name)
     if node is None:
-        raise not_found(NODE, name)
+        raise not_found_error(NODE, name)
     spec = node.get("spec") or {}
     taints = list(spec.get("taints") or ())
     if all(each["key"] != CORDON.key for each in taints):

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Audience, Ref
-from ganger.domain.findings.shown import shown_finding
+from ganger.domain.findings.shown import render_finding
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
@@ -129,11 +129,11 @@ class WaitingJobs:
 
     def _cause(self, entity: str) -> _Cause:
         if entity not in self._causes:
-            ref = Ref.of(entity)
+            ref = Ref.parse(entity)
             first = next(iter(self._stopped.get(entity) or findings_of(case_in(self._fork, ref))), None)
             if first is None:
                 self._causes[entity] = _Cause(self._verdict(entity), None, None)
             else:
-                because = shown_finding(first, Audience(ref.namespace)).details
+                because = render_finding(first, Audience(ref.namespace)).details
                 self._causes[entity] = _Cause(first.code, first.resource, because)
         return self._causes[entity]

@@ -10,9 +10,9 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Stage
-from ganger.domain.findings.headline import headline_first
-from ganger.domain.findings.phrase import Audience, Ref, joined
-from ganger.domain.findings.shown import shown_finding
+from ganger.domain.findings.headline import sort_headline_first
+from ganger.domain.findings.phrase import Audience, Ref, join_phrases
+from ganger.domain.findings.shown import render_finding
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.envelope import USER
 from ganger.domain.workloads.jobs.ownership import preserve_ownership_index
@@ -112,7 +112,9 @@ class Submission(NamedTuple):
         )
         audience = Audience(self.ref.namespace)
         ahead = (replace(each, status=Effect.WOULD_BLOCK) if each.needs_change else each for each in findings)
-        doubts = (audience.text(joined(each.clauses, "; ")) for each in findings if doubts_placement(each))
+        doubts = (
+            audience.render(join_phrases(each.clauses, "; ")) for each in findings if doubts_placement(each)
+        )
         is_blocked = any(each.needs_change for each in findings)
         doubt = more if is_blocked else self.not_judged or next(doubts, "")
         return SubmittedJob(
@@ -120,7 +122,7 @@ class Submission(NamedTuple):
             namespace=self.ref.namespace,
             name=self.ref.name,
             starts=None if doubt else is_placed and not is_blocked,
-            findings=tuple(shown_finding(each, audience) for each in headline_first(ahead)),
+            findings=tuple(render_finding(each, audience) for each in sort_headline_first(ahead)),
             not_judged=doubt,
             assumed=self.assumed,
         )
@@ -137,9 +139,9 @@ def submit(
 def jobs_among(outcomes: Iterable[RequestOutcome]) -> dict[Ref, Mapping[str, Any] | None]:
     """Each with its manifest, as its user wrote it; None if it is deleted."""
     return {
-        Ref.of(f"{one.kind.name}/{one.key}"): one.object
+        Ref.parse(f"{one.kind.name}/{one.key}"): one.object
         for one in outcomes
-        if is_job_kind(one.kind.qualified)
+        if is_job_kind(one.kind.qualified_name)
     }
 
 
@@ -150,7 +152,7 @@ def release(
     readers = readers_in(changed.state)
     read = [each for each in outcomes if each.object is not None and read_kind_for(each.object, readers)]
     own = jobs_among(read)
-    places = {ref.namespace for each in read if (ref := Ref.of(f"{each.kind.name}/{each.key}")) not in own}
+    places = {ref.namespace for each in read if (ref := Ref.parse(f"{each.kind.name}/{each.key}")) not in own}
     places.update(each.key.partition("/")[0] for each in outcomes if each.object is None and "/" in each.key)
     for namespace in [""] if "" in places else sorted(places):
         for ref in all_jobs(without.cluster, without.state, namespace or None):

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Audience, Ref
-from ganger.domain.findings.shown import ShownFinding, shown_finding
+from ganger.domain.findings.shown import ShownFinding, render_finding
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, WORKLOAD
 from ganger.domain.log.events import PodDeleted
 from ganger.domain.state.state import State
@@ -48,7 +48,7 @@ def with_help(
     remedies = [one for each in limits if each.code == Code.SCHEDULING_NO_SCALE_UP for one in each.remedies]
     remedies += [each for each in found.remedies if each not in remedies]
     made = {ref for ref, change in applied.items() if change == "created"}
-    if Ref.of(job.subject) in made:
+    if Ref.parse(job.subject) in made:
         remedies += _for_all_pods(case, {each.kind for each in remedies}, late)
         made.update(_made_for(case.job, before))
         remedies = [_before_submission(case, each, made) for each in remedies]
@@ -79,22 +79,22 @@ def _with_outlook(job: SubmittedJob, main: Finding) -> tuple[ShownFinding, ...]:
     if not job.findings or job.findings[0].code != main.code:
         return job.findings
     first, *others = job.findings
-    return (replace(shown_finding(main, Audience(job.namespace)), status=first.status), *others)
+    return (replace(render_finding(main, Audience(job.namespace)), status=first.status), *others)
 
 
 def _made_for(job: JobView, before: State) -> Iterator[Ref]:
     """The objects of a new job that only the changed fork has."""
     yield from (part.ref for part in job.parts)
-    yield from (Ref.of(pod.subject) for pod in job.pods if pod.key not in before.pods)
+    yield from (Ref.parse(pod.subject) for pod in job.pods if pod.key not in before.pods)
     for key in {*(pod.group for pod in job.pods if pod.group), *(group.key for group in job.groups)}:
         if key not in before.groups and key not in before.composites:
-            yield from (Ref.of(f"{kind}/{key}") for kind in _KINDS_OF_GROUPS)
+            yield from (Ref.parse(f"{kind}/{key}") for kind in _KINDS_OF_GROUPS)
 
 
 def _before_submission(case: Case, remedy: Remedy, made: Collection[Ref]) -> Remedy:
     """Objects that were only `made` in the fork lose no Pods, and nothing needs to replace them."""
-    loses = tuple(each for each in remedy.loses if Ref.of(each.subject) not in made)
-    if not all(Ref.of(each) in made for each in remedy.subjects):
+    loses = tuple(each for each in remedy.loses if Ref.parse(each.subject) not in made)
+    if not all(Ref.parse(each) in made for each in remedy.subjects):
         return replace(remedy, loses=loses)
     steps = (*follow_up_step_clause(case, is_template=True), *follow_up_step_clause(case, is_template=False))
     parts = (part for part in remedy.phrase if part not in steps)

@@ -7,13 +7,13 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.domain.describing.figures import LogMoment, title
+from ganger.domain.describing.figures import LogMoment, format_subject
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.edits import Configure, DeleteObject, Edit, PutObject
 from ganger.domain.findings.finding import WAIT_FOR_JOBS, Remedy
 from ganger.domain.findings.phrase import Audience, sees_all
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.readable_amounts import scarce_first
+from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.envelope import USER
@@ -122,7 +122,7 @@ class HelpTrials:
         subject = f"{told.object.kind}/{question.key}"
         if name not in proved:
             others = f"these do: {', '.join(proved)}" if proved else "no change was found"
-            raise NotFound(f'change "{name}" does not help {title(subject)} at this time; {others}')
+            raise NotFound(f'change "{name}" does not help {format_subject(subject)} at this time; {others}')
         remedy, head = proved[name], cluster.log.head().position
         (change,) = helpful_changes([remedy], Audience(told.object.namespace or "", sees))
         moment = question.at or Moment(told.at.position, cluster.clock.now())
@@ -160,12 +160,12 @@ class _TwoForks:
         kind, key = subject.split("/", 1)
         entity = waiting_entity(state, kind, key)
         if entity is None:
-            raise NotFound(f"{title(subject)} does not wait at position {state.position}")
+            raise NotFound(f"{format_subject(subject)} does not wait at position {state.position}")
         self._job = entity.name
         requested = {name for pod in state.pending_of(entity) for name, _ in pod.spec.shape.requests}
         totals = totals_of(state)
         self._resource = min(
-            requested & {*totals.resources, *totals.not_offered}, key=scarce_first, default=CPU
+            requested & {*totals.resources, *totals.not_offered}, key=gpus_first_key, default=CPU
         )
         goal = goal_for(state, kind, key)
         self._without, self._changed = (CourseRecorder(fork, goal) for fork in self._forks)

@@ -9,7 +9,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.wording import named
+from ganger.domain.kube.wording import first_few
 from ganger.domain.workloads.controllers.gangs import queues_of
 from ganger.domain.workloads.controllers.kueue import (
     describe_assumed_labels,
@@ -114,7 +114,7 @@ def with_unlisted_capacity(case: Case, findings: Sequence[Finding]) -> tuple[Seq
         {one: n - max(spare, 0) - room.count_fitting_shapes({one: n}) for one, n in shapes.items()}
     )
     if hidden and not lacking:
-        return findings, f"a scheduler extender seems to manage {named(hidden)}, which no node lists"
+        return findings, f"a scheduler extender seems to manage {first_few(hidden)}, which no node lists"
     if hidden:  # another lack is the cause
         causes = [each for each in findings_of(with_extenders(case)) if each.needs_change] or causes
         findings = [*causes, *(each for each in findings if not each.needs_change)]

@@ -262,7 +262,7 @@ def _with_remedies(
     """`jobs`, with remedies for the first of those that would not start."""
     without, changed = forks
     changes = (each for each in outcomes if each.object is not None and each.change != "unchanged")
-    applied, searches = {Ref.of(f"{each.kind.name}/{each.key}"): each.change for each in changes}, 0
+    applied, searches = {Ref.parse(f"{each.kind.name}/{each.key}"): each.change for each in changes}, 0
     for job, submission in zip_longest(jobs, submissions):  # the unknown jobs come last, and have no answer
         if job.starts is not False or (case := submission.case(changed)) is None:
             yield job

@@ -8,7 +8,7 @@ from typing import TypeAlias
 
 from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.phrase import Audience, Listed, Ref, phrase, sees_all
+from ganger.domain.findings.phrase import Audience, Ref, RefList, phrase, sees_all
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLOAD, Kind
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.objects import Group, Pod
@@ -176,7 +176,9 @@ def _object_conclusions(
         return _deleted_conclusions(past, kind, key, level)
     if kind.name not in SCHEDULED_KINDS:
         return Conclusions.from_analysis(past.analyze_object(kind, record))
-    return _run_checks(Case(past.cluster, past.state, past.now, Ref.of(f"{kind.name}/{key}"), level), budget)
+    return _run_checks(
+        Case(past.cluster, past.state, past.now, Ref.parse(f"{kind.name}/{key}"), level), budget
+    )
 
 
 def _deleted_conclusions(past: PastCluster, kind: Kind, key: str, level: int) -> Conclusions:
@@ -186,7 +188,7 @@ def _deleted_conclusions(past: PastCluster, kind: Kind, key: str, level: int) ->
         return Conclusions.from_analysis(analysis)
     before, note = _last_wait_conclusions(last, kind, key, level), phrase(analysis.note)
     if (evicted := before.analysis.evicted) is not None:
-        note = (*note, ", released for " if evicted.released else ", preempted by ", Listed.of(evicted.by))
+        note = (*note, ", released for " if evicted.released else ", preempted by ", RefList.of(evicted.by))
     lost = None
     if kind is POD and past.state.observed is not None and not (evicted and evicted.released):
         lost = preemption_of_pod(past.cluster, past.state, analysis.object.subject, analysis.object.uid)

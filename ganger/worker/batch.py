@@ -7,9 +7,9 @@ import msgspec
 
 from ganger.domain.admission import admit
 from ganger.domain.admission.claims.other_writers import OtherObjects
-from ganger.domain.admission.configuration.write import CONFIGURATION, configuration_of
-from ganger.domain.admission.deletion import Removal, delete, ended, release
-from ganger.domain.kube.alpha_groups import V1ALPHA1, alpha_version_of, group_in
+from ganger.domain.admission.configuration.write import CONFIGURATION, dump_configuration
+from ganger.domain.admission.deletion import Removal, delete, finish_group_deletion, finish_pod_deletion
+from ganger.domain.kube.alpha_groups import V1ALPHA1, alpha_version_of, group_from_template
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, PRIORITY_CLASS, WORKLOAD, Kind
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
@@ -147,7 +147,7 @@ class Batch:
                     classes[name] = read_priority_class(msgspec.Raw(canonical_json(manifest)))
         return classes
 
-    def active_pods_of(self, group_key: str) -> bool:
+    def has_active_pods(self, group_key: str) -> bool:
         """Whether the group has a Pod that has not ended."""
         members = self._state.members_of(group_key)
         touched = {key: manifest for (kind, key), manifest in self._changed.items() if kind == "Pod"}
@@ -158,7 +158,7 @@ class Batch:
             manifest is not None and _is_active_member(manifest, group_key) for manifest in touched.values()
         )
 
-    def children_of(self, composite_key: str) -> bool:
+    def has_child_groups(self, composite_key: str) -> bool:
         """Whether any group has the CompositePodGroup `composite_key` as its parent.
 
         Its own ancestors do not count. Otherwise no group in a cycle of parents could ever be deleted.
@@ -225,7 +225,7 @@ class Batch:
             CONFIGURATION,
             "",
             "configured" if changed else "unchanged",
-            configuration_of(read.config),
+            dump_configuration(read.config),
             read.notes,
         )
 
@@ -239,7 +239,7 @@ class Batch:
 
     def end_pod(self, key: str) -> RequestOutcome:
         """End a terminating Pod, as the kubelet does."""
-        return self._add_removal(ended(self, key))
+        return self._add_removal(finish_pod_deletion(self, key))
 
     def set_pod_status(self, key: str, status: dict[str, Any]) -> None:
         """Set `phase` and `startTime` of a Pod, as the kubelet does."""
@@ -345,7 +345,7 @@ class Batch:
         record = record_of(self._state, kind.name, key)
         being_deleted = isinstance(record, Group) and record.deletion is not None
         if being_deleted or (kind.name, key) in self._changed:
-            removal = release(self, kind, key)
+            removal = finish_group_deletion(self, kind, key)
             if removal is not None:
                 self._add_removal(removal)
 
@@ -389,13 +389,13 @@ def _pod_groups_to_apply(
         namespace, (owner, name, template) = manifest["metadata"]["namespace"], named
         workload = world.get(WORKLOAD.name, f"{namespace}/{owner}")
         is_missing = world.get(POD_GROUP.name, f"{namespace}/{name}") is None
-        if workload is not None and is_missing and (group := group_in(workload, name, template)):
+        if workload is not None and is_missing and (group := group_from_template(workload, name, template)):
             yield group
     elif kind is WORKLOAD and _is_v1alpha1(manifest):
         pods = filter(None, map(_workload_ref_names, _in_namespace_of(world, POD, manifest)))
         gangs = {name: template for owner, name, template in pods if owner == manifest["metadata"]["name"]}
         for name, template in sorted((gangs | _groups_of_workload(world, manifest)).items()):
-            if (group := group_in(manifest, name, template)) is not None:
+            if (group := group_from_template(manifest, name, template)) is not None:
                 yield group
 
 

@@ -122,7 +122,7 @@ class Decider:
         self.behind = False
         first = decide(self.cluster.state, self.cluster.clock.now())
         if first is None:
-            self.cluster.state.nodes.arrange()  # now, since nothing else is due
+            self.cluster.state.nodes.update_columns()  # now, since nothing else is due
             return False
         if self._one_by_one or self.limits.decisions == 1 or not self.cluster.state.queue.has_several_due:
             self._one_by_one = max(self._one_by_one - 1, 0)

@@ -14,7 +14,7 @@ from sqlalchemy import URL, make_url
 from sqlalchemy.dialects.postgresql.psycopg import PGDialect_psycopg
 from sqlalchemy.exc import ArgumentError
 
-from ganger.domain.kube.locations import shown
+from ganger.domain.kube.locations import mask_secrets
 from ganger.store.errors import StoreError
 
 _SCHEME: Final = re.compile(r"^postgres(ql)?(\+\w+)?://")
@@ -42,7 +42,7 @@ def parse_postgres_location(location: str) -> URL:
         else "write KEY=VALUE with spaces between them, and a value with spaces in single quotes"
     )
     raise StoreError(
-        f"{shown(location)!r} is not a location of PostgreSQL: {rule}; a KEY is a parameter of libpq"
+        f"{mask_secrets(location)!r} is not a location of PostgreSQL: {rule}; a KEY is a parameter of libpq"
     )
 
 

@@ -14,7 +14,7 @@ from typing import BinaryIO, Final, Literal, Protocol, cast
 
 import zstandard
 
-from ganger.domain.admission.encodings import TELLING_BYTES, converter_to_utf8
+from ganger.domain.admission.encodings import SNIFF_BYTES, converter_to_utf8
 from ganger.store.errors import BadArchive, TooLarge
 
 MAX_WINDOW_BYTES: Final = 128 << 20
@@ -80,7 +80,7 @@ def as_utf8_stream(file: BinaryIO) -> BinaryIO:
     The result has `peek`. It cannot seek, unless `file` can and needs no conversion.
     """
     if isinstance(file, io.BufferedReader) and file.seekable():
-        beginning = file.read(TELLING_BYTES)
+        beginning = file.read(SNIFF_BYTES)
         file.seek(-len(beginning), io.SEEK_CUR)
         if converter_to_utf8(beginning) is None:
             return file
@@ -200,7 +200,7 @@ class _Utf8Reader(io.RawIOBase):
 
 
 def _utf8_chunks(file: BinaryIO) -> Iterator[bytes]:
-    beginning = file.read(TELLING_BYTES)
+    beginning = file.read(SNIFF_BYTES)
     convert = converter_to_utf8(beginning) or (lambda piece, _: piece)
     # `read1` does not wait for a full buffer, nor lose what came before a damaged part.
     read = partial(getattr(file, "read1", file.read), _BUFFER)

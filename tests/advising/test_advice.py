@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from ganger.advising import adviser, second_scheduler
 from ganger.advising.adviser import INCOMPLETE_AFTER_US, TURN_US, Adviser
-from ganger.domain.describing.advice import advice_on
+from ganger.domain.describing.advice import advice_on_entity
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Advised, PodAndNode
@@ -109,9 +109,9 @@ def test_slow_decisions_are_made_one_in_each_turn(
 ) -> None:
     def slowly(*question: Any) -> Advised | None:
         record.clock.advance_to(record.clock.now() + TURN_US)
-        return advice_on(*question)
+        return advice_on_entity(*question)
 
-    monkeypatch.setattr(second_scheduler, "advice_on", slowly)
+    monkeypatch.setattr(second_scheduler, "advice_on_entity", slowly)
     monkeypatch.setattr(adviser, "MOST_UNSEEN", most_unseen)
     first = record.see(*(refused(pod(name, cpu="9")) for name in "abc"), node("n2"))
     assert [len(each) for each in (first, record.see(), record.see(), record.see())] == [1, 1, 1, 0]

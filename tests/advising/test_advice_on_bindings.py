@@ -6,7 +6,7 @@ from typing import Any
 import pytest
 
 from ganger.domain.describing.advice import advice_on_binding
-from ganger.domain.nodes.filter import fits
+from ganger.domain.nodes.filter import fits_on_node
 from ganger.domain.nodes.plugins.registry import USAGE_FILTERS
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.store.engine import Store
@@ -50,9 +50,9 @@ def test_each_pod_on_each_node(sqlite_store: Store, running: dict[str, Any]) -> 
         *(listed_pod(f"a/on-{name}", running | {"nodeName": name}) for name in NODES),
         *(listed_pod(key, spec) for key, spec in waiting.items()),
     ).cluster.state
-    usage = state.nodes.for_cycle()
+    usage = state.nodes.usage_for_cycle()
     for (pod, shape), node in product(pods_with_shapes(state, [state.pods[key] for key in waiting]), nodes):
-        expected = fits(usage, shape, usage.columns.row[node])
+        expected = fits_on_node(usage, shape, usage.columns.row[node])
         assert (advice_on_binding(state, pod, node, 0) is None) == expected, (pod.key, node)
 
 

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 
 from ganger.cli.commands.test import parse_keywords
 from ganger.cli.console import align
-from ganger.domain.kube.ages import age, duration
+from ganger.domain.kube.ages import format_age, format_duration
 from ganger.domain.kube.times import SECOND, rfc3339
 
 
@@ -35,16 +35,20 @@ from ganger.domain.kube.times import SECOND, rfc3339
     ],
 )
 def test_durations_as_kubectl_writes_them(seconds: int, text: str) -> None:
-    assert duration(seconds * SECOND + 999_999) == text if seconds >= 0 else duration(seconds) == text
+    assert (
+        format_duration(seconds * SECOND + 999_999) == text
+        if seconds >= 0
+        else format_duration(seconds) == text
+    )
 
 
 @given(st.integers(0, 2**31), st.integers(0, 2**31))
 def test_an_age_is_a_duration(since: int, now: int) -> None:
-    assert age(rfc3339(since * SECOND), now * SECOND) == duration((now - since) * SECOND)
+    assert format_age(rfc3339(since * SECOND), now * SECOND) == format_duration((now - since) * SECOND)
 
 
 def test_an_unknown_age() -> None:
-    assert age(None, 0) == "<unknown>"
+    assert format_age(None, 0) == "<unknown>"
 
 
 @pytest.mark.parametrize(

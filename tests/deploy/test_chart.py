@@ -13,7 +13,7 @@ import yaml
 
 from ganger.cli.files import read_kinds
 from ganger.cli.policies import config_in_file
-from ganger.domain.admission.configuration.policy import written_policy
+from ganger.domain.admission.configuration.policy import dump_policy
 from ganger.domain.kube.policy import ORDERS, POLICIES, GpuPolicy
 from ganger.domain.log.scheduler_version import VERSION
 from ganger.domain.workloads.own_kinds import as_manifest
@@ -103,7 +103,7 @@ def test_it_knows_this_version_and_its_policies() -> None:
     assert (chart["version"], chart["appVersion"]) == (VERSION, VERSION)
     known = json.loads((CHART / "values.schema.json").read_text())["properties"]["policy"]["properties"]
     assert (known.pop("name")["enum"], known["order"]["enum"]) == (list(POLICIES), list(ORDERS))
-    assert {"policy", *known} == written_policy(GpuPolicy()).keys()
+    assert {"policy", *known} == dump_policy(GpuPolicy()).keys()
 
 
 def test_values_reach_the_objects() -> None:
@@ -154,7 +154,7 @@ def test_the_scheduler_reads_its_settings_and_starts_again_for_others(tmp_path: 
     ((name, text),) = objects[f"ConfigMap/{volume['configMap']['name']}"]["data"].items()
     assert f"--config={folder}/{name}" in container["args"]
     (tmp_path / name).write_text(text)
-    assert written_policy(config_in_file(str(tmp_path / name)).gpu) == {"policy": "gpu", **SETTINGS}
+    assert dump_policy(config_in_file(str(tmp_path / name)).gpu) == {"policy": "gpu", **SETTINGS}
     assert _pod(_rendered({"policy": SETTINGS | {"holdAfter": "2h"}}), "scheduler") != pod
 
 

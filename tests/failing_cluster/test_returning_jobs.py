@@ -6,7 +6,7 @@ from failing_cluster.jobs import Job
 from failing_cluster.kubelets import Fault
 from failing_cluster.objects import DAY, HOUR, MINUTE
 from failing_cluster.test_situations import cluster_of  # noqa: F401
-from ganger.domain.describing.next_try import _because
+from ganger.domain.describing.next_try import _describe_order_reason
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log import events as ev
@@ -38,7 +38,7 @@ def crash(cluster, job):
 
 
 def said(cluster, job):
-    case = Case(cluster.world.cluster, cluster.world.state, cluster.objects.now, Ref.of(f"Job/{job.key}"))
+    case = Case(cluster.world.cluster, cluster.world.state, cluster.objects.now, Ref.parse(f"Job/{job.key}"))
     return [each.summary[0] for each in findings_of(case)]
 
 
@@ -358,7 +358,7 @@ def test_the_queue_says_why_the_replacement_of_a_lost_pod_is_ahead(cluster_of): 
     cluster.submit("blue/urgent", priority=100)
     cluster.run(MINUTE)
     evicted, small = sorted(cluster.world.state.queue.entities.values(), key=lambda each: each.name)
-    assert _because(cluster.world.state, evicted, small, ()) == "replaces a lost Pod"
+    assert _describe_order_reason(cluster.world.state, evicted, small, ()) == "replaces a lost Pod"
 
 
 def test_a_gang_that_has_its_minimum_does_not_keep_a_pod_from_its_hold(cluster_of):  # noqa: F811
@@ -427,7 +427,7 @@ def test_a_pod_on_a_deleted_node_does_not_count_toward_the_minimum(cluster_of): 
 
 
 def answer(cluster, job):
-    ref, budget = Ref.of(f"Job/{job.key}"), SearchBudget(200)
+    ref, budget = Ref.parse(f"Job/{job.key}"), SearchBudget(200)
     return why_job(cluster.world.cluster, ref, now=cluster.objects.now, budget=budget)
 
 

@@ -33,7 +33,7 @@ from ganger.domain.log.events import (
     ShapeFinding,
     Wait,
 )
-from ganger.domain.nodes.plugins.registry import FILTERS, SCORES
+from ganger.domain.nodes.plugins.registry import FILTER_NAMES, SCORES
 from ganger.store.databases.postgres import AUTOCOMMIT_POOL_SIZE, LIBPQ_DEFAULTS, POOL_SIZE, SESSION_SETTINGS
 from soak.__main__ import SCENARIOS
 from support.api_servers.recorder_resources import RESOURCES
@@ -137,7 +137,7 @@ def test_the_docs_say_of_every_plugin_what_can_be_configured() -> None:
     told = {name: (on, weight) for names, on, weight, *_ in rows for name in names.split(", ")}
     filters = {name for name, (switched, _) in told.items() if "filter" in switched}
     weighted = {name: int(weight) for name, (_, weight) in told.items() if weight.isdecimal()}
-    assert filters == set(FILTERS)
+    assert filters == set(FILTER_NAMES)
     assert weighted == {score.name: getattr(Weights(), score.weight) for score in SCORES}
 
 
@@ -197,7 +197,7 @@ def test_a_field_that_is_warned_about_for_good_is_said_to_be() -> None:
 
 def test_the_docs_name_every_filter_and_score() -> None:
     plugins = _compatibility()["Plugins"]
-    names = (*FILTERS, *(score.name for score in SCORES))
+    names = (*FILTER_NAMES, *(score.name for score in SCORES))
     assert [name for name in names if name not in plugins] == []
 
 

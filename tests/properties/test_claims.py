@@ -57,7 +57,7 @@ def decide_without_kept_answers(state: State, now: int) -> Decision | None:
     def ask_again(usage: ClaimUsage, plugin: str, demand: object) -> NodeAnswers:
         return NodeAnswers(plugin, usage._cycles[plugin], demand, usage._columns)
 
-    with patch.object(ClaimUsage, "_answers_to", ask_again):
+    with patch.object(ClaimUsage, "_cached_answers", ask_again):
         return decide(state, now)
 
 

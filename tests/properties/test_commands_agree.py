@@ -10,7 +10,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.gpus.cards import CARD, as_number
+from ganger.domain.gpus.cards import CARD, to_card_count
 from support.comparing.accounts import disagreements, jobs_of, metrics_of
 from support.objects.build import Manifest
 from support.objects.job_objects import owned
@@ -101,7 +101,7 @@ def jobs(draw: st.DrawFn, name: str) -> tuple[str, list[Manifest], tuple[float, 
     objects = job_with(way, name, count, *filter(None, phases), suspend=stage == "queued")
     if draw(st.booleans()):
         objects.append(_in_kueue(objects[0], is_admitted=stage != "queued"))
-    return way, objects, (as_number(int(WAYS[way].of(count) * CARD)), stage, stage == "running")
+    return way, objects, (to_card_count(int(WAYS[way].of(count) * CARD)), stage, stage == "running")
 
 
 @settings(max_examples=rounds(20, ci=300), deadline=None)

@@ -11,7 +11,7 @@ from hypothesis import event, given
 from hypothesis import strategies as st
 
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.nodes.filter import fits
+from ganger.domain.nodes.filter import fits_on_node
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import pod_rules_apply, pods_with_shapes
 from ganger.domain.state.group_forest import Tree
@@ -86,7 +86,7 @@ def placements(state: State, pods: list[Pod]) -> Iterator[Where]:
 def _fit(usage: Any, order: tuple[tuple[Pod, PodShape, int], ...]) -> bool:
     put = []
     for _, shape, row in order:
-        if not fits(usage, shape, row):
+        if not fits_on_node(usage, shape, row):
             break
         usage.assume(row, shape)
         put.append((row, shape))

@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 from hypothesis.stateful import initialize, precondition, rule, run_state_machine_as_test
 from msgspec.structs import replace
 
-from ganger.domain.admission.configuration.write import configuration_of
-from ganger.domain.kube.gpu_names import gpu_devices_in
+from ganger.domain.admission.configuration.write import dump_configuration
+from ganger.domain.kube.gpu_names import count_gpu_devices
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodBound, SchedulerConfigured
@@ -50,7 +50,7 @@ class Crowded(ClusterMachine):
     def begin(self, policy, jobs):
         self.numbers = count()
         self.apply([*self.classes, *nodes(4, per_rack=2)])
-        self.configure(configuration_of(SchedulerConfigured(gpu=policy)))
+        self.configure(dump_configuration(SchedulerConfigured(gpu=policy)))
         for asked, namespace in jobs:
             self.submit(asked, 1, namespace)
 
@@ -133,7 +133,9 @@ def jumps_the_line(state, pod, node, hold):
     own = state.queue.entities.get(state.entity_name(pod))
     if own is None or own.priority > hold.priority or own.timestamp <= hold.since_us:
         return False
-    held = sum(gpu_devices_in(each.shape.requests) * each.pods for each in hold.shares if each.node == node)
+    held = sum(
+        count_gpu_devices(each.shape.requests) * each.pods for each in hold.shares if each.node == node
+    )
     left = 8 - sum(map(state.gpus_of, (pod, *pods_on(state, [node]))))
     return held > max(left, 0) and state.gpus_of(pod) > 0 and own.name not in state.gpu.vacancies
 

@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.log.events import GroupAttempted, PodBound
 from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.redaction.pseudonyms import Collector, Pseudonyms, with_codes
+from ganger.domain.redaction.pseudonyms import PieceCollector, Pseudonyms, assign_pseudonyms
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.replay.exporting.log_window import beginning_at, carried_positions, start_of_batch
 from ganger.replay.exporting.redact import redact_log
@@ -146,14 +146,14 @@ NAMES = st.lists(st.text("ab1-./", max_size=6), max_size=12)
 
 @given(NAMES, NAMES)
 def test_pseudonyms_sort_as_what_they_stand_for_and_stay(first: list[str], more: list[str]) -> None:
-    collector = Collector()
+    collector = PieceCollector()
     codes: dict[str, str] = {}
     for texts in (first, more):
         for text in texts:
-            collector.text(text)
-        grown = with_codes(codes, collector.pieces)
+            collector.pseudonymize(text)
+        grown = assign_pseudonyms(codes, collector.pieces)
         assert codes.items() <= grown.items()
         codes = grown
     names = Pseudonyms(codes)
     for left, right in itertools.product([*first, *more], repeat=2):
-        assert (left < right) == (names.text(left) < names.text(right))
+        assert (left < right) == (names.pseudonymize(left) < names.pseudonymize(right))

@@ -67,7 +67,7 @@ def _pods(*keys: str) -> list[Observation]:
 def test_a_new_observer_after_each_observation_tells_the_same(
     path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(journal, "SLACK", 0)
+    monkeypatch.setattr(journal, "COMPACTION_SLACK", 0)
     steady = Observer()
     pages: list[bytes] = []
     for each in _recording(path):
@@ -235,7 +235,7 @@ def test_a_bad_object_costs_only_itself_and_is_told_once(
 def test_state_and_pages_do_not_grow_with_the_jobs_of_the_past(
     log: EventLog, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(journal, "SLACK", 20)
+    monkeypatch.setattr(journal, "COMPACTION_SLACK", 20)
     cluster = cluster_of(log)
     writer = RecordWriter(cluster, "uid-a")
     empty = len(encode_state(cluster.state))
@@ -256,7 +256,7 @@ def test_older_logs_kept_what_scheduling_reads(log: EventLog) -> None:
     old = first.line.replace(b'"version":4', b'"version":1').replace(b'"minorFrom":"none",', b"")
     assert b'"version":1' in old
     observed = EVENT_READER.decode_event(first.type, old).payload
-    assert (observed.cluster, observed.keep, observed.version.rules) == ("uid-a", "scheduling", 37)
+    assert (observed.cluster, observed.keep, observed.version.rules_minor) == ("uid-a", "scheduling", 37)
 
 
 def test_another_cluster_or_keep_is_refused_and_disturbs_no_recorder(log: EventLog) -> None:

@@ -322,7 +322,7 @@ def test_the_log_of_a_scheduler_is_decided_again_as_it_was(ganger, release):
     with closing(open_store("ganger.db", create=False)) as store:
         pages = RecorderPages(store, "default")
         pages.take_over()
-        assert list(Observer(Journal(pages.read())).keys_of("scheduling.volcano.sh", "PodGroup"))
+        assert list(Observer(Journal(pages.read())).known_keys("scheduling.volcano.sh", "PodGroup"))
 
 
 def test_a_log_of_the_first_format_is_read(ganger):

@@ -5,7 +5,7 @@ from itertools import product
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.gpus.cards import Need
+from ganger.domain.gpus.cards import GpuNeed
 from ganger.domain.kube.taints import Taint, Toleration
 from ganger.report.idle import idle_time
 from ganger.report.rows import Capacity, Health, JobRow, Period
@@ -41,7 +41,9 @@ def test_idle_gpus_are_the_most_that_waiting_jobs_could_have_taken(steps, alloca
         for at, node, gpus, health in sorted(steps, key=lambda each: each[0])
     ]
     asking = [
-        _row(waiting=(period,), asks=tuple(Need(node_selector=(("name", each),)) for each in sorted(nodes)))
+        _row(
+            waiting=(period,), asks=tuple(GpuNeed(node_selector=(("name", each),)) for each in sorted(nodes))
+        )
         for period, nodes in waiting
     ]
 
@@ -67,7 +69,7 @@ def test_idle_gpus_are_the_most_that_waiting_jobs_could_have_taken(steps, alloca
 
 def test_a_job_cannot_use_nodes_that_are_too_small_tainted_or_divided_otherwise():
     def idle(step, **need):
-        asking = _row(waiting=(Period(0, None, 8),), asks=(Need((("gpu", 2),), **need),))
+        asking = _row(waiting=(Period(0, None, 8),), asks=(GpuNeed((("gpu", 2),), **need),))
         return idle_time([step], [], [asking], (0, 1))
 
     tainted = Capacity(0, 4, "n", offers=(("gpu", 4),), taints=(TAINT,))

@@ -6,7 +6,7 @@ from io import BytesIO
 import msgspec
 import pytest
 
-from ganger.domain.admission.check_stored import StoredManifests
+from ganger.domain.admission.check_stored import StoredManifestChecker
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import kind_named
@@ -151,7 +151,7 @@ def test_under_kube_scheduler_the_gang_waits_for_itself_and_why_names_the_policy
 
 
 def _why_of_set(world, store):
-    return why_job(stored(world, store), Ref.of(SET), now=world.now, budget=SearchBudget(200))
+    return why_job(stored(world, store), Ref.parse(SET), now=world.now, budget=SearchBudget(200))
 
 
 def _tested(told):
@@ -308,4 +308,4 @@ def test_a_term_that_cannot_be_read_gets_into_no_log(term, error):
         MemoryCluster(group)
     group["metadata"] |= {"namespace": "default", "uid": "g"}
     with pytest.raises(BadRequest, match=error):
-        StoredManifests().check("PodGroup", "default/g", msgspec.Raw(msgspec.json.encode(group)))
+        StoredManifestChecker().check("PodGroup", "default/g", msgspec.Raw(msgspec.json.encode(group)))

@@ -90,7 +90,7 @@ def test_the_cause_in_an_event_hides_the_other_tenant(sqlite_store, name):
         cluster.apply(step)
         Worker(cluster).advance(clock, clock.now() + 5 * SECOND)
     cause = headline_text_for(cluster, "PodGroup/default/g", clock.now())
-    headline = why_job(cluster, Ref.of("PodGroup/default/g")).findings[0]
+    headline = why_job(cluster, Ref.parse("PodGroup/default/g")).findings[0]
     assert headline.code == f"scheduling.{name.split()[0]}"
     assert cause.partition(":")[0] in headline.summary
     conditions = cluster.state.pods["default/g-0"].condition, cluster.state.groups["default/g"].condition

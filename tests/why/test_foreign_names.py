@@ -109,7 +109,7 @@ def contests(draw):
 
 def foreign_in(ask, namespace="default", pattern=FOREIGN):
     """What the answers at all levels have of the other tenant."""
-    sees = Audience.tenant(namespace).sees
+    sees = Audience.for_tenant(namespace).sees
     answers = [ask(level=1, budget=SearchBudget(20), sees=sees), *(ask(level=n, sees=sees) for n in (2, 3))]
     return [found for told in answers for each in texts(told) for found in pattern.findall(each)]
 

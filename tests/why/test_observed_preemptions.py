@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from ganger.cli.named_objects import find_object
-from ganger.domain.describing.event_summaries import summary_of
+from ganger.domain.describing.event_summaries import summarize_event
 from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.store.engine import Store
@@ -92,7 +92,9 @@ def test_a_single_pod_was_preempted(sqlite_store: Store, change: str, then: Mani
 def test_history_names_what_has_disrupted_a_pod(sqlite_store: Store, reason: str, author: str) -> None:
     cluster = Advising(sqlite_store, node("n1"), _target(reason=reason)).cluster
     (said,) = cluster.log.events_of_type("VerdictObserved")
-    assert summary_of(cluster.event(said.position).payload, "Pod/default/p") == f"{author} says: {reason}"
+    assert (
+        summarize_event(cluster.event(said.position).payload, "Pod/default/p") == f"{author} says: {reason}"
+    )
 
 
 @pytest.mark.parametrize(

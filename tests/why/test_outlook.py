@@ -171,7 +171,9 @@ def test_a_gang_that_exceeds_its_resource_quota_is_made_smaller_first():
 def test_a_tenant_sees_no_names_of_other_namespaces_in_the_line():
     others = *job("secret-a", 64, 0, "other", nodeName="n"), *job("secret-b", 64, 1, "other")
     with case_of([NODE, *others, *job("train", 8, 2)], TRAIN) as case:
-        seen = why_job(case.cluster, case.ref, budget=SearchBudget(100), sees=Audience.tenant("team").sees)
+        seen = why_job(
+            case.cluster, case.ref, budget=SearchBudget(100), sees=Audience.for_tenant("team").sees
+        )
     assert "1 job is ahead of it: a Job in another namespace" in seen.findings[0].text
     assert seen.would_help[0].rivals
     assert b"secret" not in json.encode((seen.findings, seen.would_help))

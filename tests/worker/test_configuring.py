@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.admission.configuration.write import configuration_of
+from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.errors import Invalid
 from ganger.domain.kube.profile import Profile
 from ganger.domain.log.events import GroupAttempted, SchedulerConfigured
@@ -34,7 +34,7 @@ def document(**fields: object) -> Manifest:
 def test_a_configuration_is_one_event_and_only_where_it_changes_something(cluster: Cluster) -> None:
     lean = document(ganger={"siblings": "lean"}, parallelism=4)
     outcome = cluster.configure(lean, actor="alice")
-    assert (outcome.change, outcome.object) == ("configured", configuration_of(cluster.state.config))
+    assert (outcome.change, outcome.object) == ("configured", dump_configuration(cluster.state.config))
     assert outcome.warnings == ("parallelism has no effect in ganger: all nodes are looked at at once",)
     assert cluster.state.config == SchedulerConfigured(siblings="lean")
     assert cluster.configure(lean).change == "unchanged"

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.admission.groups import PROTECTION
+from ganger.domain.admission.groups import PROTECTION_FINALIZER
 from ganger.domain.errors import Refused
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import parse_rfc3339
@@ -109,10 +109,10 @@ ADDED = (0, "ADDED", "Pod/default/a")
         ),
         pytest.param(
             [
-                seen("ADDED", G, {}, finalizers=[PROTECTION]),
-                seen("MODIFIED", G, {"conditions": []}, finalizers=[PROTECTION]),
-                seen("MODIFIED", group("g", 4), {}, finalizers=[PROTECTION]),
-                seen("MODIFIED", group("g", 4), {}, finalizers=[PROTECTION], **DELETED),
+                seen("ADDED", G, {}, finalizers=[PROTECTION_FINALIZER]),
+                seen("MODIFIED", G, {"conditions": []}, finalizers=[PROTECTION_FINALIZER]),
+                seen("MODIFIED", group("g", 4), {}, finalizers=[PROTECTION_FINALIZER]),
+                seen("MODIFIED", group("g", 4), {}, finalizers=[PROTECTION_FINALIZER], **DELETED),
                 seen("MODIFIED", group("g", 4), {}, **DELETED),
                 seen("DELETED", group("g", 4), {}, **DELETED),
             ],
@@ -200,9 +200,17 @@ def facts_of(*observations: Observation) -> list[RecordedChange]:
 def test_facts_are_imported_as_one_batch(cluster: Cluster) -> None:
     facts = facts_of(
         seen("ADDED", node("n1"), uid="n", resourceVersion="7"),
-        seen("ADDED", G, {}, uid="g", resourceVersion="8", finalizers=[PROTECTION]),
+        seen("ADDED", G, {}, uid="g", resourceVersion="8", finalizers=[PROTECTION_FINALIZER]),
         seen("ADDED", A, {"phase": "Pending"}, uid="a", resourceVersion="9"),
-        seen("MODIFIED", G, {}, uid="g", labels={"x": "y"}, resourceVersion="10", finalizers=[PROTECTION]),
+        seen(
+            "MODIFIED",
+            G,
+            {},
+            uid="g",
+            labels={"x": "y"},
+            resourceVersion="10",
+            finalizers=[PROTECTION_FINALIZER],
+        ),
         seen("DELETED", A, uid="a", resourceVersion="11"),
     )
     assert take(cluster, facts) == []
@@ -218,7 +226,7 @@ def test_facts_are_imported_as_one_batch(cluster: Cluster) -> None:
     assert shown is not None
     metadata = shown["metadata"]
     assert (metadata["uid"], metadata["creationTimestamp"]) == ("g", CREATED)
-    assert metadata["finalizers"] == [PROTECTION]
+    assert metadata["finalizers"] == [PROTECTION_FINALIZER]
 
 
 def test_facts_about_what_is_not_there_are_told(cluster: Cluster) -> None:

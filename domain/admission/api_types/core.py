@@ -10,7 +10,7 @@ class PodSchedulingGroup(Struct):
 
 
 class PodWorkloadReference(Struct):
-    """Only Kubernetes 1.35 has it."""
+    """A Pod's reference to its Workload, which only Kubernetes 1.35 has."""
 
     name: str | None = None
     pod_group: str | None = None

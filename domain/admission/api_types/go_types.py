@@ -1,4 +1,4 @@
-"""Go's types as annotations of fields: how a JSON value is read as one, and what is wrong if it is not one.
+"""Go's types as field annotations, which decode JSON values and report Go's type errors.
 
 Source: encoding/json, UnmarshalTypeError; k8s.io/apimachinery, api/resource, apis/meta/v1 and util/intstr.
 """
@@ -12,9 +12,9 @@ import msgspec
 from msgspec.structs import replace
 
 from ganger.domain.kube.quantities import canonical_amount
-from ganger.domain.kube.times import in_seconds
+from ganger.domain.kube.times import truncate_to_seconds
 
-VERSION = "{version}"
+VERSION_PLACEHOLDER = "{version}"
 """Stands in the name of a type for the version of the API in which an object is read."""
 
 _LEAST_INT64, _MOST_UINT64 = -(2**63), 2**64 - 1
@@ -36,23 +36,24 @@ class TypeFault(msgspec.Struct, frozen=True, kw_only=True):
     fields: tuple[str, ...] = ()
     struct: str = ""
 
-    def in_item(self, key: int | str) -> "TypeFault":
-        """The same as a fault of the list or map that has it at `key`."""
+    def nested_in_item(self, key: int | str) -> "TypeFault":
+        """Return this fault as one of the enclosing list or map, at `key`."""
         return replace(self, path=(key, *self.path))
 
-    def in_field(self, name: str, struct: str) -> "TypeFault":
-        """The same as a fault of the struct that has it in the field `name`."""
+    def nested_in_field(self, name: str, struct: str) -> "TypeFault":
+        """Return this fault as one of the enclosing struct, in the field `name`."""
         path, fields = (name, *self.path), (name, *self.fields)
         return replace(self, path=path, fields=fields, struct=self.struct or struct)
 
-    def in_go(self, version: str) -> str:
-        """What Go's decoder says of it, in an object of this `version`."""
+    def go_error_message(self, version: str) -> str:
+        """Return the message of Go's JSON decoder, for an object of this API `version`."""
         if self.text is not None:
             return self.text
-        given = _described(self.value, of_number=self.wanted.startswith("int"))
+        given = _json_type_name(self.value, of_number=self.wanted.startswith("int"))
         return (
             f"json: cannot unmarshal {given} into Go struct field "
-            f"{self.struct}.{'.'.join(self.fields)} of type {self.wanted.replace(VERSION, version)}"
+            f"{self.struct}.{'.'.join(self.fields)} of type "
+            f"{self.wanted.replace(VERSION_PLACEHOLDER, version)}"
         )
 
 
@@ -65,7 +66,7 @@ class WrongTypes(ValueError):
 
 
 Reader = Callable[[Any], Any]
-"""Gives the value that a JSON value stands for. Raises WrongTypes, with every fault."""
+"""A function that decodes a JSON value. Raises WrongTypes, with every fault."""
 
 
 class GoType(msgspec.Struct, frozen=True):
@@ -80,8 +81,7 @@ class GoType(msgspec.Struct, frozen=True):
     struct: type | None = None
 
 
-def list_of(item: GoType) -> GoType:
-    """The type of lists of `item`."""
+def list_type_of(item: GoType) -> GoType:
     name = f"[]{item.name}"
     return GoType(name, partial(_read_list, name, item), struct=item.struct)
 
@@ -96,7 +96,7 @@ def _read_list(name: str, item: GoType, value: object) -> list[Any]:
         raise WrongTypes(_item_faults(read, enumerate(value))) from wrong
 
 
-def map_of(item: GoType, name: str | None = None) -> GoType:
+def map_type_of(item: GoType, name: str | None = None) -> GoType:
     """The type of maps from strings to `item`, which may have a `name` of its own."""
     name = name or f"map[string]{item.name}"
     return GoType(name, partial(_read_map, name, item))
@@ -119,28 +119,27 @@ def _item_faults(read: Reader, items: Iterable[tuple[int | str, object]]) -> lis
         try:
             read(value)
         except WrongTypes as wrong:
-            found += [fault.in_item(key) for fault in wrong.faults]
+            found += [fault.nested_in_item(key) for fault in wrong.faults]
     return found
 
 
-def _text(value: object) -> str:
+def _read_string(value: object) -> str:
     if not isinstance(value, str):
         raise WrongTypes([TypeFault(value=value, rule="must be a string", wanted="string")])
     return value
 
 
-def _text_or_null(value: object) -> str:
-    return "" if value is None else _text(value)
+def _read_nullable_string(value: object) -> str:
+    return "" if value is None else _read_string(value)
 
 
-def _truth(value: object) -> bool:
+def _read_bool(value: object) -> bool:
     if not isinstance(value, bool):
         raise WrongTypes([TypeFault(value=value, rule="must be true or false", wanted="bool")])
     return value
 
 
-def _whole(bits: int, value: object) -> int:
-    """`value` as a signed integer of so many bits."""
+def _read_signed_int(bits: int, value: object) -> int:
     least, most = -(1 << bits - 1), (1 << bits - 1) - 1
     if not isinstance(value, int) or isinstance(value, bool):
         rule = "must be a whole number"
@@ -153,7 +152,7 @@ def _whole(bits: int, value: object) -> int:
     raise WrongTypes([TypeFault(value=value, rule=rule, wanted=f"int{bits}")])
 
 
-def _quantity(value: object) -> str:
+def _read_quantity(value: object) -> str:
     if value is None:
         return "0"
     if isinstance(value, bool) or not isinstance(value, str | int | float | Decimal):
@@ -161,33 +160,37 @@ def _quantity(value: object) -> str:
     try:
         return canonical_amount(value.strip() if isinstance(value, str) else Decimal(str(value)))
     except ValueError as error:
-        raise _verbatim(str(error)) from error
+        raise _error_with_message(str(error)) from error
 
 
-def _time(value: object) -> str:
+def _read_time(value: object) -> str:
     if not isinstance(value, str):
-        raise _verbatim(f"json: cannot unmarshal {_described(value)} into Go value of type string")
+        raise _error_with_message(
+            f"json: cannot unmarshal {_json_type_name(value)} into Go value of type string"
+        )
     try:
-        return in_seconds(value)
+        return truncate_to_seconds(value)
     except (ValueError, OverflowError) as error:
         layout = "2006-01-02T15:04:05Z07:00"
-        raise _verbatim(f'parsing time "{value}" as "{layout}": cannot parse "{value}" as "2006"') from error
+        raise _error_with_message(
+            f'parsing time "{value}" as "{layout}": cannot parse "{value}" as "2006"'
+        ) from error
 
 
-def _int_or_string(value: object) -> int | str:
+def _read_int_or_string(value: object) -> int | str:
     if isinstance(value, str) or (isinstance(value, int) and not isinstance(value, bool)):
         return value
     target = "int32" if isinstance(value, Decimal | float) else "string"
-    given = _described(value, of_number=True)
-    raise _verbatim(f"json: cannot unmarshal {given} into Go value of type {target}")
+    given = _json_type_name(value, of_number=True)
+    raise _error_with_message(f"json: cannot unmarshal {given} into Go value of type {target}")
 
 
-def as_plain(value: Any) -> Any:
-    """JSON data without nulls in objects, its numbers such as JSON can be written from."""
+def to_plain_json(value: Any) -> Any:
+    """Drop the nulls from objects, and make Decimals and huge integers serializable as JSON."""
     if isinstance(value, dict):
-        return {key: as_plain(item) for key, item in value.items() if item is not None}
+        return {key: to_plain_json(item) for key, item in value.items() if item is not None}
     if isinstance(value, list):
-        return [as_plain(item) for item in value]
+        return [to_plain_json(item) for item in value]
     if isinstance(value, Decimal):
         value = int(value) if value == value.to_integral_value() else float(value)
     if isinstance(value, int) and not _LEAST_INT64 <= value <= _MOST_UINT64:
@@ -195,12 +198,12 @@ def as_plain(value: Any) -> Any:
     return value
 
 
-def _verbatim(text: str) -> WrongTypes:
+def _error_with_message(text: str) -> WrongTypes:
     return WrongTypes([TypeFault(value=None, rule=text, text=text)])
 
 
-def _described(value: object, *, of_number: bool = False) -> str:
-    """A JSON value as Go's decoder calls it; a number that does not fit is shown."""
+def _json_type_name(value: object, *, of_number: bool = False) -> str:
+    """Return Go's name for the JSON type of `value`; with `of_number`, a number's value too."""
     if isinstance(value, bool):
         return "bool"
     if isinstance(value, int | float | Decimal):
@@ -210,21 +213,21 @@ def _described(value: object, *, of_number: bool = False) -> str:
     return "object" if isinstance(value, dict) else "array"
 
 
-PLAIN = {
-    str: GoType("string", _text, exact=str),
-    bool: GoType("bool", _truth, exact=bool),
+BUILTIN_GO_TYPES = {
+    str: GoType("string", _read_string, exact=str),
+    bool: GoType("bool", _read_bool, exact=bool),
     Any: GoType("interface {}", lambda value: value),
 }
 """The types of fields that are annotated with a class alone."""
 
-_QUANTITY = GoType("resource.Quantity", _quantity)
+_QUANTITY = GoType("resource.Quantity", _read_quantity)
 
-Int32 = Annotated[int, GoType("int32", partial(_whole, 32))]
-Int64 = Annotated[int, GoType("int64", partial(_whole, 64))]
+Int32 = Annotated[int, GoType("int32", partial(_read_signed_int, 32))]
+Int64 = Annotated[int, GoType("int64", partial(_read_signed_int, 64))]
 Quantity = Annotated[str, _QUANTITY]
-Time = Annotated[str, GoType("v1.Time", _time)]
-IntOrString = Annotated[int | str, GoType("intstr.IntOrString", _int_or_string)]
-Strings = Annotated[dict[str, str], map_of(GoType("string", _text_or_null, exact=str))]
-ResourceList = Annotated[dict[str, str], map_of(_QUANTITY, "v1.ResourceList")]
-Opaque = Annotated[Any, GoType("interface {}", as_plain)]
-"""A value that is kept without looking into it, as plain JSON data."""
+Time = Annotated[str, GoType("v1.Time", _read_time)]
+IntOrString = Annotated[int | str, GoType("intstr.IntOrString", _read_int_or_string)]
+Strings = Annotated[dict[str, str], map_type_of(GoType("string", _read_nullable_string, exact=str))]
+ResourceList = Annotated[dict[str, str], map_type_of(_QUANTITY, "v1.ResourceList")]
+Opaque = Annotated[Any, GoType("interface {}", to_plain_json)]
+"""A value that is stored unchecked, as plain JSON data."""

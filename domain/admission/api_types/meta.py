@@ -1,4 +1,4 @@
-"""ObjectMeta, which every object has: its validation, and what an update keeps.
+"""ObjectMeta, label selectors, and their validation on create and update.
 
 Source: k8s.io/apimachinery, apis/meta/v1 and api/validation.
 """
@@ -86,33 +86,36 @@ def generated_name(prefix: str, uid: str) -> str:
 
 
 def meta_faults(
-    kind: Kind, meta: ObjectMeta, name_form: Callable[[str], tuple[str, ...]] = names.subdomain
+    kind: Kind, meta: ObjectMeta, name_form: Callable[[str], tuple[str, ...]] = names.subdomain_errors
 ) -> list[FieldError]:
     """The errors in a new object's metadata, in Kubernetes' order."""
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     if not meta.name:
-        found.append(faults.required("metadata.name", "name or generateName is required"))
+        errors.append(faults.required("metadata.name", "name or generateName is required"))
     else:
-        found += [faults.invalid("metadata.name", meta.name, text) for text in name_form(meta.name)]
+        errors += [faults.invalid("metadata.name", meta.name, text) for text in name_form(meta.name)]
     if not kind.namespaced:
         if meta.namespace:
-            found.append(faults.forbidden("metadata.namespace", "not allowed on this type"))
+            errors.append(faults.forbidden("metadata.namespace", "not allowed on this type"))
     elif meta.namespace != DEFAULT_NAMESPACE:
         namespace = meta.namespace or ""
-        found += [faults.invalid("metadata.namespace", namespace, text) for text in names.label(namespace)]
+        errors += [
+            faults.invalid("metadata.namespace", namespace, text)
+            for text in names.dns_label_errors(namespace)
+        ]
     if (meta.generation or 0) < 0:
-        found.append(faults.not_at_least("metadata.generation", meta.generation, 0))
-    return found + _common_faults(meta)
+        errors.append(faults.below_minimum("metadata.generation", meta.generation, 0))
+    return errors + _common_metadata_faults(meta)
 
 
 def meta_update_faults(meta: ObjectMeta, old: ObjectMeta) -> list[FieldError]:
     """The errors in an update's metadata. Fields that the update leaves out were taken from `old` before."""
-    found = []
+    errors = []
     if old.deletion_timestamp is not None:
         added = sorted(set(meta.finalizers or ()) - set(old.finalizers or ()))
         if added:
             text = "no new finalizers can be added if the object is being deleted, found new finalizers"
-            found.append(faults.forbidden("metadata.finalizers", f"{text} {_go(added)}"))
+            errors.append(faults.forbidden("metadata.finalizers", f"{text} {_format_go_string_slice(added)}"))
     for path, new_value, old_value in (
         ("metadata.creationTimestamp", meta.creation_timestamp, old.creation_timestamp),
         ("metadata.deletionTimestamp", meta.deletion_timestamp, old.deletion_timestamp),
@@ -123,17 +126,16 @@ def meta_update_faults(meta: ObjectMeta, old: ObjectMeta) -> list[FieldError]:
         ),
     ):
         if old_value is not None and new_value != old_value:
-            found.append(faults.invalid(path, new_value, faults.MUST_BE_IMMUTABLE))
-    return found + _common_faults(meta)
+            errors.append(faults.invalid(path, new_value, faults.MUST_BE_IMMUTABLE))
+    return errors + _common_metadata_faults(meta)
 
 
 def selector_faults(path: str, selector: LabelSelector | None) -> list[FieldError]:
-    """The errors in a label selector at `path`."""
     if selector is None:
         return []
-    found = names.labels(f"{path}.matchLabels", selector.match_labels)
+    found = names.labels_faults(f"{path}.matchLabels", selector.match_labels)
     for index, expression in enumerate(selector.match_expressions or ()):
-        found += _requirement_faults(f"{path}.matchExpressions[{index}]", expression)
+        found += _label_requirement_faults(f"{path}.matchExpressions[{index}]", expression)
     return found
 
 
@@ -148,18 +150,20 @@ def operator_faults(path: str, operator: str, values: list[str]) -> list[FieldEr
     return [faults.invalid(f"{path}.operator", operator, "not a valid selector operator")]
 
 
-def _requirement_faults(path: str, requirement: LabelSelectorRequirement) -> list[FieldError]:
+def _label_requirement_faults(path: str, requirement: LabelSelectorRequirement) -> list[FieldError]:
     key, values = requirement.key or "", requirement.values or []
     found = operator_faults(path, requirement.operator or "", values)
-    found += [faults.invalid(f"{path}.key", key, text) for text in names.qualified(key)]
+    found += [faults.invalid(f"{path}.key", key, text) for text in names.qualified_errors(key)]
     for index, value in enumerate(values):
-        found += [faults.invalid(f"{path}.values[{index}]", value, text) for text in names.label_value(value)]
+        found += [
+            faults.invalid(f"{path}.values[{index}]", value, text) for text in names.label_value_errors(value)
+        ]
     return found
 
 
-def _common_faults(meta: ObjectMeta) -> list[FieldError]:
-    found = names.labels("metadata.labels", meta.labels)
-    found += names.annotations("metadata.annotations", meta.annotations)
+def _common_metadata_faults(meta: ObjectMeta) -> list[FieldError]:
+    found = names.labels_faults("metadata.labels", meta.labels)
+    found += names.annotations_faults("metadata.annotations", meta.annotations)
     for index, owner in enumerate(meta.owner_references or ()):
         for field, value in (
             ("apiVersion", owner.api_version),
@@ -171,17 +175,20 @@ def _common_faults(meta: ObjectMeta) -> list[FieldError]:
                 path = f"metadata.ownerReferences[{index}].{field}"
                 found.append(faults.invalid(path, "", "must not be empty"))
     for finalizer in meta.finalizers or ():
-        found += [faults.invalid("metadata.finalizers", finalizer, text) for text in _finalizer(finalizer)]
+        found += [
+            faults.invalid("metadata.finalizers", finalizer, text)
+            for text in _finalizer_name_errors(finalizer)
+        ]
     return found
 
 
-def _finalizer(name: str) -> tuple[str, ...]:
-    wrong = names.qualified(name)
+def _finalizer_name_errors(name: str) -> tuple[str, ...]:
+    wrong = names.qualified_errors(name)
     if not wrong and "/" not in name and name not in _STANDARD_FINALIZERS:
         return ("name is neither a standard finalizer name nor is it fully qualified",)
     return wrong
 
 
-def _go(values: list[str]) -> str:
+def _format_go_string_slice(values: list[str]) -> str:
     quoted = ", ".join(f'"{value}"' for value in values)
     return f"[]string{{{quoted}}}"

@@ -1,7 +1,7 @@
 """Kubernetes' Go structs as classes, which plain JSON data is read as.
 
 A class is named after its Go struct and knows every field of it, so that what it does not know
-is an unknown field: kept, since the log keeps what a user wrote, and warned about. JSON null is
+is an unknown field: preserved, since the log stores what a user wrote, and warned about. JSON null is
 as absent, and no field is required here: that is validation's part.
 Source: k8s.io/apimachinery, runtime/serializer/json.
 """
@@ -23,15 +23,15 @@ from typing import (
 )
 
 from ganger.domain.admission.api_types.go_types import (
-    PLAIN,
-    VERSION,
+    BUILTIN_GO_TYPES,
+    VERSION_PLACEHOLDER,
     GoType,
     Reader,
     TypeFault,
     WrongTypes,
-    as_plain,
-    list_of,
-    map_of,
+    list_type_of,
+    map_type_of,
+    to_plain_json,
 )
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import Kind
@@ -71,7 +71,7 @@ class Struct:
     __slots__ = ("__dict__", "_unknown")  # `__dict__` has the fields that are set, and nothing else
 
     _unknown: Mapping[str, Any]
-    """What was given for fields that Kubernetes does not know."""
+    """The values of the fields that Kubernetes does not know."""
 
     def __init__(self, **fields: Any) -> None:
         self.__dict__.update(fields)
@@ -79,33 +79,33 @@ class Struct:
 
     @classmethod
     def read(cls, value: object) -> Self:
-        """The struct that plain JSON data describes. Raises WrongTypes, with every fault."""
+        """Decode plain JSON data into this struct. Raises WrongTypes, with every fault."""
         if not isinstance(value, dict):
-            wanted = f"{cls.PACKAGE or VERSION}.{cls.__name__}"
+            wanted = f"{cls.PACKAGE or VERSION_PLACEHOLDER}.{cls.__name__}"
             raise WrongTypes([TypeFault(value=value, rule="must be an object", wanted=wanted)])
-        made = cls()
-        values, readers = made.__dict__, _FIELDS[cls].readers
+        struct = cls()
+        values, readers = struct.__dict__, _FIELDS[cls].readers
         unknown: dict[str, Any] = {}
-        found: list[TypeFault] = []
-        for alias, given in value.items():
+        faults: list[TypeFault] = []
+        for alias, item in value.items():
             if alias not in readers:
-                unknown[alias] = as_plain(given)
+                unknown[alias] = to_plain_json(item)
                 continue
             name, exact, read = readers[alias]
             try:
-                values[name] = given if given is None or given.__class__ is exact else read(given)
+                values[name] = item if item is None or item.__class__ is exact else read(item)
             except WrongTypes as wrong:
-                found += [fault.in_field(alias, cls.__name__) for fault in wrong.faults]
-        if found:
-            raise WrongTypes(found)
-        made._unknown = unknown
-        return made
+                faults += [fault.nested_in_field(alias, cls.__name__) for fault in wrong.faults]
+        if faults:
+            raise WrongTypes(faults)
+        struct._unknown = unknown
+        return struct
 
     def dump(self, *, unknown: bool = True) -> dict[str, Any]:
-        """The struct as plain JSON data without what is not set, with its `unknown` fields or without."""
+        """Return the fields that are set as plain JSON data; if `unknown`, the unknown ones too."""
         aliases = _FIELDS[type(self)].aliases
         complete = {
-            aliases[name]: value if value.__class__ is str else _dumped(value)
+            aliases[name]: value if value.__class__ is str else _dump_value(value)
             for name, value in self.__dict__.items()
             if value is not None
         }
@@ -114,7 +114,7 @@ class Struct:
         return complete
 
     def __eq__(self, other: object) -> bool:
-        return type(self) is type(other) and _set_in(self) == _set_in(other)
+        return type(self) is type(other) and _assigned_fields(self) == _assigned_fields(other)
 
     __hash__ = None  # type: ignore[assignment]  # its fields change
 
@@ -129,9 +129,9 @@ class Empty(Struct):
 
 
 class _Fields(NamedTuple):
-    """The fields of a struct, in order; `nested` are those that hold structs, or lists of them.
+    """The fields of a struct, in order; `nested` are those that contain structs, or lists of them.
 
-    `aliases` and `readers` say the same in the form in which dumping and reading are fast: the JSON names by
+    `aliases` and `readers` have the same in the form in which dumping and reading are fast: the JSON names by
     those in Python, and by JSON names the one in Python with `exact` and `read` of the type.
     """
 
@@ -141,12 +141,12 @@ class _Fields(NamedTuple):
     readers: Mapping[str, tuple[str, type | None, Reader]]
 
 
-class _FieldsOf(dict[type[Struct], _Fields]):
+class _FieldsCache(dict[type[Struct], _Fields]):
     """The fields of each struct, worked out when it is first read: a command reads few of them."""
 
     def __missing__(self, struct: type[Struct]) -> _Fields:
         by_name = {
-            name: StructField(name, json_name(name), _type_of(annotation))
+            name: StructField(name, json_field_name(name), _go_type_of(annotation))
             for name, annotation in get_type_hints(struct, include_extras=True).items()
             if get_origin(annotation) is not ClassVar and not name.startswith("_")
         }
@@ -159,7 +159,7 @@ class _FieldsOf(dict[type[Struct], _Fields]):
         return found
 
 
-_FIELDS = _FieldsOf()
+_FIELDS = _FieldsCache()
 
 
 def fields_of(struct: type[Struct]) -> Mapping[str, StructField]:
@@ -167,15 +167,15 @@ def fields_of(struct: type[Struct]) -> Mapping[str, StructField]:
     return _FIELDS[struct].by_name
 
 
-def json_name(name: str) -> str:
-    """What JSON calls the field that is `name` in Python."""
+def json_field_name(name: str) -> str:
+    """Convert the name of a field from Python's snake case to JSON's camel case."""
     first, *words = name.split("_")
     return first + "".join(_INITIALISMS.get(word) or word.capitalize() for word in words)
 
 
 def unknown_fields(struct: Struct) -> list[str]:
     """The paths of the fields in `struct` that Kubernetes does not know, in no certain order."""
-    found = list(struct._unknown)
+    paths = list(struct._unknown)
     values = struct.__dict__
     for name, alias, _ in _FIELDS[type(struct)].nested:
         value = values.get(name)
@@ -183,20 +183,20 @@ def unknown_fields(struct: Struct) -> list[str]:
             continue
         if isinstance(value, list):
             for index, item in enumerate(value):
-                found += [f"{alias}[{index}].{inner}" for inner in unknown_fields(item)]
+                paths += [f"{alias}[{index}].{inner}" for inner in unknown_fields(item)]
         else:
-            found += [f"{alias}.{inner}" for inner in unknown_fields(value)]
-    return found
+            paths += [f"{alias}.{inner}" for inner in unknown_fields(value)]
+    return paths
 
 
-def as_go_prints(value: Any) -> Any:
+def to_error_value(value: Any) -> Any:
     """`value` as plain data for an error: the known fields of structs, in order, without empty lists."""
     if isinstance(value, Struct):
         given = ((field.alias, getattr(value, field.name)) for field in fields_of(type(value)).values())
-        return {alias: as_go_prints(item) for alias, item in given if item not in (None, [])}
+        return {alias: to_error_value(item) for alias, item in given if item not in (None, [])}
     if isinstance(value, dict):
-        return {key: as_go_prints(item) for key, item in sorted(value.items())}
-    return [as_go_prints(item) for item in value] if isinstance(value, list) else value
+        return {key: to_error_value(item) for key, item in sorted(value.items())}
+    return [to_error_value(item) for item in value] if isinstance(value, list) else value
 
 
 M = TypeVar("M", bound=Struct)
@@ -209,41 +209,44 @@ def decode(struct: type[M], kind: Kind, version: str, manifest: Mapping[str, Any
     except WrongTypes as wrong:
         first, *_ = wrong.faults  # Go's decoder reports the first that it meets
         raise BadRequest(
-            f'{kind.name} in version "{version}" cannot be handled as a {kind.name}: {first.in_go(version)}'
+            f'{kind.name} in version "{version}" cannot be handled as a {kind.name}: '
+            f"{first.go_error_message(version)}"
         ) from wrong
 
 
-def _set_in(struct: Struct) -> tuple[dict[str, Any], Mapping[str, Any]]:
+def _assigned_fields(struct: Struct) -> tuple[dict[str, Any], Mapping[str, Any]]:
     """The fields of `struct` that are set, and the unknown ones."""
     return {name: value for name, value in struct.__dict__.items() if value is not None}, struct._unknown
 
 
-def _dumped(value: Any) -> Any:
+def _dump_value(value: Any) -> Any:
     if isinstance(value, Struct):
         return value.dump()
     if isinstance(value, list):
-        return [_dumped(item) for item in value]
+        return [_dump_value(item) for item in value]
     if isinstance(value, dict) and isinstance(next(iter(value.values()), None), Struct):
         return {key: item.dump() for key, item in value.items()}
     return value
 
 
-def _type_of(annotation: Any) -> GoType:
-    """The Go type of a field or an item that is annotated so."""
+def _go_type_of(annotation: Any) -> GoType:
+    """Return the Go type for a field's or an item's type annotation."""
     origin, arguments = get_origin(annotation), get_args(annotation)
     if origin is Annotated:
         marked: GoType = arguments[1]
         return marked
     if origin in (Union, UnionType):
         (present,) = (each for each in arguments if each is not NoneType)
-        return _type_of(present)
+        return _go_type_of(present)
     if origin is list:
-        return list_of(_type_of(arguments[0]))
+        return list_type_of(_go_type_of(arguments[0]))
     if origin is dict:
-        return map_of(_type_of(arguments[1]))
-    if annotation in PLAIN:
-        return PLAIN[annotation]
+        return map_type_of(_go_type_of(arguments[1]))
+    if annotation in BUILTIN_GO_TYPES:
+        return BUILTIN_GO_TYPES[annotation]
     assert issubclass(annotation, Struct), f"{annotation} is no type of a field"
     return GoType(
-        f"{annotation.PACKAGE or VERSION}.{annotation.__name__}", annotation.read, struct=annotation
+        f"{annotation.PACKAGE or VERSION_PLACEHOLDER}.{annotation.__name__}",
+        annotation.read,
+        struct=annotation,
     )

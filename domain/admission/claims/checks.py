@@ -5,7 +5,7 @@ from collections.abc import Callable, Iterable, Iterator, Sequence, Sized
 from typing import TypeAlias, TypeVar
 
 from ganger.domain.admission import faults, names
-from ganger.domain.admission.api_types.structs import Struct, as_go_prints, json_name
+from ganger.domain.admission.api_types.structs import Struct, json_field_name, to_error_value
 from ganger.domain.errors import FieldError
 
 Faults: TypeAlias = Iterable[FieldError]
@@ -25,49 +25,50 @@ _LONGEST_IDENTIFIER = 32
 _LONGEST_POOL = 253
 
 
-def items_at(path: str, items: Sequence[_Item] | None) -> Iterator[tuple[str, _Item]]:
-    """Each item of the list at `path`, with its own path."""
+def items_with_paths(path: str, items: Sequence[_Item] | None) -> Iterator[tuple[str, _Item]]:
     return ((f"{path}[{index}]", item) for index, item in enumerate(items or ()))
 
 
-def optional_name(path: str, name: str | None, form: NameForm) -> Faults:
+def optional_name_faults(path: str, name: str | None, form: NameForm) -> Faults:
     return () if name is None else [faults.invalid(path, name, text) for text in form(name)]
 
 
-def required_name(path: str, name: str | None, form: NameForm) -> Faults:
-    return optional_name(path, name, form) if name else [faults.required(path)]
+def required_name_faults(path: str, name: str | None, form: NameForm) -> Faults:
+    return optional_name_faults(path, name, form) if name else [faults.required(path)]
 
 
-def required_fields(path: str, struct: Struct, *fields: str) -> Faults:
-    return [faults.required(f"{path}.{json_name(field)}") for field in fields if not getattr(struct, field)]
+def missing_field_faults(path: str, struct: Struct, *fields: str) -> Faults:
+    return [
+        faults.required(f"{path}.{json_field_name(field)}") for field in fields if not getattr(struct, field)
+    ]
 
 
-def driver_name(path: str, name: str | None) -> Faults:
-    """The name of a driver of volumes or devices, which may have capitals."""
+def driver_name_faults(path: str, name: str | None) -> Faults:
+    """Validate the name of a volume or device driver, which may have capitals."""
     if len(name or "") > _LONGEST_DRIVER:
         yield faults.too_long(path, _LONGEST_DRIVER)
-    yield from required_name(path, name, lambda text: names.subdomain(text.lower()))
+    yield from required_name_faults(path, name, lambda text: names.subdomain_errors(text.lower()))
 
 
-def one_of(path: str, value: str | None, supported: Sequence[str]) -> Faults:
+def enum_faults(path: str, value: str | None, supported: Sequence[str]) -> Faults:
     return () if value is None or value in supported else [faults.not_supported(path, value, supported)]
 
 
-def at_most(path: str, items: Sized | None, limit: int) -> Faults:
+def max_items_faults(path: str, items: Sized | None, limit: int) -> Faults:
     return [faults.too_many(path, len(items), limit)] if items and len(items) > limit else ()
 
 
-def unique(path: str, keys: Sequence[str | None] | None, field: str = "") -> Faults:
+def duplicate_faults(path: str, keys: Sequence[str | None] | None, field: str = "") -> Faults:
     """The errors for items of the list at `path` with the key of an earlier one. `field` ends their paths."""
     seen: set[str | None] = set()
-    for at, key in items_at(path, keys):
+    for at, key in items_with_paths(path, keys):
         if key and key in seen:
             yield faults.duplicate(at + field, key)
         seen.add(key)
 
 
-def unchanged(path: str, new: object, old: object) -> Faults:
-    if (shown := as_go_prints(new)) != as_go_prints(old):
+def immutable_faults(path: str, new: object, old: object) -> Faults:
+    if (shown := to_error_value(new)) != to_error_value(old):
         yield faults.invalid(path, shown, faults.MUST_BE_IMMUTABLE)
 
 
@@ -76,30 +77,30 @@ def unchanged(path: str, new: object, old: object) -> Faults:
 # Source: Kubernetes 1.37, pkg/apis/resource/validation.
 
 
-def pool_name(path: str, name: str | None) -> Faults:
-    """Subdomains with slashes between them."""
+def pool_name_faults(path: str, name: str | None) -> Faults:
+    """Validate the name of a pool: DNS subdomains with slashes between them."""
     if not name:
         yield faults.required(path)
         return
     if len(name) > _LONGEST_POOL:
         yield faults.too_long(path, _LONGEST_POOL)
     for part in name.split("/"):
-        yield from optional_name(path, part, names.subdomain)
+        yield from optional_name_faults(path, part, names.subdomain_errors)
 
 
-def attribute_name(path: str, name: str) -> Faults:
-    """An identifier, optionally after a domain and a slash."""
+def attribute_name_faults(path: str, name: str) -> Faults:
+    """Validate an attribute name: an identifier, optionally after a domain and a slash."""
     domain, slash, identifier = name.rpartition("/")
     if slash:
-        yield from driver_name(path, domain)
+        yield from driver_name_faults(path, domain)
     if len(identifier) > _LONGEST_IDENTIFIER:
         yield faults.too_long(path, _LONGEST_IDENTIFIER)
     if not _IDENTIFIER.fullmatch(identifier):
         yield faults.invalid(path, identifier, _NOT_AN_IDENTIFIER)
 
 
-def full_attribute_name(path: str, name: str) -> Faults:
-    yield from attribute_name(path, name)
+def qualified_attribute_faults(path: str, name: str) -> Faults:
+    yield from attribute_name_faults(path, name)
     if "/" not in name:
         yield faults.invalid(
             path, name, "a fully qualified name must be a domain and a name separated by a slash"

@@ -16,13 +16,13 @@ from ganger.domain.admission.api_types.storage import (
 )
 from ganger.domain.admission.claims.checks import (
     Faults,
-    driver_name,
-    items_at,
-    one_of,
-    optional_name,
-    required_fields,
-    unchanged,
-    unique,
+    driver_name_faults,
+    duplicate_faults,
+    enum_faults,
+    immutable_faults,
+    items_with_paths,
+    missing_field_faults,
+    optional_name_faults,
 )
 from ganger.domain.kube.quantities import parse_quantity
 
@@ -38,21 +38,23 @@ _DRIVER_DEFAULTS = {
 
 
 def csi_node_faults(node: CSINode) -> Faults:
-    for at, driver in items_at("spec.drivers", _drivers(node)):
-        yield from driver_name(f"{at}.name", driver.name)
-        yield from required_fields(at, driver, "node_id")
+    for at, driver in items_with_paths("spec.drivers", _drivers_of(node)):
+        yield from driver_name_faults(f"{at}.name", driver.name)
+        yield from missing_field_faults(at, driver, "node_id")
         if driver.allocatable is not None and (driver.allocatable.count or 0) < 0:
-            yield faults.not_at_least(f"{at}.allocatable.count", driver.allocatable.count, 0)
-    yield from unique("spec.drivers", [driver.name for driver in _drivers(node)], ".name")
+            yield faults.below_minimum(f"{at}.allocatable.count", driver.allocatable.count, 0)
+    yield from duplicate_faults("spec.drivers", [driver.name for driver in _drivers_of(node)], ".name")
 
 
-def csi_node_change_faults(node: CSINode, old: CSINode) -> Faults:
-    """Drivers can come and go. Of one that stays, only the limit can change."""
-    had = {driver.name: driver for driver in _drivers(old)}
-    for at, driver in items_at("spec.drivers", _drivers(node)):
+def csi_node_update_faults(node: CSINode, old: CSINode) -> Faults:
+    """Validate an update: drivers may come and go, but only a driver's limit may change."""
+    had = {driver.name: driver for driver in _drivers_of(old)}
+    for at, driver in items_with_paths("spec.drivers", _drivers_of(node)):
         before = had.get(driver.name, driver)
-        yield from unchanged(f"{at}.nodeID", driver.node_id, before.node_id)
-        yield from unchanged(f"{at}.topologyKeys", driver.topology_keys or None, before.topology_keys or None)
+        yield from immutable_faults(f"{at}.nodeID", driver.node_id, before.node_id)
+        yield from immutable_faults(
+            f"{at}.topologyKeys", driver.topology_keys or None, before.topology_keys or None
+        )
 
 
 def set_driver_defaults(driver: CSIDriver) -> None:
@@ -61,38 +63,44 @@ def set_driver_defaults(driver: CSIDriver) -> None:
 
 def driver_faults(driver: CSIDriver) -> Faults:
     spec = driver.spec or CSIDriverSpec()
-    yield from one_of("spec.fsGroupPolicy", spec.fs_group_policy, ("File", "None", "ReadWriteOnceWithFSType"))
+    yield from enum_faults(
+        "spec.fsGroupPolicy", spec.fs_group_policy, ("File", "None", "ReadWriteOnceWithFSType")
+    )
     for mode in spec.volume_lifecycle_modes or ():
-        yield from one_of("spec.volumeLifecycleModes", mode, ("Persistent", "Ephemeral"))
+        yield from enum_faults("spec.volumeLifecycleModes", mode, ("Persistent", "Ephemeral"))
 
 
-def driver_change_faults(driver: CSIDriver, old: CSIDriver) -> Faults:
+def driver_update_faults(driver: CSIDriver, old: CSIDriver) -> Faults:
     spec, before = driver.spec or CSIDriverSpec(), old.spec or CSIDriverSpec()
-    yield from unchanged("spec.attachRequired", spec.attach_required, before.attach_required)
-    yield from unchanged(
+    yield from immutable_faults("spec.attachRequired", spec.attach_required, before.attach_required)
+    yield from immutable_faults(
         "spec.volumeLifecycleModes", spec.volume_lifecycle_modes, before.volume_lifecycle_modes
     )
 
 
-def capacity_faults(made: CSIStorageCapacity) -> Faults:
-    yield from selector_faults("nodeTopology", made.node_topology)
-    yield from optional_name("storageClassName", made.storage_class_name or "", names.subdomain)
-    if parse_quantity(made.capacity or 0) < 0:
-        yield faults.not_at_least("capacity", made.capacity, 0)
+def capacity_faults(capacity: CSIStorageCapacity) -> Faults:
+    yield from selector_faults("nodeTopology", capacity.node_topology)
+    yield from optional_name_faults(
+        "storageClassName", capacity.storage_class_name or "", names.subdomain_errors
+    )
+    if parse_quantity(capacity.capacity or 0) < 0:
+        yield faults.below_minimum("capacity", capacity.capacity, 0)
 
 
-def capacity_change_faults(made: CSIStorageCapacity, old: CSIStorageCapacity) -> Faults:
-    yield from unchanged("nodeTopology", made.node_topology, old.node_topology)
-    yield from unchanged("storageClassName", made.storage_class_name, old.storage_class_name)
+def capacity_update_faults(new: CSIStorageCapacity, old: CSIStorageCapacity) -> Faults:
+    yield from immutable_faults("nodeTopology", new.node_topology, old.node_topology)
+    yield from immutable_faults("storageClassName", new.storage_class_name, old.storage_class_name)
 
 
 def attachment_faults(made: VolumeAttachment) -> Faults:
-    return required_fields("spec", made.spec or VolumeAttachmentSpec(), "attacher", "source", "node_name")
+    return missing_field_faults(
+        "spec", made.spec or VolumeAttachmentSpec(), "attacher", "source", "node_name"
+    )
 
 
-def attachment_change_faults(made: VolumeAttachment, old: VolumeAttachment) -> Faults:
-    return unchanged("spec", made.spec, old.spec)
+def attachment_update_faults(new: VolumeAttachment, old: VolumeAttachment) -> Faults:
+    return immutable_faults("spec", new.spec, old.spec)
 
 
-def _drivers(node: CSINode) -> list[CSINodeDriver]:
+def _drivers_of(node: CSINode) -> list[CSINodeDriver]:
     return [] if node.spec is None else node.spec.drivers or []

@@ -17,19 +17,23 @@ from ganger.domain.admission.api_types.resource import (
     ResourceClaimStatus,
     ResourceClaimTemplate,
 )
-from ganger.domain.admission.api_types.structs import as_go_prints
+from ganger.domain.admission.api_types.structs import to_error_value
 from ganger.domain.admission.claims.checks import (
     Faults,
-    at_most,
-    full_attribute_name,
-    items_at,
-    one_of,
-    optional_name,
-    required_fields,
-    required_name,
-    unique,
+    duplicate_faults,
+    enum_faults,
+    items_with_paths,
+    max_items_faults,
+    missing_field_faults,
+    optional_name_faults,
+    qualified_attribute_faults,
+    required_name_faults,
 )
-from ganger.domain.admission.claims.device_classes import MOST_ITEMS, device_selector_faults, opaque_faults
+from ganger.domain.admission.claims.device_classes import (
+    MAX_ITEMS,
+    device_selector_faults,
+    opaque_config_faults,
+)
 from ganger.domain.admission.claims.other_writers import OtherObjects
 from ganger.domain.admission.claims.slices import device_toleration_faults
 from ganger.domain.kube.kinds import NAMESPACE
@@ -45,7 +49,7 @@ _NO_SUCH_REQUEST = (
 
 
 def set_defaults(claim: _Claim) -> None:
-    for request in _devices(claim).requests or ():
+    for request in _device_claim_of(claim).requests or ():
         if request.exactly is not None:
             _set_request_defaults(request.exactly)
         for alternative in request.first_available or ():
@@ -54,7 +58,7 @@ def set_defaults(claim: _Claim) -> None:
 
 def admin_access_faults(others: OtherObjects, claim: _Claim) -> Faults:
     """The error for the first request with admin access, unless the namespace allows that."""
-    for at, request in items_at("spec.devices.requests", _devices(claim).requests):
+    for at, request in items_with_paths("spec.devices.requests", _device_claim_of(claim).requests):
         if request.exactly is not None and request.exactly.admin_access:
             namespace = others.get(NAMESPACE.name, claim.meta.namespace or "")
             if namespace is None or namespace["metadata"].get("labels", {}).get(_ADMIN_ACCESS) != "true":
@@ -64,23 +68,23 @@ def admin_access_faults(others: OtherObjects, claim: _Claim) -> Faults:
 
 
 def claim_faults(claim: ResourceClaim) -> Faults:
-    yield from _devices_faults("spec.devices", _devices(claim))
+    yield from _devices_faults("spec.devices", _device_claim_of(claim))
     if claim.status is not None:
         yield from _status_faults(claim.status)
 
 
 def template_faults(template: ResourceClaimTemplate) -> Faults:
     if template.spec is not None and (metadata := template.spec.metadata) is not None:
-        yield from names.annotations("spec.metadata.annotations", metadata.annotations)
-        yield from names.labels("spec.metadata.labels", metadata.labels)
-    yield from _devices_faults("spec.spec.devices", _devices(template))
+        yield from names.annotations_faults("spec.metadata.annotations", metadata.annotations)
+        yield from names.labels_faults("spec.metadata.labels", metadata.labels)
+    yield from _devices_faults("spec.spec.devices", _device_claim_of(template))
 
 
-def change_faults(claim: _Claim, old: _Claim) -> Faults:
-    return () if as_go_prints(claim.spec) == as_go_prints(old.spec) else [faults.immutable("spec")]
+def update_faults(claim: _Claim, old: _Claim) -> Faults:
+    return () if to_error_value(claim.spec) == to_error_value(old.spec) else [faults.immutable("spec")]
 
 
-def _devices(claim: _Claim) -> DeviceClaim:
+def _device_claim_of(claim: _Claim) -> DeviceClaim:
     spec = claim.spec if isinstance(claim, ResourceClaim) else claim.spec.spec if claim.spec else None
     return DeviceClaim() if spec is None or spec.devices is None else spec.devices
 
@@ -95,26 +99,29 @@ def _set_request_defaults(request: ExactDeviceRequest | DeviceSubRequest) -> Non
 
 def _devices_faults(path: str, devices: DeviceClaim) -> Faults:
     for field in ("requests", "constraints", "config"):
-        yield from at_most(f"{path}.{field}", getattr(devices, field), MOST_ITEMS)
+        yield from max_items_faults(f"{path}.{field}", getattr(devices, field), MAX_ITEMS)
     yield from _request_name_faults(f"{path}.requests", devices.requests or ())
-    known: set[str | None] = set()
-    for at, request in items_at(f"{path}.requests", devices.requests):
+    request_names: set[str | None] = set()
+    for at, request in items_with_paths(f"{path}.requests", devices.requests):
         yield from _request_faults(at, request)
-        known |= {request.name, *(f"{request.name}/{each.name}" for each in request.first_available or ())}
-    for at, constraint in items_at(f"{path}.constraints", devices.constraints):
-        yield from _named_request_faults(f"{at}.requests", constraint.requests, known)
+        request_names |= {
+            request.name,
+            *(f"{request.name}/{each.name}" for each in request.first_available or ()),
+        }
+    for at, constraint in items_with_paths(f"{path}.constraints", devices.constraints):
+        yield from _request_reference_faults(f"{at}.requests", constraint.requests, request_names)
         yield from _constraint_faults(at, constraint)
-    for at, config in items_at(f"{path}.config", devices.config):
-        yield from _named_request_faults(f"{at}.requests", config.requests, known)
-        yield from opaque_faults(f"{at}.opaque", config.opaque)
+    for at, config in items_with_paths(f"{path}.config", devices.config):
+        yield from _request_reference_faults(f"{at}.requests", config.requests, request_names)
+        yield from opaque_config_faults(f"{at}.opaque", config.opaque)
 
 
 def _request_name_faults(path: str, requests: Sequence[DeviceRequest | DeviceSubRequest]) -> Faults:
     seen: set[str | None] = set()
-    for at, request in items_at(path, requests):
-        yield from optional_name(f"{at}.name", request.name or "", names.label)
+    for at, request in items_with_paths(path, requests):
+        yield from optional_name_faults(f"{at}.name", request.name or "", names.dns_label_errors)
         if request.name in seen:
-            yield faults.duplicate(at, as_go_prints(request))
+            yield faults.duplicate(at, to_error_value(request))
         seen.add(request.name)
 
 
@@ -123,54 +130,60 @@ def _request_faults(path: str, request: DeviceRequest) -> Faults:
     if request.exactly is not None and request.first_available:
         yield faults.invalid(path, None, f"{rule}, but multiple fields are set")
     elif request.exactly is not None:
-        yield from _asked_faults(f"{path}.exactly", request.exactly)
+        yield from _exact_request_faults(f"{path}.exactly", request.exactly)
     elif request.first_available:
-        yield from at_most(f"{path}.firstAvailable", request.first_available, _MOST_ALTERNATIVES)
+        yield from max_items_faults(f"{path}.firstAvailable", request.first_available, _MOST_ALTERNATIVES)
         yield from _request_name_faults(f"{path}.firstAvailable", request.first_available)
-        for at, alternative in items_at(f"{path}.firstAvailable", request.first_available):
-            yield from _asked_faults(at, alternative)
+        for at, alternative in items_with_paths(f"{path}.firstAvailable", request.first_available):
+            yield from _exact_request_faults(at, alternative)
     else:
         yield faults.required(path, rule)
 
 
-def _asked_faults(path: str, asked: ExactDeviceRequest | DeviceSubRequest) -> Faults:
-    yield from required_name(f"{path}.deviceClassName", asked.device_class_name, names.subdomain)
-    yield from device_selector_faults(f"{path}.selectors", asked.selectors)
-    yield from one_of(f"{path}.allocationMode", asked.allocation_mode, ("All", "ExactCount"))
-    if asked.allocation_mode == "All" and asked.count:
+def _exact_request_faults(path: str, request: ExactDeviceRequest | DeviceSubRequest) -> Faults:
+    yield from required_name_faults(
+        f"{path}.deviceClassName", request.device_class_name, names.subdomain_errors
+    )
+    yield from device_selector_faults(f"{path}.selectors", request.selectors)
+    yield from enum_faults(f"{path}.allocationMode", request.allocation_mode, ("All", "ExactCount"))
+    if request.allocation_mode == "All" and request.count:
         yield faults.invalid(
-            f"{path}.count", asked.count, "must not be specified when allocationMode is 'All'"
+            f"{path}.count", request.count, "must not be specified when allocationMode is 'All'"
         )
-    elif (asked.count or 0) < 0:
-        yield faults.invalid(f"{path}.count", asked.count, "must be greater than zero")
-    yield from at_most(f"{path}.tolerations", asked.tolerations, _MOST_TOLERATIONS)
-    for at, toleration in items_at(f"{path}.tolerations", asked.tolerations):
+    elif (request.count or 0) < 0:
+        yield faults.invalid(f"{path}.count", request.count, "must be greater than zero")
+    yield from max_items_faults(f"{path}.tolerations", request.tolerations, _MOST_TOLERATIONS)
+    for at, toleration in items_with_paths(f"{path}.tolerations", request.tolerations):
         yield from device_toleration_faults(at, toleration)
 
 
-def _named_request_faults(path: str, named: Sequence[str] | None, known: Collection[str | None]) -> Faults:
+def _request_reference_faults(
+    path: str, named: Sequence[str] | None, known: Collection[str | None]
+) -> Faults:
     yield from (
-        faults.invalid(at, name, _NO_SUCH_REQUEST) for at, name in items_at(path, named) if name not in known
+        faults.invalid(at, name, _NO_SUCH_REQUEST)
+        for at, name in items_with_paths(path, named)
+        if name not in known
     )
-    yield from unique(path, named)
+    yield from duplicate_faults(path, named)
 
 
 def _constraint_faults(path: str, constraint: DeviceConstraint) -> Faults:
     if constraint.match_attribute is not None:
-        return full_attribute_name(f"{path}.matchAttribute", constraint.match_attribute)
+        return qualified_attribute_faults(f"{path}.matchAttribute", constraint.match_attribute)
     if constraint.distinct_attribute is not None:
-        return full_attribute_name(f"{path}.distinctAttribute", constraint.distinct_attribute)
+        return qualified_attribute_faults(f"{path}.distinctAttribute", constraint.distinct_attribute)
     return [faults.required(path, 'exactly one of "matchAttribute" or "distinctAttribute" is required')]
 
 
 def _status_faults(status: ResourceClaimStatus) -> Faults:
-    """The status is taken as observed. It must only name its consumers and devices."""
-    for at, consumer in items_at("status.reservedFor", status.reserved_for):
-        yield from required_fields(at, consumer, "resource", "name")
+    """Validate a status, which is taken as observed: it must only name its consumers and devices."""
+    for at, consumer in items_with_paths("status.reservedFor", status.reserved_for):
+        yield from missing_field_faults(at, consumer, "resource", "name")
     if (allocation := status.allocation) is None:
         return
     results = allocation.devices.results if allocation.devices else None
-    for at, result in items_at("status.allocation.devices.results", results):
-        yield from required_fields(at, result, "request", "driver", "pool", "device")
+    for at, result in items_with_paths("status.allocation.devices.results", results):
+        yield from missing_field_faults(at, result, "request", "driver", "pool", "device")
     if allocation.node_selector is not None:
         yield from node_selector_faults("status.allocation.nodeSelector", allocation.node_selector)

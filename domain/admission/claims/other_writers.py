@@ -1,11 +1,11 @@
-"""What admission needs of other writers: their objects, and what controllers add to an object."""
+"""Access to the cluster's other objects, and the metadata that controllers add to an object."""
 
 from collections.abc import Iterable, Mapping
 from typing import Any, Protocol
 
 from ganger.domain.admission.api_types.meta import Object
 
-_OF_CONTROLLERS = (
+_CONTROLLER_PREFIXES = (
     "kubernetes.io/pv-protection",
     "kubernetes.io/pvc-protection",
     "pv.kubernetes.io/",
@@ -13,7 +13,7 @@ _OF_CONTROLLERS = (
     "volume.beta.kubernetes.io/storage-provisioner",
     "volume.kubernetes.io/",
 )
-"""How the annotations and finalizers begin that the scheduler and controllers write."""
+"""The prefixes of the annotations and finalizers that the scheduler and controllers write."""
 
 
 class OtherObjects(Protocol):
@@ -26,11 +26,13 @@ class OtherObjects(Protocol):
         """The keys of all objects of a kind."""
 
 
-def keep_of_controllers(made: Object, old: Object) -> None:
-    """Keep the annotations and finalizers that controllers gave `old`, as `kubectl apply` does."""
-    given, had = made.meta, old.meta
-    kept = {key: text for key, text in (had.annotations or {}).items() if key.startswith(_OF_CONTROLLERS)}
+def preserve_controller_metadata(new: Object, old: Object) -> None:
+    """Copy the annotations and finalizers that controllers gave `old`, as `kubectl apply` does."""
+    given, had = new.meta, old.meta
+    kept = {
+        key: text for key, text in (had.annotations or {}).items() if key.startswith(_CONTROLLER_PREFIXES)
+    }
     if kept:
         given.annotations = kept | (given.annotations or {})
-    finalizers = [name for name in had.finalizers or () if name.startswith(_OF_CONTROLLERS)]
+    finalizers = [name for name in had.finalizers or () if name.startswith(_CONTROLLER_PREFIXES)]
     given.finalizers = list(dict.fromkeys([*(given.finalizers or ()), *finalizers])) or None

@@ -21,20 +21,20 @@ from ganger.domain.admission.api_types.resource import (
     ResourceSlice,
     ResourceSliceSpec,
 )
-from ganger.domain.admission.api_types.structs import as_go_prints, json_name
+from ganger.domain.admission.api_types.structs import json_field_name, to_error_value
 from ganger.domain.admission.claims.checks import (
     Faults,
-    at_most,
-    attribute_name,
-    driver_name,
-    items_at,
-    one_of,
-    optional_name,
-    pool_name,
-    required_fields,
-    required_name,
-    unchanged,
-    unique,
+    attribute_name_faults,
+    driver_name_faults,
+    duplicate_faults,
+    enum_faults,
+    immutable_faults,
+    items_with_paths,
+    max_items_faults,
+    missing_field_faults,
+    optional_name_faults,
+    pool_name_faults,
+    required_name_faults,
 )
 from ganger.domain.devices.cel.errors import SelectorRuntimeError
 from ganger.domain.devices.cel.semver import parse_semver
@@ -54,99 +54,105 @@ _NODES_OF_DEVICE = (
 _EFFECTS = ("NoExecute", "NoSchedule", "None")
 
 
-def slice_faults(made: ResourceSlice) -> Faults:
-    spec = made.spec or ResourceSliceSpec()
-    yield from driver_name("spec.driver", spec.driver)
+def slice_faults(resource_slice: ResourceSlice) -> Faults:
+    spec = resource_slice.spec or ResourceSliceSpec()
+    yield from driver_name_faults("spec.driver", spec.driver)
     yield from _pool_faults(spec.pool or ResourcePool())
-    yield from _node_faults("spec", spec, (*_NODE_FIELDS, "per_device_node_selection"))
+    yield from _node_selection_faults("spec", spec, (*_NODE_FIELDS, "per_device_node_selection"))
     if spec.shared_counters and spec.devices:
         yield faults.invalid("spec", "", "only one of `sharedCounters` or `devices` is allowed")
-    yield from at_most("spec.devices", spec.devices, _MOST_DEVICES)
-    for at, device in items_at("spec.devices", spec.devices):
+    yield from max_items_faults("spec.devices", spec.devices, _MOST_DEVICES)
+    for at, device in items_with_paths("spec.devices", spec.devices):
         yield from _device_faults(at, device)
         if spec.per_device_node_selection:
-            yield from _node_faults(at, device, _NODE_FIELDS)
+            yield from _node_selection_faults(at, device, _NODE_FIELDS)
         elif any(getattr(device, field) is not None for field in _NODE_FIELDS):
             text = "can only be set if `perDeviceNodeSelection` is set to true in the ResourceSlice spec"
             yield faults.invalid(at, None, f"`nodeName`, `nodeSelector` and `allNodes` {text}")
-    yield from unique("spec.devices", [device.name for device in spec.devices or ()])
-    for at, shared in items_at("spec.sharedCounters", spec.shared_counters):
-        yield from required_name(f"{at}.name", shared.name, names.label)
+    yield from duplicate_faults("spec.devices", [device.name for device in spec.devices or ()])
+    for at, shared in items_with_paths("spec.sharedCounters", spec.shared_counters):
+        yield from required_name_faults(f"{at}.name", shared.name, names.dns_label_errors)
         yield from _counter_faults(f"{at}.counters", shared.counters)
-    yield from unique("spec.sharedCounters", [shared.name for shared in spec.shared_counters or ()])
+    yield from duplicate_faults("spec.sharedCounters", [shared.name for shared in spec.shared_counters or ()])
 
 
-def change_faults(made: ResourceSlice, old: ResourceSlice) -> Faults:
-    spec, before = made.spec or ResourceSliceSpec(), old.spec or ResourceSliceSpec()
-    yield from unchanged("spec.pool.name", spec.pool and spec.pool.name, before.pool and before.pool.name)
-    yield from unchanged("spec.driver", spec.driver, before.driver)
-    yield from unchanged("spec.nodeName", spec.node_name, before.node_name)
+def update_faults(new: ResourceSlice, old: ResourceSlice) -> Faults:
+    spec, before = new.spec or ResourceSliceSpec(), old.spec or ResourceSliceSpec()
+    yield from immutable_faults(
+        "spec.pool.name", spec.pool and spec.pool.name, before.pool and before.pool.name
+    )
+    yield from immutable_faults("spec.driver", spec.driver, before.driver)
+    yield from immutable_faults("spec.nodeName", spec.node_name, before.node_name)
 
 
 def _pool_faults(pool: ResourcePool) -> Faults:
-    yield from pool_name("spec.pool.name", pool.name)
+    yield from pool_name_faults("spec.pool.name", pool.name)
     if (count := pool.resource_slice_count or 0) <= 0:
         yield faults.invalid("spec.pool.resourceSliceCount", count, "must be greater than zero")
     if (pool.generation or 0) < 0:
         yield faults.invalid("spec.pool.generation", pool.generation, "must be greater than or equal to zero")
 
 
-def _node_faults(path: str, owner: ResourceSliceSpec | Device, fields: Sequence[str]) -> Faults:
-    """Exactly one of `fields` says which nodes reach the devices."""
-    yield from optional_name(f"{path}.nodeName", owner.node_name, names.subdomain)
+def _node_selection_faults(path: str, owner: ResourceSliceSpec | Device, fields: Sequence[str]) -> Faults:
+    """Check that exactly one of `fields` selects the nodes that can reach the devices."""
+    yield from optional_name_faults(f"{path}.nodeName", owner.node_name, names.subdomain_errors)
     if owner.node_selector is not None:
         yield from node_selector_faults(f"{path}.nodeSelector", owner.node_selector)
         if len(terms := owner.node_selector.node_selector_terms or []) > 1:
             at = f"{path}.nodeSelector.nodeSelectorTerms"
-            yield faults.invalid(at, as_go_prints(terms), "must have exactly one node selector term")
+            yield faults.invalid(at, to_error_value(terms), "must have exactly one node selector term")
     given = [field for field in fields if getattr(owner, field)]
     if len(given) == 1:
         return
-    rule = _NODES_OF_DEVICE if isinstance(owner, Device) else f"exactly one of {_quoted(fields)} is required"
+    rule = (
+        _NODES_OF_DEVICE
+        if isinstance(owner, Device)
+        else f"exactly one of {_quote_field_names(fields)} is required"
+    )
     if given:
         tail = "" if isinstance(owner, Device) else ", but multiple fields are set"
-        yield faults.invalid(path, f"{{{_quoted(given)}}}", rule + tail)
+        yield faults.invalid(path, f"{{{_quote_field_names(given)}}}", rule + tail)
     else:
         yield faults.required(path, rule)
 
 
-def _quoted(fields: Sequence[str]) -> str:
-    return ", ".join(f"`{json_name(field)}`" for field in fields)
+def _quote_field_names(fields: Sequence[str]) -> str:
+    return ", ".join(f"`{json_field_name(field)}`" for field in fields)
 
 
 def _device_faults(path: str, device: Device) -> Faults:
-    yield from required_name(f"{path}.name", device.name, names.label)
-    yield from _property_faults(path, device)
-    yield from at_most(f"{path}.taints", device.taints, _MOST_TAINTS)
-    for at, taint in items_at(f"{path}.taints", device.taints):
+    yield from required_name_faults(f"{path}.name", device.name, names.dns_label_errors)
+    yield from _attribute_and_capacity_faults(path, device)
+    yield from max_items_faults(f"{path}.taints", device.taints, _MOST_TAINTS)
+    for at, taint in items_with_paths(f"{path}.taints", device.taints):
         yield from _device_taint_faults(at, taint)
-    for at, consumed in items_at(f"{path}.consumesCounters", device.consumes_counters):
-        yield from required_name(f"{at}.counterSet", consumed.counter_set, names.label)
+    for at, consumed in items_with_paths(f"{path}.consumesCounters", device.consumes_counters):
+        yield from required_name_faults(f"{at}.counterSet", consumed.counter_set, names.dns_label_errors)
         yield from _counter_faults(f"{at}.counters", consumed.counters)
-    yield from unique(
+    yield from duplicate_faults(
         f"{path}.consumesCounters", [each.counter_set for each in device.consumes_counters or ()]
     )
-    yield from at_most(f"{path}.bindingConditions", device.binding_conditions, _MOST_CONDITIONS)
-    yield from at_most(
+    yield from max_items_faults(f"{path}.bindingConditions", device.binding_conditions, _MOST_CONDITIONS)
+    yield from max_items_faults(
         f"{path}.bindingFailureConditions", device.binding_failure_conditions, _MOST_CONDITIONS
     )
 
 
-def _property_faults(path: str, device: Device) -> Faults:
+def _attribute_and_capacity_faults(path: str, device: Device) -> Faults:
     attributes, capacities = device.attributes or {}, device.capacity or {}
     if (count := len(attributes) + len(capacities)) > _MOST_PROPERTIES:
         text = f"the total number of attributes and capacities must not exceed {_MOST_PROPERTIES}"
         yield faults.invalid(path, count, text)
     for name, attribute in attributes.items():
         at = f"{path}.attributes[{name}]"
-        yield from attribute_name(at, name)
+        yield from attribute_name_faults(at, name)
         yield from _attribute_faults(at, attribute)
     for name, capacity in capacities.items():
         at = f"{path}.capacity[{name}]"
-        yield from attribute_name(at, name)
-        yield from required_fields(at, capacity, "value")
+        yield from attribute_name_faults(at, name)
+        yield from missing_field_faults(at, capacity, "value")
         if capacity.request_policy is not None and device.allow_multiple_allocations:
-            yield from _policy_faults(f"{at}.requestPolicy", capacity.request_policy)
+            yield from _request_policy_faults(f"{at}.requestPolicy", capacity.request_policy)
         elif capacity.request_policy is not None:
             yield faults.forbidden(f"{at}.requestPolicy", "allowMultipleAllocations must be true")
 
@@ -167,7 +173,7 @@ def _attribute_faults(path: str, attribute: DeviceAttribute) -> Faults:
 
 
 def _is_semver(text: str) -> bool:
-    """Selectors need numbers of 64 bits, but the API server allows any. So two digits of each are checked."""
+    """Return True for a semantic version. Numbers are cut to two digits: the API server allows any size."""
     try:
         parse_semver(re.sub("([0-9]{2})[0-9]+", r"\1", text))
     except SelectorRuntimeError:
@@ -175,7 +181,7 @@ def _is_semver(text: str) -> bool:
     return True
 
 
-def _policy_faults(path: str, policy: CapacityRequestPolicy) -> Faults:
+def _request_policy_faults(path: str, policy: CapacityRequestPolicy) -> Faults:
     values, span = policy.valid_values, policy.valid_range
     if values and span is not None:
         text = 'cannot specify "validValues" and "validRange" at the same time'
@@ -193,33 +199,33 @@ def _counter_faults(path: str, counters: Mapping[str, Counter] | None) -> Faults
     if not counters:
         yield faults.required(path)
     for name, counter in (counters or {}).items():
-        yield from required_fields(f"{path}[{name}]", counter, "value")
-        yield from optional_name(f"{path}[{name}]", name, names.label)
+        yield from missing_field_faults(f"{path}[{name}]", counter, "value")
+        yield from optional_name_faults(f"{path}[{name}]", name, names.dns_label_errors)
 
 
-def rule_faults(rule: DeviceTaintRule) -> Faults:
+def taint_rule_faults(rule: DeviceTaintRule) -> Faults:
     spec = rule.spec or DeviceTaintRuleSpec()
     if (selector := spec.device_selector) is not None:
         if selector.driver is not None:
-            yield from driver_name("spec.deviceSelector.driver", selector.driver)
+            yield from driver_name_faults("spec.deviceSelector.driver", selector.driver)
         if selector.pool is not None:
-            yield from pool_name("spec.deviceSelector.pool", selector.pool)
-        yield from optional_name("spec.deviceSelector.device", selector.device, names.label)
+            yield from pool_name_faults("spec.deviceSelector.pool", selector.pool)
+        yield from optional_name_faults("spec.deviceSelector.device", selector.device, names.dns_label_errors)
     yield from _device_taint_faults("spec.taint", spec.taint or DeviceTaint())
 
 
 def _device_taint_faults(path: str, taint: DeviceTaint) -> Faults:
-    yield from required_name(f"{path}.key", taint.key, names.qualified)
-    yield from optional_name(f"{path}.value", taint.value, names.label_value)
-    yield from required_fields(path, taint, "effect")
-    yield from one_of(f"{path}.effect", taint.effect or None, _EFFECTS)
+    yield from required_name_faults(f"{path}.key", taint.key, names.qualified_errors)
+    yield from optional_name_faults(f"{path}.value", taint.value, names.label_value_errors)
+    yield from missing_field_faults(path, taint, "effect")
+    yield from enum_faults(f"{path}.effect", taint.effect or None, _EFFECTS)
 
 
 def device_toleration_faults(path: str, toleration: DeviceToleration) -> Faults:
-    yield from optional_name(f"{path}.key", toleration.key or None, names.qualified)
-    yield from one_of(f"{path}.operator", toleration.operator, ("Equal", "Exists"))
+    yield from optional_name_faults(f"{path}.key", toleration.key or None, names.qualified_errors)
+    yield from enum_faults(f"{path}.operator", toleration.operator, ("Equal", "Exists"))
     if toleration.operator == "Exists" and toleration.value:
         yield faults.invalid(f"{path}.value", toleration.value, "must be empty for operator `Exists`")
     else:
-        yield from optional_name(f"{path}.value", toleration.value, names.label_value)
-    yield from one_of(f"{path}.effect", toleration.effect or None, _EFFECTS)
+        yield from optional_name_faults(f"{path}.value", toleration.value, names.label_value_errors)
+    yield from enum_faults(f"{path}.effect", toleration.effect or None, _EFFECTS)

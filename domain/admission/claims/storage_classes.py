@@ -5,15 +5,15 @@ Source: Kubernetes 1.37, pkg/apis/storage/validation.
 
 from ganger.domain.admission import faults, names
 from ganger.domain.admission.api_types.storage import StorageClass, TopologySelectorTerm
-from ganger.domain.admission.api_types.structs import json_name
+from ganger.domain.admission.api_types.structs import json_field_name
 from ganger.domain.admission.claims.checks import (
     Faults,
-    items_at,
-    one_of,
-    optional_name,
-    required_fields,
-    required_name,
-    unique,
+    duplicate_faults,
+    enum_faults,
+    items_with_paths,
+    missing_field_faults,
+    optional_name_faults,
+    required_name_faults,
 )
 
 
@@ -24,22 +24,26 @@ def set_defaults(made: StorageClass) -> None:
 
 
 def storage_class_faults(made: StorageClass) -> Faults:
-    yield from required_name("provisioner", made.provisioner, lambda text: names.qualified(text.lower()))
-    yield from one_of("reclaimPolicy", made.reclaim_policy, ("Delete", "Retain"))
-    yield from one_of("volumeBindingMode", made.volume_binding_mode, ("Immediate", "WaitForFirstConsumer"))
-    for at, term in items_at("allowedTopologies", made.allowed_topologies):
-        yield from _term_faults(f"{at}.matchLabelExpressions", term)
+    yield from required_name_faults(
+        "provisioner", made.provisioner, lambda text: names.qualified_errors(text.lower())
+    )
+    yield from enum_faults("reclaimPolicy", made.reclaim_policy, ("Delete", "Retain"))
+    yield from enum_faults(
+        "volumeBindingMode", made.volume_binding_mode, ("Immediate", "WaitForFirstConsumer")
+    )
+    for at, term in items_with_paths("allowedTopologies", made.allowed_topologies):
+        yield from _topology_term_faults(f"{at}.matchLabelExpressions", term)
 
 
-def change_faults(made: StorageClass, old: StorageClass) -> Faults:
+def update_faults(new: StorageClass, old: StorageClass) -> Faults:
     for field in ("parameters", "provisioner", "reclaim_policy", "volume_binding_mode"):
-        if (getattr(made, field) or None) != (getattr(old, field) or None):
-            yield faults.immutable(json_name(field))
+        if (getattr(new, field) or None) != (getattr(old, field) or None):
+            yield faults.immutable(json_field_name(field))
 
 
-def _term_faults(path: str, term: TopologySelectorTerm) -> Faults:
-    for at, requirement in items_at(path, term.match_label_expressions):
-        yield from required_fields(at, requirement, "values")
-        yield from unique(f"{at}.values", requirement.values)
-        yield from optional_name(f"{at}.key", requirement.key or "", names.qualified)
-    yield from unique(path, [each.key for each in term.match_label_expressions or ()], ".key")
+def _topology_term_faults(path: str, term: TopologySelectorTerm) -> Faults:
+    for at, requirement in items_with_paths(path, term.match_label_expressions):
+        yield from missing_field_faults(at, requirement, "values")
+        yield from duplicate_faults(f"{at}.values", requirement.values)
+        yield from optional_name_faults(f"{at}.key", requirement.key or "", names.qualified_errors)
+    yield from duplicate_faults(path, [each.key for each in term.match_label_expressions or ()], ".key")

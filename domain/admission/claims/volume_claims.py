@@ -10,9 +10,9 @@ from ganger.domain.admission import faults, names
 from ganger.domain.admission.api_types.core import PersistentVolumeClaimSpec
 from ganger.domain.admission.api_types.meta import selector_faults
 from ganger.domain.admission.api_types.storage import PersistentVolumeClaim, PersistentVolumeClaimStatus
-from ganger.domain.admission.api_types.structs import as_go_prints
-from ganger.domain.admission.claims.checks import Faults, one_of, optional_name
-from ganger.domain.admission.claims.other_writers import OtherObjects, keep_of_controllers
+from ganger.domain.admission.api_types.structs import to_error_value
+from ganger.domain.admission.claims.checks import Faults, enum_faults, optional_name_faults
+from ganger.domain.admission.claims.other_writers import OtherObjects, preserve_controller_metadata
 from ganger.domain.kube.kinds import STORAGE_CLASS
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, is_default_class
@@ -20,26 +20,28 @@ from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, is_default_clas
 VOLUME_MODES = ("Block", "Filesystem")
 
 _ACCESS_MODES = ("ReadOnlyMany", "ReadWriteMany", "ReadWriteOnce", "ReadWriteOncePod")
-_FIXED = (
+_IMMUTABLE_SPEC_MESSAGE = (
     "spec is immutable after creation except resources.requests and volumeAttributesClassName "
     "for bound claims"
 )
 
 
 def set_defaults(claim: PersistentVolumeClaim) -> None:
-    if _spec(claim).volume_mode is None:
-        _spec(claim).volume_mode = "Filesystem"
+    if _ensured_spec(claim).volume_mode is None:
+        _ensured_spec(claim).volume_mode = "Filesystem"
     claim.status = claim.status or PersistentVolumeClaimStatus()
     claim.status.phase = claim.status.phase or "Pending"
 
 
 def set_default_class(others: OtherObjects, claim: PersistentVolumeClaim) -> Faults:
-    if _spec(claim).storage_class_name is None and CLASS_ANNOTATION not in (claim.meta.annotations or {}):
-        _spec(claim).storage_class_name = default_class(others)
+    if _ensured_spec(claim).storage_class_name is None and CLASS_ANNOTATION not in (
+        claim.meta.annotations or {}
+    ):
+        _ensured_spec(claim).storage_class_name = default_storage_class(others)
     return ()
 
 
-def default_class(others: OtherObjects) -> str | None:
+def default_storage_class(others: OtherObjects) -> str | None:
     """The name of the newest default class; of equally old ones, the first by name."""
     classes = (others.get(STORAGE_CLASS.name, key) for key in sorted(others.keys_of(STORAGE_CLASS.name)))
     defaults = [each["metadata"] for each in classes if each is not None and is_default_class(each)]
@@ -47,17 +49,17 @@ def default_class(others: OtherObjects) -> str | None:
     return None if newest is None else str(newest["name"])
 
 
-def keep_binding(claim: PersistentVolumeClaim, old: PersistentVolumeClaim) -> None:
-    """Keep the volume and the class that `old` got."""
-    keep_of_controllers(claim, old)
-    spec, before = _spec(claim), _spec(old)
+def preserve_binding(claim: PersistentVolumeClaim, old: PersistentVolumeClaim) -> None:
+    """Copy the volume and the storage class from `old`, if `claim` leaves them out."""
+    preserve_controller_metadata(claim, old)
+    spec, before = _ensured_spec(claim), _ensured_spec(old)
     spec.volume_name = spec.volume_name or before.volume_name
     if spec.storage_class_name is None:
         spec.storage_class_name = before.storage_class_name
 
 
 def claim_faults(claim: PersistentVolumeClaim) -> Faults:
-    return claim_spec_faults("spec", _spec(claim))
+    return claim_spec_faults("spec", _ensured_spec(claim))
 
 
 def claim_spec_faults(path: str, spec: PersistentVolumeClaimSpec) -> Faults:
@@ -66,26 +68,28 @@ def claim_spec_faults(path: str, spec: PersistentVolumeClaimSpec) -> Faults:
         yield faults.required(f"{path}.accessModes", "at least 1 access mode is required")
     yield from selector_faults(f"{path}.selector", spec.selector)
     yield from access_mode_faults(f"{path}.accessModes", spec.access_modes or ())
-    if (size := _request(spec)) is None:
+    if (size := _storage_request(spec)) is None:
         yield faults.required(f"{path}.resources[storage]")
     elif parse_quantity(size) <= 0:
         yield faults.invalid(f"{path}.resources[storage]", size, "must be greater than zero")
-    yield from optional_name(f"{path}.storageClassName", spec.storage_class_name or None, names.subdomain)
-    yield from one_of(f"{path}.volumeMode", spec.volume_mode, VOLUME_MODES)
+    yield from optional_name_faults(
+        f"{path}.storageClassName", spec.storage_class_name or None, names.subdomain_errors
+    )
+    yield from enum_faults(f"{path}.volumeMode", spec.volume_mode, VOLUME_MODES)
 
 
 def access_mode_faults(path: str, modes: Sequence[str]) -> Faults:
     for mode in modes:
-        yield from one_of(path, mode, _ACCESS_MODES)
+        yield from enum_faults(path, mode, _ACCESS_MODES)
     if "ReadWriteOncePod" in modes and len(set(modes).intersection(_ACCESS_MODES)) > 1:
         yield faults.forbidden(path, "may not use ReadWriteOncePod with other access modes")
 
 
-def change_faults(claim: PersistentVolumeClaim, old: PersistentVolumeClaim) -> Faults:
-    """A claim can get a volume and a class once. A bound one can ask for another size."""
-    if _fixed(_spec(claim), old) != _fixed(_spec(old), old):
-        yield faults.forbidden("spec", _FIXED)
-    size, before = (parse_quantity(_request(_spec(each)) or 0) for each in (claim, old))
+def update_faults(claim: PersistentVolumeClaim, old: PersistentVolumeClaim) -> Faults:
+    """Validate an update: volume and class can be set once, and a bound claim can be resized."""
+    if _immutable_fields(_ensured_spec(claim), old) != _immutable_fields(_ensured_spec(old), old):
+        yield faults.forbidden("spec", _IMMUTABLE_SPEC_MESSAGE)
+    size, before = (parse_quantity(_storage_request(_ensured_spec(each)) or 0) for each in (claim, old))
     capacity = (old.status.capacity if old.status else None) or {}
     if size < before and size <= parse_quantity(capacity.get("storage", 0)):
         yield faults.forbidden(
@@ -93,22 +97,22 @@ def change_faults(claim: PersistentVolumeClaim, old: PersistentVolumeClaim) -> F
         )
 
 
-def _fixed(spec: PersistentVolumeClaimSpec, old: PersistentVolumeClaim) -> dict[str, Any]:
+def _immutable_fields(spec: PersistentVolumeClaimSpec, old: PersistentVolumeClaim) -> dict[str, Any]:
     """The part of `spec` that no update of `old` may change."""
     bound = old.status is not None and old.status.phase == "Bound"
     free = {
-        "volumeName": not _spec(old).volume_name,
-        "storageClassName": _spec(old).storage_class_name is None,
+        "volumeName": not _ensured_spec(old).volume_name,
+        "storageClassName": _ensured_spec(old).storage_class_name is None,
         "resources": bound,
         "volumeAttributesClassName": bound,
     }
-    return {field: value for field, value in as_go_prints(spec).items() if not free.get(field)}
+    return {field: value for field, value in to_error_value(spec).items() if not free.get(field)}
 
 
-def _request(spec: PersistentVolumeClaimSpec) -> str | None:
+def _storage_request(spec: PersistentVolumeClaimSpec) -> str | None:
     return None if spec.resources is None else (spec.resources.requests or {}).get("storage")
 
 
-def _spec(claim: PersistentVolumeClaim) -> PersistentVolumeClaimSpec:
+def _ensured_spec(claim: PersistentVolumeClaim) -> PersistentVolumeClaimSpec:
     claim.spec = claim.spec or PersistentVolumeClaimSpec()
     return claim.spec

@@ -15,22 +15,22 @@ from ganger.domain.admission.api_types.storage import (
     PersistentVolumeSpec,
     PersistentVolumeStatus,
 )
-from ganger.domain.admission.api_types.structs import as_go_prints, fields_of, json_name
+from ganger.domain.admission.api_types.structs import fields_of, json_field_name, to_error_value
 from ganger.domain.admission.claims.checks import (
     Faults,
-    driver_name,
-    one_of,
-    optional_name,
-    required_fields,
-    unchanged,
+    driver_name_faults,
+    enum_faults,
+    immutable_faults,
+    missing_field_faults,
+    optional_name_faults,
 )
-from ganger.domain.admission.claims.other_writers import keep_of_controllers
+from ganger.domain.admission.claims.other_writers import preserve_controller_metadata
 from ganger.domain.admission.claims.volume_claims import VOLUME_MODES, access_mode_faults
 from ganger.domain.kube.quantities import parse_quantity
 
 _RECLAIM_POLICIES = ("Delete", "Recycle", "Retain")
 
-_REQUIRED = {
+_REQUIRED_SOURCE_FIELDS = {
     "aws_elastic_block_store": ("volume_id",),
     "ephemeral": ("volume_claim_template",),
     "gce_persistent_disk": ("pd_name",),
@@ -42,7 +42,7 @@ _REQUIRED = {
 
 
 def set_defaults(volume: PersistentVolume) -> None:
-    spec = _spec(volume)
+    spec = _ensured_spec(volume)
     spec.persistent_volume_reclaim_policy = spec.persistent_volume_reclaim_policy or "Retain"
     if spec.volume_mode is None:
         spec.volume_mode = "Filesystem"
@@ -50,48 +50,50 @@ def set_defaults(volume: PersistentVolume) -> None:
     volume.status.phase = volume.status.phase or "Pending"
 
 
-def keep_binding(volume: PersistentVolume, old: PersistentVolume) -> None:
-    """Keep the claim that `old` is bound to, unless `volume` names another one."""
-    keep_of_controllers(volume, old)
-    given, had = _spec(volume).claim_ref, _spec(old).claim_ref
+def preserve_binding(volume: PersistentVolume, old: PersistentVolume) -> None:
+    """Copy the claim that `old` is bound to, unless `volume` names another one."""
+    preserve_controller_metadata(volume, old)
+    given, had = _ensured_spec(volume).claim_ref, _ensured_spec(old).claim_ref
     if had is not None and (given is None or given.dump().items() <= had.dump().items()):
-        _spec(volume).claim_ref = had
+        _ensured_spec(volume).claim_ref = had
 
 
 def volume_faults(volume: PersistentVolume) -> Faults:
-    spec = _spec(volume)
-    yield from required_fields("spec", spec, "access_modes")
+    spec = _ensured_spec(volume)
+    yield from missing_field_faults("spec", spec, "access_modes")
     yield from access_mode_faults("spec.accessModes", spec.access_modes or ())
     yield from _capacity_faults(spec.capacity or {})
-    yield from one_of(
+    yield from enum_faults(
         "spec.persistentVolumeReclaimPolicy", spec.persistent_volume_reclaim_policy, _RECLAIM_POLICIES
     )
     yield from _affinity_faults(spec)
-    sources = sources_in(spec, PersistentVolumeSource)
+    sources = volume_sources_of(spec, PersistentVolumeSource)
     yield from source_faults("spec", sources)
     if not sources:
         yield faults.required("spec", "must specify a volume type")
     if spec.csi is not None:
-        yield from required_fields("spec.csi", spec.csi, "volume_handle")
-    yield from optional_name("spec.storageClassName", spec.storage_class_name or None, names.subdomain)
-    yield from one_of("spec.volumeMode", spec.volume_mode, VOLUME_MODES)
+        yield from missing_field_faults("spec.csi", spec.csi, "volume_handle")
+    yield from optional_name_faults(
+        "spec.storageClassName", spec.storage_class_name or None, names.subdomain_errors
+    )
+    yield from enum_faults("spec.volumeMode", spec.volume_mode, VOLUME_MODES)
 
 
-def change_faults(volume: PersistentVolume, old: PersistentVolume) -> Faults:
-    spec, before = _spec(volume), _spec(old)
-    if sources_in(spec, PersistentVolumeSource) != sources_in(before, PersistentVolumeSource):
+def update_faults(volume: PersistentVolume, old: PersistentVolume) -> Faults:
+    spec, before = _ensured_spec(volume), _ensured_spec(old)
+    if volume_sources_of(spec, PersistentVolumeSource) != volume_sources_of(before, PersistentVolumeSource):
         path = "spec.persistentvolumesource"
         yield faults.forbidden(path, f"{path} is immutable after creation")
-    yield from unchanged("volumeMode", spec.volume_mode, before.volume_mode)
+    yield from immutable_faults("volumeMode", spec.volume_mode, before.volume_mode)
     if before.node_affinity is not None:
-        yield from unchanged("nodeAffinity", spec.node_affinity, before.node_affinity)
+        yield from immutable_faults("nodeAffinity", spec.node_affinity, before.node_affinity)
 
 
 def _capacity_faults(capacity: Mapping[str, str]) -> Faults:
     if not capacity:
         yield faults.required("spec.capacity")
     if list(capacity) != ["storage"]:
-        yield faults.not_supported("spec.capacity", as_go_prints(capacity) or None, ["storage"])
+        yield faults.not_supported("spec.capacity", to_error_value(capacity) or None, ["storage"])
     for name, amount in sorted(capacity.items()):
         if parse_quantity(amount) <= 0:
             yield faults.invalid(f"spec.capacity[{name}]", amount, "must be greater than zero")
@@ -107,7 +109,7 @@ def _affinity_faults(spec: PersistentVolumeSpec) -> Faults:
         yield from node_selector_faults("spec.nodeAffinity.required", spec.node_affinity.required)
 
 
-def _spec(volume: PersistentVolume) -> PersistentVolumeSpec:
+def _ensured_spec(volume: PersistentVolume) -> PersistentVolumeSpec:
     volume.spec = volume.spec or PersistentVolumeSpec()
     return volume.spec
 
@@ -115,17 +117,17 @@ def _spec(volume: PersistentVolume) -> PersistentVolumeSpec:
 # Validates where the data of a volume is, as far as scheduling reads that.
 
 
-def sources_in(volume: SharedVolumeSources, among: type[SharedVolumeSources]) -> dict[str, Any]:
+def volume_sources_of(volume: SharedVolumeSources, among: type[SharedVolumeSources]) -> dict[str, Any]:
     """The fields of the struct `among` that `volume` sets."""
     return {name: source for name in fields_of(among) if (source := getattr(volume, name)) is not None}
 
 
 def source_faults(path: str, sources: Mapping[str, Any]) -> Faults:
     for index, (name, source) in enumerate(sources.items()):
-        at = f"{path}.{json_name(name)}"
+        at = f"{path}.{json_field_name(name)}"
         if index > 0:
             yield faults.forbidden(at, "may not specify more than 1 volume type")
         elif name == "csi":
-            yield from driver_name(f"{at}.driver", source.driver)
-        elif name in _REQUIRED:
-            yield from required_fields(at, source, *_REQUIRED[name])
+            yield from driver_name_faults(f"{at}.driver", source.driver)
+        elif name in _REQUIRED_SOURCE_FIELDS:
+            yield from missing_field_faults(at, source, *_REQUIRED_SOURCE_FIELDS[name])

@@ -1,4 +1,4 @@
-"""Which plugins of a profile are on, with which weight, and with which arguments.
+"""Resolves and validates the plugins of a profile: enabled or not, their weights and arguments.
 
 Enabled goes before disabled, and an extension point before `multiPoint`, as in kube-scheduler 1.37. The
 order of plugins is always that of the default profile.
@@ -38,20 +38,21 @@ from ganger.domain.kube.profile import (
 )
 from ganger.domain.nodes.plugins.installed import installed
 from ganger.domain.nodes.plugins.plugin import NodeFilter
-from ganger.domain.nodes.plugins.registry import CLAIM_PLUGINS, FILTERS, SCORES
+from ganger.domain.nodes.plugins.registry import CLAIM_PLUGINS, FILTER_NAMES, SCORES
 from ganger.domain.nodes.plugins.score_plugin import NodeScore
 
 _ALL = "*"
 _MULTI_POINT = "multiPoint"
 
-_ONLY_FILTERS = ("preFilter", "filter")
-_ONLY_SCORES = ("preScore", "score")
-_CHOSEN = dict.fromkeys(FILTERS, _ONLY_FILTERS) | {
-    score.name: (*_ONLY_FILTERS, *_ONLY_SCORES) if score.name in FILTERS else _ONLY_SCORES for score in SCORES
+_FILTER_POINTS = ("preFilter", "filter")
+_SCORE_POINTS = ("preScore", "score")
+_SWITCHABLE = dict.fromkeys(FILTER_NAMES, _FILTER_POINTS) | {
+    score.name: (*_FILTER_POINTS, *_SCORE_POINTS) if score.name in FILTER_NAMES else _SCORE_POINTS
+    for score in SCORES
 }
 """The plugins that can be switched, with the points that they extend."""
 
-_ALWAYS = {
+_ALWAYS_ENABLED = {
     "SchedulingGates": ("preEnqueue",),
     "PrioritySort": ("queueSort",),
     "GangScheduling": ("preEnqueue", "placementFeasible"),
@@ -60,24 +61,24 @@ _ALWAYS = {
     "DefaultPreemption": ("postFilter", "podGroupPostFilter"),
     "DefaultBinder": ("bind",),
 }
-"""The plugins that ganger cannot go without, with the points at which that would be asked."""
+"""The plugins that cannot be disabled, with their extension points."""
 
-IDLE = ("NodeDeclaredFeatures",)
-"""The plugins that are about what does not exist in ganger: on or off is the same."""
+NO_OP_PLUGINS = ("NodeDeclaredFeatures",)
+"""The plugins for features that ganger lacks, so that enabling them has no effect."""
 
-ABOUT_CLAIMS = tuple(plugin.name for plugin in CLAIM_PLUGINS)
-"""These extend more points, such as `reserve` and `preBind`. They are on at those if their filter is."""
+CLAIM_PLUGIN_NAMES = tuple(plugin.name for plugin in CLAIM_PLUGINS)
+"""Plugins that also extend `reserve`, `preBind` and the like. They are on there if their filter is."""
 
-_KNOWN = frozenset((*_CHOSEN, *_ALWAYS, *IDLE))
-_NOT_KNOWN = "is no plugin of kube-scheduler 1.37's default profile, and no installed package has it"
+_KNOWN = frozenset((*_SWITCHABLE, *_ALWAYS_ENABLED, *NO_OP_PLUGINS))
+_UNKNOWN_PLUGIN = "is no plugin of kube-scheduler 1.37's default profile, and no installed package has it"
 
-_NOT_HERE = "ganger does not support it"
+_UNSUPPORTED = "ganger does not support it"
 _ACTIONS = ("DoNotSchedule", "ScheduleAnyway")
 _DEFAULTING = ("System", "List")
 
 
-class _State(NamedTuple):
-    """Whether a plugin is on at a point, what it weighs, and the point that says so."""
+class _PluginState(NamedTuple):
+    """A plugin's state at an extension point: on or off, its weight, and the point that sets that."""
 
     on: bool
     weight: int | None
@@ -85,12 +86,12 @@ class _State(NamedTuple):
 
     @property
     def added(self) -> bool:
-        """Whether a plugin is on that is off unless a configuration enables it."""
+        """Return True if the configuration enables the plugin explicitly."""
         return self.on and self.said_by is not None
 
 
-class Choice(NamedTuple):
-    """What a profile makes of the default plugins, and the plugins of other packages that it adds."""
+class PluginSelection(NamedTuple):
+    """A profile's changes to the default plugins, and the plugins of other packages that it adds."""
 
     added_filters: tuple[str, ...]
     added_scores: tuple[AddedScore, ...]
@@ -98,31 +99,41 @@ class Choice(NamedTuple):
     weights: dict[str, int]
 
 
-def chosen(plugins: Plugins) -> Choice:
-    """The filters and the fields of Weights; faulty `plugins` give no certain answer."""
+def select_plugins(plugins: Plugins) -> PluginSelection:
+    """Resolve the filters and score weights of a profile. The result is undefined for invalid `plugins`."""
     defaults = Weights()
     weights = {}
     for score in SCORES:
-        state = _state(plugins, "score", score.name)
+        state = _plugin_state(plugins, "score", score.name)
         default = getattr(defaults, score.weight) if state.said_by is None else state.weight or 1
         weights[score.weight] = default if state.on else 0
-    named = {plugin.name or "" for given in _sets(plugins).values() for plugin in given.enabled or ()}
+    named = {
+        plugin.name or ""
+        for given in _plugin_sets_by_point(plugins).values()
+        for plugin in given.enabled or ()
+    }
     others = sorted(named - _KNOWN)
-    scores = [(name, _state(plugins, "score", name)) for name in others if "score" in _points_of(name)]
-    return Choice(
+    scores = [
+        (name, _plugin_state(plugins, "score", name)) for name in others if "score" in _extension_points(name)
+    ]
+    return PluginSelection(
         added_filters=tuple(
-            name for name in others if "filter" in _points_of(name) and _state(plugins, "filter", name).added
+            name
+            for name in others
+            if "filter" in _extension_points(name) and _plugin_state(plugins, "filter", name).added
         ),
         added_scores=tuple(AddedScore(name, state.weight or 1) for name, state in scores if state.added),
-        disabled_filters=tuple(name for name in FILTERS if not _state(plugins, "filter", name).on),
+        disabled_filters=tuple(
+            name for name in FILTER_NAMES if not _plugin_state(plugins, "filter", name).on
+        ),
         weights=weights,
     )
 
 
-def _points_of(name: str) -> tuple[str, ...]:
+def _extension_points(name: str) -> tuple[str, ...]:
     """The extension points of a plugin that can be switched, or that is of another package."""
     if name in _KNOWN:
-        return _CHOSEN.get(name, ())
+        return _SWITCHABLE.get(name, ())
     try:
         plugin = installed(name)
     except PluginError:
@@ -131,57 +142,60 @@ def _points_of(name: str) -> tuple[str, ...]:
     return tuple(point for point, kind in kinds if isinstance(plugin, kind))
 
 
-def unknown(name: str) -> str | None:
-    """What is wrong with the plugin `name`: there is none, or it cannot be used. None: nothing."""
+def plugin_name_error(name: str) -> str | None:
+    """Return a message if the plugin `name` does not exist or cannot be used; else None."""
     try:
-        return None if name in _KNOWN or installed(name) is not None else _NOT_KNOWN
+        return None if name in _KNOWN or installed(name) is not None else _UNKNOWN_PLUGIN
     except PluginError as error:
         return f"cannot be used: {error}"
 
 
 def plugin_faults(plugins: Plugins, path: str) -> Iterator[FieldError]:
-    """Everything that ganger cannot do, or that makes no sense, in `plugins` at `path`."""
-    for point, given in _sets(plugins).items():
-        yield from _name_faults(given, point, f"{path}.{point}")
-    for name, points in _ALWAYS.items():
-        off = [state for point in points if not (state := _state(plugins, point, name)).on]
+    """Yield an error for each unsupported or contradictory setting in `plugins` at `path`."""
+    for point, given in _plugin_sets_by_point(plugins).items():
+        yield from _plugin_set_faults(given, point, f"{path}.{point}")
+    for name, points in _ALWAYS_ENABLED.items():
+        off = [state for point in points if not (state := _plugin_state(plugins, point, name)).on]
         if off:
             yield faults.forbidden(
                 f"{path}.{off[0].said_by}.disabled", f"{name} cannot be disabled: ganger always runs it"
             )
-    for name, points in _CHOSEN.items():
-        for before, point in (_ONLY_FILTERS, _ONLY_SCORES):
-            if before in points and _on_without(plugins, point, before, name):
+    for name, points in _SWITCHABLE.items():
+        for before, point in (_FILTER_POINTS, _SCORE_POINTS):
+            if before in points and _is_on_without_pre_step(plugins, point, before, name):
                 yield faults.forbidden(
                     f"{path}.{before}.disabled",
                     f"{name} cannot be disabled here alone: disable it at {point}, too",
                 )
 
 
-def _on_without(plugins: Plugins, point: str, before: str, name: str) -> bool:
+def _is_on_without_pre_step(plugins: Plugins, point: str, before: str, name: str) -> bool:
     """Whether `name` is on at `point` but off at the point that prepares it."""
-    prepared = _state(plugins, before, name)
-    return not prepared.on and prepared.said_by == before and _state(plugins, point, name).on
+    prepared = _plugin_state(plugins, before, name)
+    return not prepared.on and prepared.said_by == before and _plugin_state(plugins, point, name).on
 
 
-def _name_faults(given: PluginSet, point: str, path: str) -> Iterator[FieldError]:
+def _plugin_set_faults(plugin_set: PluginSet, point: str, path: str) -> Iterator[FieldError]:
     seen = set()
-    for index, plugin in enumerate(given.enabled or ()):
+    for index, plugin in enumerate(plugin_set.enabled or ()):
         where = f"{path}.enabled[{index}]"
-        yield from _enabled_faults(plugin, point, where)
+        yield from _enabled_plugin_faults(plugin, point, where)
         if plugin.name in seen:
             yield faults.duplicate(f"{where}.name", plugin.name)
         seen.add(plugin.name)
-    for index, plugin in enumerate(given.disabled or ()):
-        if plugin.name != _ALL and (rule := unknown(plugin.name or "")) is not None:
+    for index, plugin in enumerate(plugin_set.disabled or ()):
+        if plugin.name != _ALL and (rule := plugin_name_error(plugin.name or "")) is not None:
             yield faults.invalid(f"{path}.disabled[{index}].name", plugin.name or "", rule)
 
 
-def _enabled_faults(plugin: Plugin, point: str, path: str) -> Iterator[FieldError]:
+def _enabled_plugin_faults(plugin: Plugin, point: str, path: str) -> Iterator[FieldError]:
     name, weight = plugin.name or "", plugin.weight or 0
-    if (rule := unknown(name)) is not None:
+    if (rule := plugin_name_error(name)) is not None:
         yield faults.invalid(f"{path}.name", name, rule)
-    elif name not in (*_ALWAYS, *IDLE, *ABOUT_CLAIMS) and point not in (_MULTI_POINT, *_points_of(name)):
+    elif name not in (*_ALWAYS_ENABLED, *NO_OP_PLUGINS, *CLAIM_PLUGIN_NAMES) and point not in (
+        _MULTI_POINT,
+        *_extension_points(name),
+    ):
         yield faults.invalid(f"{path}.name", name, f"does not extend {point}")
     if weight < 0:
         yield faults.invalid(f"{path}.weight", weight, "must be at least 1")
@@ -189,27 +203,26 @@ def _enabled_faults(plugin: Plugin, point: str, path: str) -> Iterator[FieldErro
         yield faults.invalid(f"{path}.weight", weight, "must be 1: placements have no other score")
 
 
-def _state(plugins: Plugins, point: str, name: str) -> _State:
-    sets = _sets(plugins)
+def _plugin_state(plugins: Plugins, point: str, name: str) -> _PluginState:
+    sets = _plugin_sets_by_point(plugins)
     for where in (point, _MULTI_POINT):
-        given = sets.get(where)
-        if given is None:
+        plugin_set = sets.get(where)
+        if plugin_set is None:
             continue
-        for plugin in given.enabled or ():
+        for plugin in plugin_set.enabled or ():
             if plugin.name == name:
-                return _State(on=True, weight=plugin.weight, said_by=where)
-        if any(plugin.name in (name, _ALL) for plugin in given.disabled or ()):
-            return _State(on=False, weight=None, said_by=where)
-    return _State(on=True, weight=None, said_by=None)
+                return _PluginState(on=True, weight=plugin.weight, said_by=where)
+        if any(plugin.name in (name, _ALL) for plugin in plugin_set.disabled or ()):
+            return _PluginState(on=False, weight=None, said_by=where)
+    return _PluginState(on=True, weight=None, said_by=None)
 
 
-def _sets(plugins: Plugins) -> dict[str, PluginSet]:
-    """The sets that are given, by point."""
+def _plugin_sets_by_point(plugins: Plugins) -> dict[str, PluginSet]:
     sets = {field.alias: getattr(plugins, field.name) for field in fields_of(type(plugins)).values()}
     return {point: given for point, given in sets.items() if given is not None}
 
 
-# The arguments of plugins: what they say, and what ganger cannot follow.
+# The arguments of plugins: parsing and validation.
 #
 # Source: kube-scheduler 1.37, pkg/scheduler/apis/config, defaults and validation.
 
@@ -218,13 +231,13 @@ Fields = dict[str, Any]
 """Values for fields of Profile."""
 
 
-def fit(args: NodeResourcesFitArgs) -> Fields:
-    """What NodeResourcesFit says of a profile."""
+def parse_fit_args(args: NodeResourcesFitArgs) -> Fields:
+    """Return the Profile fields that the arguments of NodeResourcesFit set."""
     strategy = args.scoring_strategy or ScoringStrategy(type=LEAST_ALLOCATED)
     ratio = strategy.requested_to_capacity_ratio
     return {
         "strategy": strategy.type,
-        "resources": _scored(strategy.resources) or CPU_AND_MEMORY,
+        "resources": _scored_resources(strategy.resources) or CPU_AND_MEMORY,
         "curve": tuple(
             CurvePoint(utilization=point.utilization or 0, score=point.score or 0)
             for point in (ratio and ratio.shape) or ()
@@ -232,12 +245,11 @@ def fit(args: NodeResourcesFitArgs) -> Fields:
     }
 
 
-def _fit_faults(args: NodeResourcesFitArgs, path: str) -> Iterator[FieldError]:
-    """Every fault of NodeResourcesFitArgs."""
+def _fit_args_faults(args: NodeResourcesFitArgs, path: str) -> Iterator[FieldError]:
     if args.ignored_resources:
-        yield faults.forbidden(f"{path}.ignoredResources", _NOT_HERE)
+        yield faults.forbidden(f"{path}.ignoredResources", _UNSUPPORTED)
     if args.ignored_resource_groups:
-        yield faults.forbidden(f"{path}.ignoredResourceGroups", _NOT_HERE)
+        yield faults.forbidden(f"{path}.ignoredResourceGroups", _UNSUPPORTED)
     strategy, path = args.scoring_strategy, f"{path}.scoringStrategy"
     if strategy is None:
         return
@@ -255,12 +267,12 @@ def _fit_faults(args: NodeResourcesFitArgs, path: str) -> Iterator[FieldError]:
         if ratio is None:
             yield faults.required(path, "must be specified when type is RequestedToCapacityRatio")
         else:
-            yield from _shape_faults(ratio.shape or (), f"{path}.shape")
+            yield from _utilization_shape_faults(ratio.shape or (), f"{path}.shape")
     elif ratio is not None:
         yield faults.forbidden(path, "must be nil when type is not RequestedToCapacityRatio")
 
 
-def _shape_faults(shape: Sequence[UtilizationShapePoint], path: str) -> Iterator[FieldError]:
+def _utilization_shape_faults(shape: Sequence[UtilizationShapePoint], path: str) -> Iterator[FieldError]:
     if not shape:
         yield faults.required(path, "at least one point must be specified")
     before = None
@@ -277,27 +289,24 @@ def _shape_faults(shape: Sequence[UtilizationShapePoint], path: str) -> Iterator
             yield faults.invalid(f"{path}[{index}].score", score, "not in valid range [0, 10]")
 
 
-def _scored(resources: Sequence[ResourceSpec] | None) -> tuple[ScoredResource, ...]:
+def _scored_resources(resources: Sequence[ResourceSpec] | None) -> tuple[ScoredResource, ...]:
     return tuple(ScoredResource(resource.name or "", resource.weight or 1) for resource in resources or ())
 
 
-def affinity(args: InterPodAffinityArgs) -> Fields:
-    """What InterPodAffinity says of a profile."""
+def parse_affinity_args(args: InterPodAffinityArgs) -> Fields:
     weight = args.hard_pod_affinity_weight
     return {"hard_pod_affinity_weight": 1 if weight is None else weight}
 
 
-def affinity_faults(args: InterPodAffinityArgs, path: str) -> Iterator[FieldError]:
-    """Every fault of InterPodAffinityArgs."""
+def affinity_args_faults(args: InterPodAffinityArgs, path: str) -> Iterator[FieldError]:
     if not 0 <= (args.hard_pod_affinity_weight or 0) <= 100:
         rule = "not in valid range [0, 100]"
         yield faults.invalid(f"{path}.hardPodAffinityWeight", args.hard_pod_affinity_weight, rule)
     if args.ignore_preferred_terms_of_existing_pods:
-        yield faults.forbidden(f"{path}.ignorePreferredTermsOfExistingPods", _NOT_HERE)
+        yield faults.forbidden(f"{path}.ignorePreferredTermsOfExistingPods", _UNSUPPORTED)
 
 
-def spread(args: PodTopologySpreadArgs) -> Fields:
-    """What PodTopologySpread says of a profile."""
+def parse_spread_args(args: PodTopologySpreadArgs) -> Fields:
     return {
         "defaulting_type": args.defaulting_type or "System",
         "default_constraints": tuple(
@@ -311,8 +320,7 @@ def spread(args: PodTopologySpreadArgs) -> Fields:
     }
 
 
-def _spread_faults(args: PodTopologySpreadArgs, path: str) -> Iterator[FieldError]:
-    """Every fault of PodTopologySpreadArgs."""
+def _spread_args_faults(args: PodTopologySpreadArgs, path: str) -> Iterator[FieldError]:
     kind, constraints = args.defaulting_type or "System", args.default_constraints or []
     if kind not in _DEFAULTING:
         yield faults.not_supported(f"{path}.defaultingType", kind, _DEFAULTING)
@@ -322,14 +330,14 @@ def _spread_faults(args: PodTopologySpreadArgs, path: str) -> Iterator[FieldErro
     seen = set()
     for index, constraint in enumerate(constraints):
         where = f"{path}.defaultConstraints[{index}]"
-        yield from _constraint_faults(constraint, where)
+        yield from _default_constraint_faults(constraint, where)
         pair = (constraint.topology_key, constraint.when_unsatisfiable)
         if pair in seen:
             yield faults.duplicate(where, f"{{{pair[0]}, {pair[1]}}}")
         seen.add(pair)
 
 
-def _constraint_faults(constraint: TopologySpreadConstraint, path: str) -> Iterator[FieldError]:
+def _default_constraint_faults(constraint: TopologySpreadConstraint, path: str) -> Iterator[FieldError]:
     if (constraint.max_skew or 0) <= 0:
         yield faults.invalid(f"{path}.maxSkew", constraint.max_skew or 0, "not in valid range (0, inf)")
     if not constraint.topology_key:
@@ -349,19 +357,19 @@ def _constraint_faults(constraint: TopologySpreadConstraint, path: str) -> Itera
     }
     for field, value in others.items():
         if value is not None:
-            yield faults.forbidden(f"{path}.{field}", _NOT_HERE)
+            yield faults.forbidden(f"{path}.{field}", _UNSUPPORTED)
 
 
-def _nothing(_: Args) -> Fields:
+def _ignore_args(_: Args) -> Fields:
     return {}
 
 
 def _added_affinity_faults(args: NodeAffinityArgs, path: str) -> Iterator[FieldError]:
     if args.added_affinity:
-        yield faults.forbidden(f"{path}.addedAffinity", _NOT_HERE)
+        yield faults.forbidden(f"{path}.addedAffinity", _UNSUPPORTED)
 
 
-def _balance_faults(args: NodeResourcesBalancedAllocationArgs, path: str) -> Iterator[FieldError]:
+def _balance_args_faults(args: NodeResourcesBalancedAllocationArgs, path: str) -> Iterator[FieldError]:
     names = sorted(resource.name or "" for resource in args.resources or ())
     if names and names != ["cpu", "memory"]:
         yield faults.invalid(f"{path}.resources", names, "must be cpu and memory: ganger balances no others")
@@ -371,10 +379,14 @@ def _balance_faults(args: NodeResourcesBalancedAllocationArgs, path: str) -> Ite
 
 
 READERS: dict[str, tuple[type[Args], Callable[[Any], Fields], Callable[[Any, str], Iterator[FieldError]]]] = {
-    "NodeResourcesFit": (NodeResourcesFitArgs, fit, _fit_faults),
-    "InterPodAffinity": (InterPodAffinityArgs, affinity, affinity_faults),
-    "PodTopologySpread": (PodTopologySpreadArgs, spread, _spread_faults),
-    "NodeAffinity": (NodeAffinityArgs, _nothing, _added_affinity_faults),
-    "NodeResourcesBalancedAllocation": (NodeResourcesBalancedAllocationArgs, _nothing, _balance_faults),
+    "NodeResourcesFit": (NodeResourcesFitArgs, parse_fit_args, _fit_args_faults),
+    "InterPodAffinity": (InterPodAffinityArgs, parse_affinity_args, affinity_args_faults),
+    "PodTopologySpread": (PodTopologySpreadArgs, parse_spread_args, _spread_args_faults),
+    "NodeAffinity": (NodeAffinityArgs, _ignore_args, _added_affinity_faults),
+    "NodeResourcesBalancedAllocation": (
+        NodeResourcesBalancedAllocationArgs,
+        _ignore_args,
+        _balance_args_faults,
+    ),
 }
-"""By plugin: its struct, what that says of a profile, and what is wrong with it."""
+"""For each plugin: the struct of its arguments, their parser, and their validator."""

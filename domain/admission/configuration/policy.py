@@ -12,8 +12,8 @@ from ganger.domain.errors import FieldError
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, MILLION, ORDERS, POLICIES, GpuPolicy
 from ganger.domain.kube.profile import Profile
 from ganger.domain.kube.resources import CPU, EPHEMERAL_STORAGE, MEMORY, PODS
-from ganger.domain.kube.times import go_duration, nanoseconds_in
-from ganger.domain.nodes.plugins.gpu_packing import MOST_WEIGHT
+from ganger.domain.kube.times import format_go_duration, parse_duration_nanos
+from ganger.domain.nodes.plugins.gpu_packing import MAX_FIRST_RANK_WEIGHT
 
 if TYPE_CHECKING:  # slow to load, and `why` only writes configurations
     from ganger.domain.admission.api_types.kube_scheduler import Ganger
@@ -28,62 +28,64 @@ _DURATIONS: Final = {
 
 
 def read_policy(
-    own: "Ganger", profiles: Sequence[Profile], found: list[FieldError], notes: list[str]
+    section: "Ganger", profiles: Sequence[Profile], errors: list[FieldError], notes: list[str]
 ) -> GpuPolicy | None:
-    """The settings of the policy `gpu`; None for another. Faults go to `found`, idle settings to `notes`."""
-    given: dict[str, Any] = {}
-    for key, value, known in (("policy", own.policy, POLICIES), ("order", own.order, ORDERS)):
+    """Return the settings of the policy `gpu`, None for another. Appends to `errors` and `notes`."""
+    settings: dict[str, Any] = {}
+    for key, value, known in (("policy", section.policy, POLICIES), ("order", section.order, ORDERS)):
         if value not in (None, *known):
-            found.append(faults.not_supported(f"ganger.{key}", str(value), known))
-    if own.order is not None:
-        given["order"] = own.order
-    if (factor := own.hold_factor) is not None:
+            errors.append(faults.not_supported(f"ganger.{key}", str(value), known))
+    if section.order is not None:
+        settings["order"] = section.order
+    if (factor := section.hold_factor) is not None:
         if type(factor) in (int, float) and 0 <= factor <= MILLION:
             # Read from its digits, so that 0.1 is exactly one tenth. Only 0 becomes 0.
-            given["hold_factor_millionths"] = ceil(Fraction(str(factor)) * MILLION)
+            settings["hold_factor_millionths"] = ceil(Fraction(str(factor)) * MILLION)
         else:
             rule = f"must be a number from 0 to {MILLION}, such as 4 or 1.5"
-            found.append(faults.invalid("ganger.holdFactor", factor, rule))
-    if own.gpu_resources:
-        found += _gpu_name_faults(own.gpu_resources)
-        given["gpu_resources"] = tuple(sorted(set(own.gpu_resources)))
+            errors.append(faults.invalid("ganger.holdFactor", factor, rule))
+    if section.gpu_resources:
+        errors += _gpu_name_faults(section.gpu_resources)
+        settings["gpu_resources"] = tuple(sorted(set(section.gpu_resources)))
     for key, name in _DURATIONS.items():
-        if (text := getattr(own, name)) is None:
+        if (text := getattr(section, name)) is None:
             continue
-        nanos = None if text == _NEVER else nanoseconds_in(text)
+        nanos = None if text == _NEVER else parse_duration_nanos(text)
         if text != _NEVER and (nanos is None or nanos < 0):
             rule = "must not be negative" if nanos else f"must be a duration such as 90s or 12h, or {_NEVER}"
-            found.append(faults.invalid(f"ganger.{key}", text, rule))
-        given[f"{name}_us"] = None if nanos is None else nanos // 1000
-    if own.policy != GPU:
-        if given:
+            errors.append(faults.invalid(f"ganger.{key}", text, rule))
+        settings[f"{name}_us"] = None if nanos is None else nanos // 1000
+    if section.policy != GPU:
+        if settings:
             notes.append(f"the settings of the policy {GPU} have no effect: the policy is {KUBE_SCHEDULER}")
         return None
-    if own.retry == "byClock":
-        found.append(faults.invalid("ganger.retry", own.retry, f"must be onChange under the policy {GPU}"))
+    if section.retry == "byClock":
+        errors.append(
+            faults.invalid("ganger.retry", section.retry, f"must be onChange under the policy {GPU}")
+        )
     for index, profile in enumerate(profiles):
         if (
             most := max(*astuple(profile.weights), *(each.weight for each in profile.added_scores))
-        ) > MOST_WEIGHT:
-            rule = f"a weight must be at most {MOST_WEIGHT} under the policy {GPU}"
-            found.append(faults.invalid(f"profiles[{index}].plugins", most, rule))
+        ) > MAX_FIRST_RANK_WEIGHT:
+            rule = f"a weight must be at most {MAX_FIRST_RANK_WEIGHT} under the policy {GPU}"
+            errors.append(faults.invalid(f"profiles[{index}].plugins", most, rule))
     default = GpuPolicy()  # only a default that is the same object is left out of the bytes
-    return GpuPolicy(**{name: value for name, value in given.items() if value != getattr(default, name)})
+    return GpuPolicy(**{name: value for name, value in settings.items() if value != getattr(default, name)})
 
 
 def _gpu_name_faults(given: Sequence[str]) -> Iterator[FieldError]:
     rule = "must name an extended resource, such as nvidia.com/h100, or a DeviceClass"
     for index, name in enumerate(given):
-        wrong = names.qualified(name) if "/" in name else names.subdomain(name)
+        wrong = names.qualified_errors(name) if "/" in name else names.subdomain_errors(name)
         if wrong or name in (CPU, MEMORY, EPHEMERAL_STORAGE, PODS):
             yield faults.invalid(f"ganger.gpuResources[{index}]", name, rule)
 
 
-def written_policy(policy: GpuPolicy | None) -> dict[str, Any]:
+def dump_policy(policy: GpuPolicy | None) -> dict[str, Any]:
     if policy is None:
         return {"policy": KUBE_SCHEDULER}
     lengths = {key: getattr(policy, f"{name}_us") for key, name in _DURATIONS.items()}
-    texts = {key: _NEVER if us is None else go_duration(us) for key, us in lengths.items()}
+    texts = {key: _NEVER if us is None else format_go_duration(us) for key, us in lengths.items()}
     factor = policy.hold_factor
     return {
         "policy": GPU,

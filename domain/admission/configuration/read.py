@@ -1,7 +1,7 @@
-"""A KubeSchedulerConfiguration as it is written, read for ganger: followed, or refused by name.
+"""Parses a KubeSchedulerConfiguration. Each field is either followed, or refused by name.
 
-What ganger does by itself in another way is taken with a note; what would have to change a decision
-and does not is a fault. Source: kube-scheduler 1.37, pkg/scheduler/apis/config.
+A setting that ganger handles in another way gets a note. One that should change decisions, but would not, is
+an error. Source: kube-scheduler 1.37, pkg/scheduler/apis/config.
 """
 
 from collections.abc import Iterator, Mapping
@@ -11,7 +11,7 @@ from typing import Any, TypeVar
 import msgspec
 
 from ganger.domain.admission import faults
-from ganger.domain.admission.api_types.go_types import TypeFault, WrongTypes, as_plain
+from ganger.domain.admission.api_types.go_types import TypeFault, WrongTypes, to_plain_json
 from ganger.domain.admission.api_types.kube_scheduler import (
     Ganger,
     KubeSchedulerConfiguration,
@@ -21,13 +21,13 @@ from ganger.domain.admission.api_types.kube_scheduler import (
 )
 from ganger.domain.admission.api_types.structs import Struct, fields_of, unknown_fields
 from ganger.domain.admission.configuration.plugins import (
-    ABOUT_CLAIMS,
-    IDLE,
+    CLAIM_PLUGIN_NAMES,
+    NO_OP_PLUGINS,
     READERS,
     Fields,
-    chosen,
     plugin_faults,
-    unknown,
+    plugin_name_error,
+    select_plugins,
 )
 from ganger.domain.admission.configuration.policy import read_policy
 from ganger.domain.admission.configuration.write import CONFIGURATION
@@ -43,7 +43,7 @@ _SIBLINGS = ("greedy", "lean")
 _LONGEST_BACKOFF = 2**31 - 1
 """Seconds; times are 64 bits of microseconds, and large groups wait many times as long."""
 
-_IDLE_FIELDS = {
+_IGNORED_FIELDS = {
     "parallelism": "all nodes are looked at at once",
     "leader_election": "the lease of a cluster is in its store",
     "client_connection": "there is no API server to connect to",
@@ -57,56 +57,59 @@ T = TypeVar("T", bound=msgspec.Struct)
 
 
 @dataclass(frozen=True)
-class Configuration:
-    """What a document configures, and notes on what of it has no effect here."""
+class ParsedConfiguration:
+    """The settings of a document, and notes on those that have no effect in ganger."""
 
     config: SchedulerConfigured
     notes: tuple[str, ...]
 
 
-def read_configuration(document: Mapping[str, Any]) -> Configuration:
-    """What `document` configures; whatever it leaves out has its default.
+def read_configuration(document: Mapping[str, Any]) -> ParsedConfiguration:
+    """Parse `document`, with defaults for all that it leaves out.
 
     Raises BadRequest if it is not of the kind, and Invalid with every fault at once.
     """
-    written = as_plain(document)
+    written = to_plain_json(document)
     if written.get("apiVersion") != _API_VERSION or written.get("kind") != _KIND:
         raise BadRequest(
             f'no matches for kind "{written.get("kind", "")}" in version "{written.get("apiVersion", "")}" '
             f"(a configuration is a {_KIND} of {_API_VERSION})"
         )
-    found: list[FieldError] = []
+    errors: list[FieldError] = []
     notes: list[str] = []
-    read = _typed(KubeSchedulerConfiguration, written, "", found)
+    read = _decode_struct(KubeSchedulerConfiguration, written, "", errors)
     if read is not None:
-        config = _Reading(found, notes).configuration(read)
-        if not found:
-            return Configuration(config, tuple(notes))
+        config = _ConfigParser(errors, notes).parse_configuration(read)
+        if not errors:
+            return ParsedConfiguration(config, tuple(notes))
     raise Invalid(
-        f"{_KIND} is invalid: {faults.listed(found)}", group=CONFIGURATION.group, kind=_KIND, causes=found
+        f"{_KIND} is invalid: {faults.format_list(errors)}",
+        group=CONFIGURATION.group,
+        kind=_KIND,
+        causes=errors,
     )
 
 
-class _Reading:
-    """One document being read: what is wrong goes to `found`, what has no effect to `notes`."""
+class _ConfigParser:
+    """The parser of one document. It appends errors to `found`, and ignored settings to `notes`."""
 
     def __init__(self, found: list[FieldError], notes: list[str]) -> None:
         self.found = found
         self.notes = notes
 
-    def configuration(self, read: KubeSchedulerConfiguration) -> SchedulerConfigured:
+    def parse_configuration(self, read: KubeSchedulerConfiguration) -> SchedulerConfigured:
         self.found += _configuration_faults(read)
-        for field, why in _IDLE_FIELDS.items():
+        for field, why in _IGNORED_FIELDS.items():
             if getattr(read, field) is not None:
                 alias = fields_of(type(read))[field].alias
                 self.notes.append(f"{alias} has no effect in ganger: {why}")
         written = read.profiles or [KubeSchedulerProfile()]
-        profiles = [self.profile(each, f"profiles[{index}]") for index, each in enumerate(written)]
+        profiles = [self.parse_profile(each, f"profiles[{index}]") for index, each in enumerate(written)]
         while profiles and profiles[-1] == DEFAULT_PROFILE:
             profiles.pop()
-        initial, longest = _backoffs(read)
+        initial, longest = _backoff_seconds(read)
         own = read.ganger or Ganger()
-        return _sparse(
+        return _build_sparse_struct(
             SchedulerConfigured,
             gpu=read_policy(own, profiles, self.found, self.notes),
             initial_backoff_us=initial * SECOND,
@@ -117,34 +120,34 @@ class _Reading:
             siblings=own.siblings or _SIBLINGS[0],
         )
 
-    def profile(self, read: KubeSchedulerProfile, path: str) -> Profile:
+    def parse_profile(self, read: KubeSchedulerProfile, path: str) -> Profile:
         plugins = read.plugins or Plugins()
         self.found += plugin_faults(plugins, f"{path}.plugins")
         fields: Fields = {}
         seen = set()
         for index, each in enumerate(read.plugin_config or ()):
             where = f"{path}.pluginConfig[{index}]"
-            fields |= self.arguments(each, where)
+            fields |= self.parse_plugin_args(each, where)
             if each.name in seen:
                 self.found.append(faults.duplicate(f"{where}.name", each.name))
             seen.add(each.name)
-        choice = chosen(plugins)
-        return _sparse(
+        choice = select_plugins(plugins)
+        return _build_sparse_struct(
             Profile,
             added_filters=choice.added_filters,
             added_scores=choice.added_scores,
             disabled_filters=choice.disabled_filters,
-            weights=_sparse(Weights, **choice.weights),
+            weights=_build_sparse_struct(Weights, **choice.weights),
             **fields,
         )
 
-    def arguments(self, read: PluginConfig, path: str) -> Fields:
-        """What the arguments of a plugin say of its profile; nothing if they are faulty."""
+    def parse_plugin_args(self, read: PluginConfig, path: str) -> Fields:
+        """Return the Profile fields that a plugin's arguments set; none if they are invalid."""
         name, args = read.name or "", read.args or {}
-        if (rule := unknown(name)) is not None:
+        if (rule := plugin_name_error(name)) is not None:
             self.found.append(faults.invalid(f"{path}.name", name, rule))
             return {}
-        if name in (*IDLE, *ABOUT_CLAIMS, "DefaultPreemption"):
+        if name in (*NO_OP_PLUGINS, *CLAIM_PLUGIN_NAMES, "DefaultPreemption"):
             if args:
                 self.notes.append(f"arguments of {name} have no effect in ganger")
             return {}
@@ -153,7 +156,7 @@ class _Reading:
                 self.found.append(faults.forbidden(f"{path}.args", f"{name} takes no arguments"))
             return {}
         struct, meaning, check = READERS[name]
-        typed = _typed(struct, args, f"{path}.args", self.found)
+        typed = _decode_struct(struct, args, f"{path}.args", self.found)
         if typed is None:
             return {}
         named = (("kind", typed.kind, f"{name}Args"), ("apiVersion", typed.api_version, _API_VERSION))
@@ -173,7 +176,7 @@ def _configuration_faults(read: KubeSchedulerConfiguration) -> Iterator[FieldErr
     if read.parallelism is not None and read.parallelism <= 0:
         yield faults.invalid("parallelism", read.parallelism, "should be an integer value greater than zero")
     yield from _percentage_faults(read, "")
-    initial, longest = _backoffs(read)
+    initial, longest = _backoff_seconds(read)
     if initial <= 0:
         yield faults.invalid("podInitialBackoffSeconds", initial, "must be greater than 0")
     if longest > _LONGEST_BACKOFF:
@@ -183,7 +186,7 @@ def _configuration_faults(read: KubeSchedulerConfiguration) -> Iterator[FieldErr
         yield faults.invalid("podMaxBackoffSeconds", longest, rule)
     if read.extenders:
         yield faults.forbidden("extenders", "ganger calls no extenders")
-    yield from _scheduler_faults(read.profiles or [])
+    yield from _profile_faults(read.profiles or [])
     own = read.ganger or Ganger()
     if own.retry not in (None, *_RETRY):
         yield faults.not_supported("ganger.retry", str(own.retry), _RETRY)
@@ -191,7 +194,7 @@ def _configuration_faults(read: KubeSchedulerConfiguration) -> Iterator[FieldErr
         yield faults.not_supported("ganger.siblings", str(own.siblings), _SIBLINGS)
 
 
-def _scheduler_faults(profiles: list[KubeSchedulerProfile]) -> Iterator[FieldError]:
+def _profile_faults(profiles: list[KubeSchedulerProfile]) -> Iterator[FieldError]:
     seen = set()
     for index, profile in enumerate(profiles):
         path = f"profiles[{index}]"
@@ -215,31 +218,31 @@ def _percentage_faults(
             yield faults.invalid(f"{path}{field}", given, f"must be 0 or 100: ganger looks at all {what}")
 
 
-def _backoffs(read: KubeSchedulerConfiguration) -> tuple[int, int]:
+def _backoff_seconds(read: KubeSchedulerConfiguration) -> tuple[int, int]:
     """The first backoff and the longest one, in seconds."""
     initial, longest = read.pod_initial_backoff_seconds, read.pod_max_backoff_seconds
     return (1 if initial is None else initial, 10 if longest is None else longest)
 
 
-def _typed(struct: type[S], value: Any, path: str, found: list[FieldError]) -> S | None:
+def _decode_struct(struct: type[S], value: Any, path: str, found: list[FieldError]) -> S | None:
     """`value` as a `struct`; None, with the faults in `found`, where types are wrong."""
     try:
         typed = struct.read(value)
     except WrongTypes as wrong:
-        found += [_type_fault(fault, path) for fault in wrong.faults]
+        found += [_type_fault_to_error(fault, path) for fault in wrong.faults]
         return None
     at = f"{path}." if path else ""
     found += [faults.forbidden(f"{at}{field}", "unknown field") for field in sorted(unknown_fields(typed))]
     return typed
 
 
-def _type_fault(fault: TypeFault, path: str) -> FieldError:
+def _type_fault_to_error(fault: TypeFault, path: str) -> FieldError:
     for step in fault.path:
         path += f"[{step}]" if isinstance(step, int) else f".{step}"
     return faults.invalid(path.removeprefix("."), fault.value, fault.rule)
 
 
-def _sparse(struct: type[T], **fields: Any) -> T:
-    """A `struct` in which what is at its default is the default itself, so that it is left out of bytes."""
+def _build_sparse_struct(struct: type[T], **fields: Any) -> T:
+    """Build a `struct` without passing values that equal their default, so that encoding omits them."""
     defaults = {field.name: field.default for field in msgspec.structs.fields(struct)}
     return struct(**{name: value for name, value in fields.items() if value != defaults[name]})

@@ -1,13 +1,13 @@
-"""The configuration in force as a KubeSchedulerConfiguration, as `domain.admission` reads it again."""
+"""Writes the configuration in force as a KubeSchedulerConfiguration, which `read.py` reads again."""
 
 from typing import Any
 
-from ganger.domain.admission.configuration.policy import written_policy
+from ganger.domain.admission.configuration.policy import dump_policy
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.profile import REQUESTED_TO_CAPACITY_RATIO, Profile
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.domain.nodes.plugins.registry import FILTERS, SCORES
+from ganger.domain.nodes.plugins.registry import FILTER_NAMES, SCORES
 
 CONFIGURATION = Kind(
     name="KubeSchedulerConfiguration",
@@ -17,46 +17,50 @@ CONFIGURATION = Kind(
     short=(),
     namespaced=False,
 )
-"""No kind of object: a cluster has one configuration, which has no name."""
+"""The pseudo-kind of a cluster's one configuration, which has no name."""
 
 Manifest = dict[str, Any]
 
 
-def configuration_of(config: SchedulerConfigured) -> Manifest:
-    """`config` with everything spelt out. The key `ganger` has what kube-scheduler has no field for."""
+def dump_configuration(config: SchedulerConfigured) -> Manifest:
+    """Return `config` as a manifest with all defaults. The key `ganger` has ganger's own settings."""
     return {
         "apiVersion": CONFIGURATION.api_version,
         "kind": CONFIGURATION.name,
         "percentageOfNodesToScore": 100,
-        "podInitialBackoffSeconds": _seconds(config.initial_backoff_us),
-        "podMaxBackoffSeconds": _seconds(config.max_backoff_us),
-        "profiles": [_profile(name, config.profile_of(name)) for name in config.scheduler_names],
-        "ganger": {**written_policy(config.gpu), "retry": config.retry, "siblings": config.siblings},
+        "podInitialBackoffSeconds": _to_seconds(config.initial_backoff_us),
+        "podMaxBackoffSeconds": _to_seconds(config.max_backoff_us),
+        "profiles": [_dump_profile(name, config.profile_of(name)) for name in config.scheduler_names],
+        "ganger": {**dump_policy(config.gpu), "retry": config.retry, "siblings": config.siblings},
     }
 
 
-def _seconds(us: int) -> int | float:
+def _to_seconds(us: int) -> int | float:
     return us / SECOND if us % SECOND else us // SECOND
 
 
-def _profile(scheduler: str, profile: Profile) -> Manifest:
+def _dump_profile(scheduler: str, profile: Profile) -> Manifest:
     weights = {score.name: getattr(profile.weights, score.weight) for score in SCORES}
     weights |= {score.name: score.weight for score in profile.added_scores}
     return {
         "schedulerName": scheduler,
         "plugins": {
-            "filter": _plugin_set(
-                [{"name": name} for name in (*FILTERS, *profile.added_filters) if profile.filters_by(name)],
+            "filter": _dump_plugin_set(
+                [
+                    {"name": name}
+                    for name in (*FILTER_NAMES, *profile.added_filters)
+                    if profile.has_filter(name)
+                ],
                 list(profile.disabled_filters),
             ),
-            "score": _plugin_set(
+            "score": _dump_plugin_set(
                 [{"name": name, "weight": weight} for name, weight in weights.items() if weight],
                 [name for name, weight in weights.items() if not weight],
             ),
         },
         "pluginConfig": [
-            {"name": "NodeResourcesFit", "args": {"scoringStrategy": _strategy(profile)}},
-            {"name": "PodTopologySpread", "args": _spreading(profile)},
+            {"name": "NodeResourcesFit", "args": {"scoringStrategy": _dump_scoring_strategy(profile)}},
+            {"name": "PodTopologySpread", "args": _dump_spread_args(profile)},
             {
                 "name": "InterPodAffinity",
                 "args": {"hardPodAffinityWeight": profile.hard_pod_affinity_weight},
@@ -65,12 +69,12 @@ def _profile(scheduler: str, profile: Profile) -> Manifest:
     }
 
 
-def _plugin_set(enabled: list[Manifest], disabled: list[str]) -> Manifest:
+def _dump_plugin_set(enabled: list[Manifest], disabled: list[str]) -> Manifest:
     given: Manifest = {"enabled": enabled, "disabled": [{"name": name} for name in disabled]}
     return {key: plugins for key, plugins in given.items() if plugins}
 
 
-def _strategy(profile: Profile) -> Manifest:
+def _dump_scoring_strategy(profile: Profile) -> Manifest:
     strategy: Manifest = {
         "type": profile.strategy,
         "resources": [{"name": each.name, "weight": each.weight} for each in profile.resources],
@@ -81,7 +85,7 @@ def _strategy(profile: Profile) -> Manifest:
     return strategy
 
 
-def _spreading(profile: Profile) -> Manifest:
+def _dump_spread_args(profile: Profile) -> Manifest:
     spreading: Manifest = {"defaultingType": profile.defaulting_type}
     if profile.default_constraints:
         spreading["defaultConstraints"] = [

@@ -4,10 +4,10 @@ from collections.abc import Mapping, Sequence
 from functools import reduce
 from typing import TypeAlias, assert_never
 
-from ganger.domain.devices.cel.errors import SelectorCompileError, SelectorRuntimeError, compilation_failed
+from ganger.domain.devices.cel.errors import SelectorCompileError, SelectorRuntimeError, compilation_error
 from ganger.domain.devices.cel.library.durations import parse_duration
-from ganger.domain.devices.cel.library.formatting import count_clauses
-from ganger.domain.devices.cel.library.registry import OVERLOADS, dispatch
+from ganger.domain.devices.cel.library.formatting import count_placeholders
+from ganger.domain.devices.cel.library.registry import OVERLOADS, resolve_overload
 from ganger.domain.devices.cel.regex import parse_regex
 from ganger.domain.devices.cel.static_types import (
     BOOL,
@@ -18,7 +18,7 @@ from ganger.domain.devices.cel.static_types import (
     UNSET,
     CelType,
     common_type,
-    named_type,
+    parse_type,
 )
 from ganger.domain.devices.cel.syntax import Expr, ExprKind
 from ganger.domain.devices.cel.values import type_name
@@ -30,38 +30,38 @@ _DEVICE = CelType("kubernetes.DRADevice")
 _DEVICE_FIELDS = {
     "driver": STRING,
     "allowMultipleAllocations": BOOL,
-    "attributes": named_type("map:string:map:string:dyn"),
-    "capacity": named_type("map:string:map:string:quantity"),
+    "attributes": parse_type("map:string:map:string:dyn"),
+    "capacity": parse_type("map:string:map:string:quantity"),
 }
 _TYPES = "bool int uint double string bytes null_type list:dyn map:dyn:dyn optional:dyn type:dyn".split()
-_GLOBALS = {"device": _DEVICE} | {each.name: CelType("type", (each,)) for each in map(named_type, _TYPES)}
+_GLOBALS = {"device": _DEVICE} | {each.name: CelType("type", (each,)) for each in map(parse_type, _TYPES)}
 _LITERAL_READERS = {"duration": parse_duration, ".matches": parse_regex}
 
 
-def check(text: str, tree: Expr) -> None:
+def check_types(text: str, tree: Expr) -> None:
     """Raises SelectorCompileError with all faults, or if the result cannot be a bool."""
     checker = _TypeChecker()
     result = checker.type_of(tree, _GLOBALS)
     if faults := checker.faults or checker.literal_faults:
-        raise compilation_failed(text, *faults)
+        raise compilation_error(text, *faults)
     if result not in (BOOL, DYN, UNSET):
         raise SelectorCompileError(f"must evaluate to bool or the unknown type, not {result}")
     try:
         for node in tree.walk():
             if node.kind is ExprKind.CALL:
-                _instantiate(node)
+                _evaluate_literal_arguments(node)
     except SelectorRuntimeError as error:
         raise SelectorCompileError(f"program instantiation failed: {error}") from None
 
 
-def _instantiate(call: Expr) -> None:
-    """Kubernetes converts literals and reads patterns before the first run, so their errors come early."""
+def _evaluate_literal_arguments(call: Expr) -> None:
+    """Convert literals and parse patterns, as Kubernetes does before the first run, to fail early."""
     match call.name, [operand.value for operand in call.operands]:
         case "matches" | ".find" | ".findAll", [_, str(pattern), *_]:
             parse_regex(pattern)
         case "bool" | "int" | "uint" | "double" | "string", [literal] if literal is not None:
             kind: type = type(literal)
-            convert, _ = dispatch(call.name, kind)
+            convert, _ = resolve_overload(call.name, kind)
             convert(literal)
         case _:
             return
@@ -74,162 +74,166 @@ class _TypeChecker:
         self._open_formats = 0
 
     def type_of(self, node: Expr, scope: _Scope) -> CelType:
-        found = self._infer(node, scope)
+        found = self._infer_type(node, scope)
         # Each macro of a chain can double the size of a type.
         return found if found.size <= _MAX_TYPE_SIZE else DYN
 
-    def _infer(self, node: Expr, scope: _Scope) -> CelType:
+    def _infer_type(self, node: Expr, scope: _Scope) -> CelType:
         match node.kind:
             case ExprKind.LITERAL:
                 return CelType(type_name(node.value))
             case ExprKind.NAME:
-                return scope.get(node.name) or self._undeclared(node)
+                return scope.get(node.name) or self._report_undeclared(node)
             case ExprKind.FIELD | ExprKind.HAS:
-                field = self._field(node, self.type_of(node.operands[0], scope), node.name)
+                field = self._field_type(node, self.type_of(node.operands[0], scope), node.name)
                 return BOOL if node.kind is ExprKind.HAS else field
             case ExprKind.LIST:
-                return CelType("list", (self._items(node.operands, scope),))
+                return CelType("list", (self._common_item_type(node.operands, scope),))
             case ExprKind.MAP:
                 keys, values = node.operands[::2], node.operands[1::2]
-                return CelType("map", (self._items(keys, scope), self._items(values, scope)))
+                return CelType(
+                    "map", (self._common_item_type(keys, scope), self._common_item_type(values, scope))
+                )
             case ExprKind.IF_PRESENT:
-                return self._resolve(node, ".value", [self.type_of(node.operands[0], scope)])
+                return self._resolve_overload(node, ".value", [self.type_of(node.operands[0], scope)])
             case ExprKind.CALL:
-                return self._call(node, scope)
+                return self._call_type(node, scope)
             case ExprKind.MACRO:
-                return self._macro(node, scope)
+                return self._macro_type(node, scope)
             case unknown:
                 assert_never(unknown)
 
-    def _field(self, node: Expr, target: CelType, name: str) -> CelType:
+    def _field_type(self, node: Expr, target: CelType, name: str) -> CelType:
         if target.name == "optional_type":
-            return _optional(self._field(node, target.parameters[0], name))
+            return _optional_type(self._field_type(node, target.parameters[0], name))
         if target == _DEVICE:
-            return _DEVICE_FIELDS.get(name) or self._fault(node, f"undefined field '{name}'")
+            return _DEVICE_FIELDS.get(name) or self._report_error(node, f"undefined field '{name}'")
         if target.name == "map":
             return target.parameters[1]
         return (
             DYN
             if target.is_dynamic
-            else self._fault(node, f"type '{target}' does not support field selection")
+            else self._report_error(node, f"type '{target}' does not support field selection")
         )
 
-    def _items(self, nodes: Sequence[Expr], scope: _Scope) -> CelType:
-        """The items of a literal must have one type, except in the arguments of `format`."""
+    def _common_item_type(self, nodes: Sequence[Expr], scope: _Scope) -> CelType:
+        """Return the type of a literal's items, which must be the same except in arguments of `format`."""
         types = [self.type_of(node, scope) for node in nodes]
         for node, found in zip(nodes, types, strict=True):
-            if not self._open_formats and not _same(types[0], found):
+            if not self._open_formats and not _is_same_type(types[0], found):
                 self.literal_faults.append((node.at, f"expected type '{types[0]}' but found '{found}'"))
                 break
         return reduce(lambda a, b: common_type(a, b) or DYN, types, UNSET)
 
-    def _call(self, node: Expr, scope: _Scope) -> CelType:
+    def _call_type(self, node: Expr, scope: _Scope) -> CelType:
         self._open_formats += node.name == ".format"
         types = [self.type_of(operand, scope) for operand in node.operands]
         self._open_formats -= node.name == ".format"
         if node.name in ("_&&_", "_||_"):
-            conditions = list(map(self._condition, node.operands, types))
+            conditions = list(map(self._expect_bool, node.operands, types))
             return FAULTY if FAULTY in conditions else BOOL
         if node.name == "_?._":
-            field = self._field(node, types[0], node.operands[1].value)
-            return field if types[0].name == "optional_type" else _optional(field)
+            field = self._field_type(node, types[0], node.operands[1].value)
+            return field if types[0].name == "optional_type" else _optional_type(field)
         if node.name not in OVERLOADS:
-            return self._undeclared(node)
+            return self._report_undeclared(node)
         if node.name in _LITERAL_READERS and node.operands:
-            self._literal_argument(node.name, node.operands[-1])
+            self._check_literal_argument(node.name, node.operands[-1])
         if node.name == ".format" and len(node.operands) == 2:
-            self._format_arguments(node, *node.operands)
-        return self._resolve(node, node.name, types)
+            self._check_format_arguments(node, *node.operands)
+        return self._resolve_overload(node, node.name, types)
 
-    def _format_arguments(self, node: Expr, template: Expr, arguments: Expr) -> None:
+    def _check_format_arguments(self, node: Expr, template: Expr, arguments: Expr) -> None:
         if not isinstance(template.value, str) or arguments.kind is not ExprKind.LIST:
             return
-        expected, given = count_clauses(template.value), len(arguments.operands)
+        expected, given = count_placeholders(template.value), len(arguments.operands)
         if given < expected:
             self.literal_faults.append((node.at, f"index {given} out of range"))
         elif given > expected:
             message = f"too many arguments supplied to string.format (expected {expected}, got {given})"
             self.literal_faults.append((node.at, message))
 
-    def _literal_argument(self, function: str, argument: Expr) -> None:
+    def _check_literal_argument(self, function: str, argument: Expr) -> None:
         try:
             if isinstance(argument.value, str):
                 _LITERAL_READERS[function](argument.value)
         except SelectorRuntimeError:
             self.literal_faults.append((argument.at, f"invalid {function.lstrip('.')} argument"))
 
-    def _resolve(self, node: Expr, name: str, types: Sequence[CelType]) -> CelType:
-        results = [result for overload in OVERLOADS[name] if (result := overload.result_for(types))]
+    def _resolve_overload(self, node: Expr, name: str, types: Sequence[CelType]) -> CelType:
+        results = [result for overload in OVERLOADS[name] if (result := overload.result_type_for(types))]
         if results:
             return results[0] if len(set(results)) == 1 else DYN
         shown = list(map(str, types))
         receiver = f"{shown.pop(0)}." if name.startswith(".") else ""
         applied = f"{receiver}({', '.join(shown)})"
-        return self._fault(
+        return self._report_error(
             node, f"found no matching overload for '{name.lstrip('.')}' applied to '{applied}'"
         )
 
-    def _macro(self, node: Expr, scope: _Scope) -> CelType:
+    def _macro_type(self, node: Expr, scope: _Scope) -> CelType:
         source = self.type_of(node.operands[0], scope)
-        variables = self._variables(node, source)
+        variables = self._macro_variable_types(node, source)
         inner = {**scope, **dict(zip(node.variables, variables, strict=True))}
         *filters, body = [self.type_of(operand, inner) for operand in node.operands[1:]]
         if filters:
-            self._condition(node.operands[1], filters[0])
+            self._expect_bool(node.operands[1], filters[0])
         match node.name:
             case "bind":
                 return body
             case "optMap":
-                return _optional(body)
+                return _optional_type(body)
             case "optFlatMap":
-                return _optional(self._resolve(node, ".value", [body]))
+                return _optional_type(self._resolve_overload(node, ".value", [body]))
             case "map" | "transformList":
                 return CelType("list", (body,))
             case "transformMap":
                 return CelType("map", (variables[0], body))
             case "transformMapEntry":
-                return self._expect(node.operands[-1], body, named_type("map:unset:unset"))
+                return self._expect_type(node.operands[-1], body, parse_type("map:unset:unset"))
             case "sortBy":
-                self._resolve(node, ".sort", [CelType("list", (body,))])
-                return self._expect(node.operands[0], source, named_type("list:unset"))
+                self._resolve_overload(node, ".sort", [CelType("list", (body,))])
+                return self._expect_type(node.operands[0], source, parse_type("list:unset"))
             case _:
-                self._condition(node.operands[-1], body)
+                self._expect_bool(node.operands[-1], body)
                 return CelType("list", variables) if node.name == "filter" else BOOL
 
-    def _variables(self, node: Expr, source: CelType) -> tuple[CelType, ...]:
+    def _macro_variable_types(self, node: Expr, source: CelType) -> tuple[CelType, ...]:
         count = len(node.variables)
         if node.name == "bind":
             return (source,)
         if node.name in ("optMap", "optFlatMap"):
-            return (self._resolve(node, ".value", [source]),)
+            return (self._resolve_overload(node, ".value", [source]),)
         if source.name == "list":
             return (INT, *source.parameters)[-count:]
         if source.name == "map":
             return source.parameters[:count]
         if not source.is_dynamic:
             rule = "cannot be range of a comprehension (must be list, map, or dynamic)"
-            self._fault(node.operands[0], f"expression of type '{source}' {rule}")
+            self._report_error(node.operands[0], f"expression of type '{source}' {rule}")
         return (DYN,) * count
 
-    def _condition(self, node: Expr, found: CelType) -> CelType:
-        return self._expect(node, found, BOOL)
+    def _expect_bool(self, node: Expr, actual: CelType) -> CelType:
+        return self._expect_type(node, actual, BOOL)
 
-    def _expect(self, node: Expr, found: CelType, expected: CelType) -> CelType:
-        return common_type(found, expected) or self._fault(
-            node, f"expected type '{expected}' but found '{found}'"
+    def _expect_type(self, node: Expr, actual: CelType, expected: CelType) -> CelType:
+        return common_type(actual, expected) or self._report_error(
+            node, f"expected type '{expected}' but found '{actual}'"
         )
 
-    def _undeclared(self, node: Expr) -> CelType:
-        return self._fault(node, f"undeclared reference to '{node.name.lstrip('.')}' (in container '')")
+    def _report_undeclared(self, node: Expr) -> CelType:
+        return self._report_error(
+            node, f"undeclared reference to '{node.name.lstrip('.')}' (in container '')"
+        )
 
-    def _fault(self, node: Expr, message: str) -> CelType:
+    def _report_error(self, node: Expr, message: str) -> CelType:
         self.faults.append((node.at, message))
         return FAULTY
 
 
-def _optional(inner: CelType) -> CelType:
+def _optional_type(inner: CelType) -> CelType:
     return CelType("optional_type", (inner,))
 
 
-def _same(a: CelType, b: CelType) -> bool:
-    return UNSET in (a, b) or (a.name == b.name and all(map(_same, a.parameters, b.parameters)))
+def _is_same_type(a: CelType, b: CelType) -> bool:
+    return UNSET in (a, b) or (a.name == b.name and all(map(_is_same_type, a.parameters, b.parameters)))

@@ -40,22 +40,22 @@ _NEW_LIST, _NEW_MAP, _TURN, _APPENDING_TURN = 10, 30, 3, 12
 
 
 def estimated_cost(tree: Expr) -> int:
-    """In the units of Kubernetes, for a checked tree."""
-    return _estimate(tree, {"device": _DEVICE}).cost
+    """Estimate the cost of a checked tree, in the units of Kubernetes."""
+    return _estimate_node(tree, {"device": _DEVICE}).cost
 
 
-def _estimate(node: Expr, scope: Mapping[str, _Size]) -> _Estimate:
+def _estimate_node(node: Expr, scope: Mapping[str, _Size]) -> _Estimate:
     if node.kind is ExprKind.MACRO:
-        return _macro(node, scope)
-    operands = [_estimate(operand, scope) for operand in node.operands]
+        return _estimate_macro(node, scope)
+    operands = [_estimate_node(operand, scope) for operand in node.operands]
     if node.name == "_?_:_":
         condition, *branches = operands
         return _Estimate(condition.cost + max(branch.cost for branch in branches))
-    own = _without_operands(node, [operand.size for operand in operands], scope)
+    own = _estimate_own_cost(node, [operand.size for operand in operands], scope)
     return _Estimate(own.cost + sum(operand.cost for operand in operands), own.size)
 
 
-def _without_operands(node: Expr, sizes: Sequence[_Size], scope: Mapping[str, _Size]) -> _Estimate:
+def _estimate_own_cost(node: Expr, sizes: Sequence[_Size], scope: Mapping[str, _Size]) -> _Estimate:
     match node.kind:
         case ExprKind.LITERAL:
             return _Estimate(0, _Size(len(node.value) if isinstance(node.value, str | bytes) else 1))
@@ -70,13 +70,13 @@ def _without_operands(node: Expr, sizes: Sequence[_Size], scope: Mapping[str, _S
         case ExprKind.MAP:
             return _Estimate(_NEW_MAP, _Size(len(sizes) // 2, key=_Size()))
         case ExprKind.CALL:
-            return _call(node, [size.length for size in sizes])
+            return _estimate_call(node, [size.length for size in sizes])
         case _:
             return _Estimate(0)
 
 
-def _call(node: Expr, lengths: Sequence[int]) -> _Estimate:
-    """Ten characters of a text cost 1, and so do four of a pattern."""
+def _estimate_call(node: Expr, lengths: Sequence[int]) -> _Estimate:
+    """Estimate the cost of a call. Ten characters of a text cost 1, and so do four of a pattern."""
     match node.name, lengths:
         case ".orValue" | ".value" | ".charAt", _:
             return _Estimate(1, _UNKNOWN)
@@ -104,10 +104,10 @@ def _call(node: Expr, lengths: Sequence[int]) -> _Estimate:
             return _Estimate(0)
 
 
-def _macro(node: Expr, scope: Mapping[str, _Size]) -> _Estimate:
-    cost, source = _estimate(node.operands[0], scope)
-    inner = {**scope, **dict(zip(node.variables, _variables(node, source), strict=True))}
-    body = sum(_estimate(operand, inner).cost for operand in node.operands[1:])
+def _estimate_macro(node: Expr, scope: Mapping[str, _Size]) -> _Estimate:
+    cost, source = _estimate_node(node.operands[0], scope)
+    inner = {**scope, **dict(zip(node.variables, _macro_variable_sizes(node, source), strict=True))}
+    body = sum(_estimate_node(operand, inner).cost for operand in node.operands[1:])
     match node.name:
         case "bind" | "optMap" | "optFlatMap":
             return _Estimate(cost + body)
@@ -119,7 +119,7 @@ def _macro(node: Expr, scope: Mapping[str, _Size]) -> _Estimate:
             return _Estimate(cost + source.length * (body + 1))
 
 
-def _variables(node: Expr, source: _Size) -> tuple[_Size, ...]:
+def _macro_variable_sizes(node: Expr, source: _Size) -> tuple[_Size, ...]:
     if node.is_bind:
         return (source,)
     if len(node.variables) == 1:

@@ -4,7 +4,7 @@ from ganger.domain.errors import GangerError
 
 NO_OVERLOAD = "no such overload"
 _MAX_FAULTS = 10
-"""Each fault repeats its line, which can have 10 KiB."""
+"""The most faults in one error. Each repeats its line, which can have 10 KiB."""
 
 
 class SelectorCompileError(GangerError):
@@ -15,13 +15,15 @@ class SelectorRuntimeError(GangerError):
     """The expression has no value for one device."""
 
 
-def compilation_failed(text: str, *faults: tuple[int, str]) -> SelectorCompileError:
+def compilation_error(text: str, *faults: tuple[int, str]) -> SelectorCompileError:
     """The error that shows each fault, an offset in `text` and a message, with its line."""
     shown = sorted(faults[:_MAX_FAULTS], key=lambda fault: fault[0])
-    return SelectorCompileError("compilation failed: " + "\n".join(_show(text, *fault) for fault in shown))
+    return SelectorCompileError(
+        "compilation failed: " + "\n".join(_format_fault(text, *fault) for fault in shown)
+    )
 
 
-def _show(text: str, offset: int, message: str) -> str:
+def _format_fault(text: str, offset: int, message: str) -> str:
     before = text[:offset].split("\n")
     row, column = len(before), len(before[-1])
     line = text.split("\n")[row - 1].replace("\t", " ")

@@ -5,7 +5,7 @@ import re
 import sys
 from typing import NamedTuple
 
-from ganger.domain.devices.cel.errors import compilation_failed
+from ganger.domain.devices.cel.errors import compilation_error
 from ganger.domain.devices.cel.values import INT_RANGE, UInt, Value
 
 END = "<EOF>"
@@ -29,7 +29,7 @@ CONTROL_ESCAPES = dict(zip("abfnrtv", "\a\b\f\n\r\t\v", strict=True))
 
 
 class CelToken(NamedTuple):
-    """`kind` is the name of a group of the pattern above."""
+    """A token. `kind` is the name of a group of the pattern above."""
 
     kind: str
     text: str
@@ -42,15 +42,15 @@ def tokenize(text: str) -> list[CelToken]:
     while at < len(text):
         found = _TOKEN.match(text, at)
         if found is None:
-            unread = text[at : at + _unread_length(text[at:])].replace("\n", "\\n")
-            raise compilation_failed(text, (at, f"Syntax error: token recognition error at: '{unread}'"))
+            unread = text[at : at + _bad_token_length(text[at:])].replace("\n", "\\n")
+            raise compilation_error(text, (at, f"Syntax error: token recognition error at: '{unread}'"))
         if found.lastgroup != "space":
             tokens.append(CelToken(str(found.lastgroup), found[0], at))
         at = found.end()
     return [*tokens, CelToken("sign", END, at)]
 
 
-def _unread_length(rest: str) -> int:
+def _bad_token_length(rest: str) -> int:
     """The length up to and including the first character that cannot continue a token."""
     begun = re.match(rf"""[=&|]|["'](?:{_ESCAPE}|[^\\\n])*\\?""", rest)
     return begun.end() + 1 if begun else 1

@@ -4,13 +4,13 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from ganger.domain.devices.cel.errors import SelectorCompileError, compilation_failed
+from ganger.domain.devices.cel.errors import SelectorCompileError, compilation_error
 from ganger.domain.devices.cel.lexer import END, CelToken, literal_value, tokenize
 from ganger.domain.devices.cel.library.registry import OVERLOADS
 from ganger.domain.devices.cel.syntax import Expr, ExprKind
 
 MAX_DEPTH = 50
-"""Keeps every walk of a tree well below Python's limit of recursion."""
+"""The deepest tree, so that every walk stays well below Python's limit of recursion."""
 
 _TOO_DEEP = f"expression recursion limit exceeded: {MAX_DEPTH}"
 _LEVELS = ("||", "&&", "== != < <= > >= in", "+ -", "* / %")
@@ -32,13 +32,13 @@ _MACRO_VARIABLES = {
         for count in (3, 4)
     },
 }
-"""How many variables a macro has, by its name and the number of its arguments."""
+"""The number of a macro's variables, by its name and the number of its arguments."""
 
 
 def parse(text: str) -> Expr:
-    """Raises SelectorCompileError at the first fault."""
+    """Parse `text` into a tree. Raises SelectorCompileError at the first fault."""
     parser = _CelParser(text)
-    tree = parser.expression()
+    tree = parser.parse_expression()
     parser.expect(END)
     return tree
 
@@ -50,177 +50,181 @@ class _CelParser:
         self._end = 0
         self._nesting = 0
 
-    def expression(self) -> Expr:
-        condition = self._binary(0)
+    def parse_expression(self) -> Expr:
+        condition = self._parse_binary(0)
         if not (mark := self._accept("?")):
             return condition
         self._nesting += 1
-        chosen = self._binary(0)
+        chosen = self._parse_binary(0)
         self.expect(":")
-        otherwise = self.expression()
+        otherwise = self.parse_expression()
         self._nesting -= 1
-        return self._node(ExprKind.CALL, "_?_:_", [condition, chosen, otherwise], mark)
+        return self._build_node(ExprKind.CALL, "_?_:_", [condition, chosen, otherwise], mark)
 
     def expect(self, sign: str) -> None:
         if self._accept(sign):
             return
-        found, expected = self._next, sign if sign == END else f"'{sign}'"
+        found, expected = self._next_token, sign if sign == END else f"'{sign}'"
         if found.text == END and sign != ":" and self._nesting == 1:
-            raise self._fault(found.start, f"Syntax error: missing {expected} at '{END}'")
+            raise self._error_at(found.start, f"Syntax error: missing {expected} at '{END}'")
         if found.text != END and self._unread[-2].text == sign:
-            raise self._fault(
+            raise self._error_at(
                 found.start, f"Syntax error: extraneous input '{found.text}' expecting {expected}"
             )
-        raise self._unexpected(expected)
+        raise self._unexpected_token_error(expected)
 
-    def _binary(self, lowest: int) -> Expr:
+    def _parse_binary(self, lowest: int) -> Expr:
         self._nesting += 1
         if self._nesting > MAX_DEPTH:
-            raise self._fault(self._next.start, _TOO_DEEP)
-        left = self._unary()
-        while (level := _PRECEDENCE.get(self._next.text, -1)) >= lowest:
-            sign = self._take()
-            operands = [left, self._binary(level + 1)]
+            raise self._error_at(self._next_token.start, _TOO_DEEP)
+        left = self._parse_unary()
+        while (level := _PRECEDENCE.get(self._next_token.text, -1)) >= lowest:
+            sign = self._take_token()
+            operands = [left, self._parse_binary(level + 1)]
             while sign.text in ("&&", "||") and self._accept(sign.text):
-                operands.append(self._binary(level + 1))
-            left = self._node(ExprKind.CALL, "@in" if sign.text == "in" else f"_{sign.text}_", operands, sign)
+                operands.append(self._parse_binary(level + 1))
+            left = self._build_node(
+                ExprKind.CALL, "@in" if sign.text == "in" else f"_{sign.text}_", operands, sign
+            )
         self._nesting -= 1
         return left
 
-    def _unary(self) -> Expr:
-        sign, count = self._next, 0
+    def _parse_unary(self) -> Expr:
+        sign, count = self._next_token, 0
         if sign.text in ("!", "-") and not self._at_negative_number():
             while self._accept(sign.text):
                 count += 1
-        operand = self._primary()
-        while self._next.text in (".", "["):
-            operand = self._member(operand)
-        return self._node(ExprKind.CALL, f"{sign.text}_", [operand], sign) if count % 2 else operand
+        operand = self._parse_primary()
+        while self._next_token.text in (".", "["):
+            operand = self._parse_member(operand)
+        return self._build_node(ExprKind.CALL, f"{sign.text}_", [operand], sign) if count % 2 else operand
 
-    def _member(self, target: Expr) -> Expr:
-        sign, optional = self._take(), self._accept("?")
+    def _parse_member(self, target: Expr) -> Expr:
+        sign, optional = self._take_token(), self._accept("?")
         if sign.text == "[":
-            key = self.expression()
+            key = self.parse_expression()
             self.expect("]")
-            return self._node(ExprKind.CALL, "_[?_]" if optional else "_[_]", [target, key], sign)
-        name = self._name()
+            return self._build_node(ExprKind.CALL, "_[?_]" if optional else "_[_]", [target, key], sign)
+        name = self._take_identifier()
         if optional:
-            field = replace(self._node(ExprKind.LITERAL, "", [], name), value=name.text)
-            return self._node(ExprKind.CALL, "_?._", [target, field], sign)
+            field = replace(self._build_node(ExprKind.LITERAL, "", [], name), value=name.text)
+            return self._build_node(ExprKind.CALL, "_?._", [target, field], sign)
         if bracket := self._accept("("):
-            return self._method(target, name.text, self._arguments(), bracket)
-        return self._node(ExprKind.FIELD, name.text, [target], sign)
+            return self._build_method_call(target, name.text, self._parse_arguments(), bracket)
+        return self._build_node(ExprKind.FIELD, name.text, [target], sign)
 
-    def _method(self, target: Expr, name: str, arguments: list[Expr], bracket: CelToken) -> Expr:
+    def _build_method_call(self, target: Expr, name: str, arguments: list[Expr], bracket: CelToken) -> Expr:
         qualified = f"{target.name}.{name}" if target.kind is ExprKind.NAME else ""
         if qualified == "cel.bind" and len(arguments) == 3:
-            node = self._macro(name, arguments[:1], arguments[1:], bracket)
+            node = self._build_macro(name, arguments[:1], arguments[1:], bracket)
         elif count := _MACRO_VARIABLES.get((name, len(arguments))):
-            node = self._macro(name, arguments[:count], [target, *arguments[count:]], bracket)
+            node = self._build_macro(name, arguments[:count], [target, *arguments[count:]], bracket)
         elif qualified in OVERLOADS:
-            node = self._node(ExprKind.CALL, qualified, arguments, bracket)
+            node = self._build_node(ExprKind.CALL, qualified, arguments, bracket)
         else:
-            node = self._node(ExprKind.CALL, f".{name}", [target, *arguments], bracket)
+            node = self._build_node(ExprKind.CALL, f".{name}", [target, *arguments], bracket)
         return replace(node, span=(target.span[0], self._end))
 
-    def _macro(self, name: str, variables: list[Expr], operands: list[Expr], bracket: CelToken) -> Expr:
+    def _build_macro(self, name: str, variables: list[Expr], operands: list[Expr], bracket: CelToken) -> Expr:
         names = tuple(variable.name for variable in variables)
         for index, variable in enumerate(variables):
             if variable.kind is not ExprKind.NAME:
-                raise self._fault(variable.at, "argument must be a simple name")
+                raise self._error_at(variable.at, "argument must be a simple name")
             if variable.name in names[:index]:
-                raise self._fault(variable.at, f"duplicate variable name: {variable.name}")
-        return replace(self._node(ExprKind.MACRO, name, operands, bracket), variables=names)
+                raise self._error_at(variable.at, f"duplicate variable name: {variable.name}")
+        return replace(self._build_node(ExprKind.MACRO, name, operands, bracket), variables=names)
 
-    def _primary(self) -> Expr:
-        first = self._next
+    def _parse_primary(self) -> Expr:
+        first = self._next_token
         if self._accept("("):
-            node = self.expression()
+            node = self.parse_expression()
             self.expect(")")
         elif self._accept("["):
-            node = self._node(ExprKind.LIST, "", self._items("]"), first)
+            node = self._build_node(ExprKind.LIST, "", self._parse_items("]"), first)
         elif self._accept("{"):
-            node = self._node(ExprKind.MAP, "", self._items("}"), first)
+            node = self._build_node(ExprKind.MAP, "", self._parse_items("}"), first)
         elif self._accept(".") or first.kind == "name":
-            node = self._name_or_function()
+            node = self._parse_name_or_call()
         elif first.kind != "sign" or self._at_negative_number():
-            node = self._literal()
+            node = self._parse_literal()
         else:
-            raise self._unexpected(_OPERAND)
+            raise self._unexpected_token_error(_OPERAND)
         return replace(node, span=(first.start, self._end))
 
-    def _literal(self) -> Expr:
-        minus, token = self._accept("-"), self._take()
-        node = self._node(ExprKind.LITERAL, "", [], minus or token)
+    def _parse_literal(self) -> Expr:
+        minus, token = self._accept("-"), self._take_token()
+        node = self._build_node(ExprKind.LITERAL, "", [], minus or token)
         try:
             return replace(node, value=literal_value(token, -1 if minus else 1))
         except ValueError:
-            raise self._fault(node.at, f"invalid {token.kind} literal") from None
+            raise self._error_at(node.at, f"invalid {token.kind} literal") from None
 
-    def _name_or_function(self) -> Expr:
-        name = self._name()
+    def _parse_name_or_call(self) -> Expr:
+        name = self._take_identifier()
         if name.text in _RESERVED:
-            raise self._fault(name.start, f"reserved identifier: {name.text}")
+            raise self._error_at(name.start, f"reserved identifier: {name.text}")
         if not (bracket := self._accept("(")):
-            return self._node(ExprKind.NAME, name.text, [], name)
-        arguments = self._arguments()
+            return self._build_node(ExprKind.NAME, name.text, [], name)
+        arguments = self._parse_arguments()
         if name.text != "has" or len(arguments) != 1:
-            return self._node(ExprKind.CALL, name.text, arguments, bracket)
+            return self._build_node(ExprKind.CALL, name.text, arguments, bracket)
         if arguments[0].kind is not ExprKind.FIELD:
-            raise self._fault(arguments[0].at, "invalid argument to has() macro")
+            raise self._error_at(arguments[0].at, "invalid argument to has() macro")
         return replace(arguments[0], kind=ExprKind.HAS, at=bracket.start)
 
-    def _arguments(self) -> list[Expr]:
-        arguments = [] if self._next.text == ")" else [self.expression()]
+    def _parse_arguments(self) -> list[Expr]:
+        arguments = [] if self._next_token.text == ")" else [self.parse_expression()]
         while self._accept(","):
-            arguments.append(self.expression())
+            arguments.append(self.parse_expression())
         self.expect(")")
         return arguments
 
-    def _items(self, closing: str) -> list[Expr]:
+    def _parse_items(self, closing: str) -> list[Expr]:
         items = []
-        while self._next.text != closing:
+        while self._next_token.text != closing:
             optional = self._accept("?")
             if closing == "}":
-                items.append(self.expression())
+                items.append(self.parse_expression())
                 self.expect(":")
-            item = self.expression()
-            items.append(self._node(ExprKind.IF_PRESENT, "", [item], optional) if optional else item)
+            item = self.parse_expression()
+            items.append(self._build_node(ExprKind.IF_PRESENT, "", [item], optional) if optional else item)
             if not self._accept(","):
                 break
         self.expect(closing)
         return items
 
-    def _node(self, kind: ExprKind, name: str, operands: Sequence[Expr], token: CelToken) -> Expr:
+    def _build_node(self, kind: ExprKind, name: str, operands: Sequence[Expr], token: CelToken) -> Expr:
         depth = 1 + max((operand.depth for operand in operands), default=0)
         if depth > MAX_DEPTH:
-            raise self._fault(token.start, _TOO_DEEP)
+            raise self._error_at(token.start, _TOO_DEEP)
         start = min(token.start, operands[0].span[0]) if operands else token.start
         return Expr(kind, name, tuple(operands), token.start, (start, self._end), depth)
 
     @property
-    def _next(self) -> CelToken:
+    def _next_token(self) -> CelToken:
         return self._unread[-1]
 
     def _at_negative_number(self) -> bool:
-        return self._next.text == "-" and self._unread[-2].kind in ("int", "double")
+        return self._next_token.text == "-" and self._unread[-2].kind in ("int", "double")
 
-    def _take(self) -> CelToken:
+    def _take_token(self) -> CelToken:
         token = self._unread.pop()
         self._end = token.start + len(token.text)
         return token
 
     def _accept(self, sign: str) -> CelToken | None:
-        return self._take() if self._next.text == sign else None
+        return self._take_token() if self._next_token.text == sign else None
 
-    def _name(self) -> CelToken:
-        if self._next.kind != "name":
-            raise self._unexpected("IDENTIFIER")
-        return self._take()
+    def _take_identifier(self) -> CelToken:
+        if self._next_token.kind != "name":
+            raise self._unexpected_token_error("IDENTIFIER")
+        return self._take_token()
 
-    def _unexpected(self, expected: str) -> SelectorCompileError:
-        token = self._next
-        return self._fault(token.start, f"Syntax error: mismatched input '{token.text}' expecting {expected}")
+    def _unexpected_token_error(self, expected: str) -> SelectorCompileError:
+        token = self._next_token
+        return self._error_at(
+            token.start, f"Syntax error: mismatched input '{token.text}' expecting {expected}"
+        )
 
-    def _fault(self, at: int, message: str) -> SelectorCompileError:
-        return compilation_failed(self._text, (at, message))
+    def _error_at(self, at: int, message: str) -> SelectorCompileError:
+        return compilation_error(self._text, (at, message))

@@ -2,7 +2,7 @@
 
 All ways through the program advance together, one character at a time, in their order of preference. A thread
 is the position of one way in the program. Two ways at one position are one thread, so a character costs at
-most the length of the program. Steps are remembered, which builds a deterministic automaton as it is needed.
+most the length of the program. Steps are cached, which builds a deterministic automaton as it is needed.
 """
 
 import re
@@ -21,9 +21,9 @@ from ganger.domain.devices.cel.values import CelRun
 _Threads: TypeAlias = tuple[int, ...]
 
 _WORD = frozenset(ascii_letters + digits + "_")
-_MAX_REMEMBERED_STEPS = 20_000
+_MAX_CACHED_STEPS = 20_000
 _STEPS_OF_A_BAD_PATTERN = 5000
-"""No cache has a pattern that cannot be read, so a loop would read it in each turn."""
+"""The cost of an invalid pattern. It is not cached, so a loop would parse it each time."""
 
 _MAX_INSTRUCTIONS = 20_000
 _MAX_REPEAT = 1000
@@ -51,12 +51,12 @@ _BAD_RANGE = "invalid character class range"
 
 
 def matches(run: CelRun, text: str, pattern: str) -> bool:
-    return _automaton(run, pattern).end_of_match(run, text, 0, anywhere=True) is not None
+    return _automaton_for(run, pattern).end_of_match(run, text, 0, anywhere=True) is not None
 
 
 def find_all(run: CelRun, text: str, pattern: str) -> Iterator[str]:
     """The leftmost matches that do not overlap. As in Go, an empty match right behind a match is left out."""
-    automaton, start, last_end = _automaton(run, pattern), 0, -1
+    automaton, start, last_end = _automaton_for(run, pattern), 0, -1
     while start <= len(text):
         end = automaton.end_of_match(run, text, start, anywhere=False)
         if end is not None and end != last_end:
@@ -73,15 +73,15 @@ class _Automaton:
         self._remembered_steps = 0
 
     def end_of_match(self, run: CelRun, text: str, start: int, *, anywhere: bool) -> int | None:
-        """Where the preferred match from `start` ends; with `anywhere`, where any match first ends."""
+        """Return where the preferred match from `start` ends; with `anywhere`, where any first ends."""
         threads: _Threads = (0,)
         restart = threads if anywhere and self._program[:1] != ["A"] else ()
         end, before = None, text[start - 1] if start else ""
         for at in range(start, len(text) + 1):
             character = text[at : at + 1]
             key = threads, before, character
-            threads, matched, steps = self._known.get(key) or self._remember(key)
-            run.spend(steps)
+            threads, matched, steps = self._known.get(key) or self._cache_transition(key)
+            run.spend_steps(steps)
             threads += restart
             if matched:
                 end = at
@@ -90,14 +90,14 @@ class _Automaton:
             before = character if self._sees_before else " "
         return end
 
-    def _remember(self, key: tuple[_Threads, str, str]) -> tuple[_Threads, bool, int]:
-        if self._remembered_steps > _MAX_REMEMBERED_STEPS:
+    def _cache_transition(self, key: tuple[_Threads, str, str]) -> tuple[_Threads, bool, int]:
+        if self._remembered_steps > _MAX_CACHED_STEPS:
             self._known, self._remembered_steps = {}, 0
-        self._known[key] = found = self._advance(*key)
+        self._known[key] = found = self._advance_threads(*key)
         self._remembered_steps += found[2]
         return found
 
-    def _advance(self, threads: _Threads, before: str, character: str) -> tuple[_Threads, bool, int]:
+    def _advance_threads(self, threads: _Threads, before: str, character: str) -> tuple[_Threads, bool, int]:
         """The threads behind `character`, whether a match ends before it, and the cost. "" is an edge."""
         pending, advanced = list(reversed(threads)), []
         seen: set[int] = set()
@@ -109,7 +109,7 @@ class _Automaton:
             if isinstance(instruction, tuple):
                 pending += [at + offset for offset in reversed(instruction)]
             elif isinstance(instruction, str):
-                if _holds(instruction, before, character):
+                if _anchor_matches(instruction, before, character):
                     pending.append(at + 1)
             elif character and instruction(character):
                 advanced.append(at + 1)
@@ -119,18 +119,18 @@ class _Automaton:
 _cached_automaton = lru_cache(maxsize=64)(_Automaton)
 
 
-def _automaton(run: CelRun, pattern: str) -> _Automaton:
-    run.spend(len(pattern))
+def _automaton_for(run: CelRun, pattern: str) -> _Automaton:
+    run.spend_steps(len(pattern))
     try:
         automaton = _cached_automaton(pattern)
     except SelectorRuntimeError:
-        run.spend(_STEPS_OF_A_BAD_PATTERN)
+        run.spend_steps(_STEPS_OF_A_BAD_PATTERN)
         raise
-    run.spend(automaton.reading_steps)
+    run.spend_steps(automaton.reading_steps)
     return automaton
 
 
-def _holds(anchor: str, before: str, after: str) -> bool:
+def _anchor_matches(anchor: str, before: str, after: str) -> bool:
     if anchor in "bB":
         return ((before in _WORD) != (after in _WORD)) == (anchor == "b")
     neighbor = before if anchor in "A^" else after
@@ -151,34 +151,34 @@ Program: TypeAlias = list[Instruction]
 
 def parse_regex(pattern: str) -> tuple[Program, int]:
     """The program, and the steps that it took to read it. Raises SelectorRuntimeError."""
-    reader = _RegexReader(pattern)
-    program = reader.alternatives(0)
-    if reader.take(r"\)"):
-        raise reader.fault("unexpected )")
+    reader = _RegexParser(pattern)
+    program = reader.parse_alternatives(0)
+    if reader.consume(r"\)"):
+        raise reader.parse_error("unexpected )")
     return program, len(pattern) + reader.copied // 16
 
 
-class _RegexReader:
+class _RegexParser:
     def __init__(self, pattern: str) -> None:
         self._pattern = pattern
         self._at = 0
         self._flags: set[str] = set()
         self.copied = 0
 
-    def take(self, syntax: str) -> re.Match[str] | None:
-        if found := _compiled(syntax).match(self._pattern, self._at):
+    def consume(self, syntax: str) -> re.Match[str] | None:
+        if found := _compile_pattern(syntax).match(self._pattern, self._at):
             self._at = found.end()
         return found
 
-    def fault(self, message: str, part: str = "") -> SelectorRuntimeError:
+    def parse_error(self, message: str, part: str = "") -> SelectorRuntimeError:
         return SelectorRuntimeError(f"error parsing regexp: {message}: `{part or self._pattern}`")
 
-    def alternatives(self, depth: int) -> Program:
+    def parse_alternatives(self, depth: int) -> Program:
         if depth > _MAX_NESTING:
-            raise self.fault("expression nests too deeply")
-        branches = [self._sequence(depth)]
-        while self.take(r"\|"):
-            branches.append(self._sequence(depth))
+            raise self.parse_error("expression nests too deeply")
+        branches = [self._parse_sequence(depth)]
+        while self.consume(r"\|"):
+            branches.append(self._parse_sequence(depth))
         if len(branches) == 1:
             return branches[0]
         *starts, end = accumulate((len(branch) + 1 for branch in branches), initial=1)
@@ -188,148 +188,152 @@ class _RegexReader:
             program.append((end - len(program),))
         return program
 
-    def _sequence(self, depth: int) -> Program:
+    def _parse_sequence(self, depth: int) -> Program:
         program: Program = []
-        while not self.take(r"(?=[|)])|\Z"):
-            if found := self.take(_REPEAT):
-                raise self.fault("missing argument to repetition operator", found[0])
-            if found := self.take(r"\(\?([imsU]*)(?:-([imsU]+))?\)"):
+        while not self.consume(r"(?=[|)])|\Z"):
+            if found := self.consume(_REPEAT):
+                raise self.parse_error("missing argument to repetition operator", found[0])
+            if found := self.consume(r"\(\?([imsU]*)(?:-([imsU]+))?\)"):
                 self._set_flags(found)
-            elif found := self.take(r"\\Q(.*?)(?:\\E|\Z)"):
-                quoted: Program = [self._range(character, character) for character in found[1]]
-                program += quoted[:-1] + self._repeated(quoted[-1:])
+            elif found := self.consume(r"\\Q(.*?)(?:\\E|\Z)"):
+                quoted: Program = [self._range_test(character, character) for character in found[1]]
+                program += quoted[:-1] + self._parse_repetition(quoted[-1:])
             else:
-                program += self._repeated(self._atom(depth))
+                program += self._parse_repetition(self._parse_atom(depth))
         return program
 
     def _set_flags(self, found: re.Match[str]) -> None:
         self._flags = (self._flags | set(found[1])) - set(found[2] or "")
 
-    def _repeated(self, body: Program) -> Program:
-        if not (found := self.take(_REPEAT)):
+    def _parse_repetition(self, body: Program) -> Program:
+        if not (found := self.consume(_REPEAT)):
             return body
-        if again := self.take(_REPEAT):
-            raise self.fault("invalid nested repetition operator", found[0] + again[0])
-        least, most = _counts(found)
+        if again := self.consume(_REPEAT):
+            raise self.parse_error("invalid nested repetition operator", found[0] + again[0])
+        least, most = _repeat_bounds(found)
         copies = least if most is None else most
         if not least <= copies <= _MAX_REPEAT:
-            raise self.fault("invalid repeat count", found[0])
+            raise self.parse_error("invalid repeat count", found[0])
         self.copied += (len(body) + 1) * max(copies - 1, 0)
         if self.copied > _MAX_INSTRUCTIONS:
-            raise self.fault("expression too large")
-        return _repeat(body, least, most, greedy=bool(found[5]) == ("U" in self._flags))
+            raise self.parse_error("expression too large")
+        return _repeat_program(body, least, most, greedy=bool(found[5]) == ("U" in self._flags))
 
-    def _atom(self, depth: int) -> Program:
-        if self.take(r"\("):
-            return self._group(depth)
-        if self.take(r"\["):
-            return self._bracket()
-        if self.take(r"\."):
+    def _parse_atom(self, depth: int) -> Program:
+        if self.consume(r"\("):
+            return self._parse_group(depth)
+        if self.consume(r"\["):
+            return self._parse_bracket_class()
+        if self.consume(r"\."):
             excluded = "" if "s" in self._flags else "\n"
             return [lambda character: character != excluded]
-        if found := self.take(r"[$^]|\\[AzbB]"):
+        if found := self.consume(r"[$^]|\\[AzbB]"):
             anchor = found[0][-1]
             return [anchor if "m" in self._flags else {"^": "A", "$": "z"}.get(anchor, anchor)]
-        if test := self._escaped_class():
+        if test := self._parse_escaped_class():
             return [test]
-        literal = self._character()
-        return [self._range(literal, literal)]
+        literal = self._parse_character()
+        return [self._range_test(literal, literal)]
 
-    def _group(self, depth: int) -> Program:
+    def _parse_group(self, depth: int) -> Program:
         outer = self._flags
-        if found := self.take(r"\?([imsU]*)(?:-([imsU]+))?:"):
+        if found := self.consume(r"\?([imsU]*)(?:-([imsU]+))?:"):
             self._set_flags(found)
-        elif not self.take(r"\?P?<\w+>") and (found := self.take(r"\?.?")):
-            raise self.fault("invalid or unsupported Perl syntax", "(" + found[0])
-        program = self.alternatives(depth + 1)
-        if not self.take(r"\)"):
-            raise self.fault("missing closing )")
+        elif not self.consume(r"\?P?<\w+>") and (found := self.consume(r"\?.?")):
+            raise self.parse_error("invalid or unsupported Perl syntax", "(" + found[0])
+        program = self.parse_alternatives(depth + 1)
+        if not self.consume(r"\)"):
+            raise self.parse_error("missing closing )")
         self._flags = outer
         return program
 
-    def _bracket(self) -> Program:
-        start, negated = self._at - 1, bool(self.take(r"\^"))
+    def _parse_bracket_class(self) -> Program:
+        start, negated = self._at - 1, bool(self.consume(r"\^"))
         tests: list[CharacterTest] = []
-        while not (tests and self.take(r"\]")):
-            if self.take(r"\Z"):
-                raise self.fault("missing closing ]", self._pattern[start:])
-            tests.append(self._posix_class() or self._escaped_class() or self._bracket_range())
+        while not (tests and self.consume(r"\]")):
+            if self.consume(r"\Z"):
+                raise self.parse_error("missing closing ]", self._pattern[start:])
+            tests.append(
+                self._parse_posix_class() or self._parse_escaped_class() or self._parse_bracket_range()
+            )
         # A search pays for each instruction that it visits. Jumps to the next make it pay for each test.
         padding: Program = [(1,)] * (len(tests) // 4)
         return [*padding, lambda character: any(test(character) for test in tests) != negated]
 
-    def _bracket_range(self) -> CharacterTest:
-        low = self._character()
-        high = self._character() if self.take(r"-(?=[^\]])") else low
+    def _parse_bracket_range(self) -> CharacterTest:
+        low = self._parse_character()
+        high = self._parse_character() if self.consume(r"-(?=[^\]])") else low
         if high < low:
-            raise self.fault(_BAD_RANGE, f"{low}-{high}")
-        return self._range(low, high)
+            raise self.parse_error(_BAD_RANGE, f"{low}-{high}")
+        return self._range_test(low, high)
 
-    def _posix_class(self) -> CharacterTest | None:
-        if not (found := self.take(r"\[:(\^?)(\w*):\]")):
+    def _parse_posix_class(self) -> CharacterTest | None:
+        if not (found := self.consume(r"\[:(\^?)(\w*):\]")):
             return None
         if found[2] not in _POSIX_CLASSES:
-            raise self.fault(_BAD_RANGE, found[0])
-        return self._test(_compiled(f"[{_POSIX_CLASSES[found[2]]}]").match, negated=bool(found[1]))
+            raise self.parse_error(_BAD_RANGE, found[0])
+        return self._character_test(
+            _compile_pattern(f"[{_POSIX_CLASSES[found[2]]}]").match, negated=bool(found[1])
+        )
 
-    def _escaped_class(self) -> CharacterTest | None:
-        if found := self.take(r"\\([dswDSW])"):
-            return self._test(
-                _compiled(f"[{_PERL_CLASSES[found[1].lower()]}]").match, negated=found[1].isupper()
+    def _parse_escaped_class(self) -> CharacterTest | None:
+        if found := self.consume(r"\\([dswDSW])"):
+            return self._character_test(
+                _compile_pattern(f"[{_PERL_CLASSES[found[1].lower()]}]").match, negated=found[1].isupper()
             )
-        if not (found := self.take(r"\\([pP])(?:\{(\^?)(\w*)\}|(.))")):
+        if not (found := self.consume(r"\\([pP])(?:\{(\^?)(\w*)\}|(.))")):
             return None
         category = found[3] or found[4] or ""
         if not re.fullmatch(_CATEGORY, category):
-            raise self.fault(_BAD_RANGE, found[0])
+            raise self.parse_error(_BAD_RANGE, found[0])
         # This edition of Unicode is the same in every release of Python.
-        return self._test(
+        return self._character_test(
             lambda character: unicodedata.ucd_3_2_0.category(character).startswith(category),
             negated=(found[1] == "P") != bool(found[2]),
         )
 
-    def _character(self) -> str:
+    def _parse_character(self) -> str:
         start = self._at
-        if found := self.take(r"[^\\]|\\[\x00-/:-@\[-`{-\x7f]"):
+        if found := self.consume(r"[^\\]|\\[\x00-/:-@\[-`{-\x7f]"):
             return found[0][-1]
-        if found := self.take(r"\\([afnrtv])"):
+        if found := self.consume(r"\\([afnrtv])"):
             return CONTROL_ESCAPES[found[1]]
-        if found := self.take(r"\\(0[0-7]{0,2}|[1-7][0-7]{1,2})"):
+        if found := self.consume(r"\\(0[0-7]{0,2}|[1-7][0-7]{1,2})"):
             return chr(int(found[1], 8))
-        found = self.take(r"\\x(?:([0-9a-fA-F]{2})|\{([0-9a-fA-F]{1,8})\})")
+        found = self.consume(r"\\x(?:([0-9a-fA-F]{2})|\{([0-9a-fA-F]{1,8})\})")
         if found and (point := int(found[1] or found[2], 16)) <= sys.maxunicode:
             return chr(point)
-        raise self.fault("invalid escape sequence", self._pattern[start : start + 2])
+        raise self.parse_error("invalid escape sequence", self._pattern[start : start + 2])
 
-    def _range(self, low: str, high: str) -> CharacterTest:
-        return self._test(lambda character: low <= character <= high, negated=False)
+    def _range_test(self, low: str, high: str) -> CharacterTest:
+        return self._character_test(lambda character: low <= character <= high, negated=False)
 
-    def _test(self, has: Callable[[str], object], *, negated: bool) -> CharacterTest:
+    def _character_test(self, has: Callable[[str], object], *, negated: bool) -> CharacterTest:
         if "i" in self._flags:
             return lambda c: any(has(case) for case in (c, c.lower(), c.upper()) if len(case) == 1) != negated
         return lambda character: bool(has(character)) != negated
 
 
 @cache
-def _compiled(syntax: str) -> re.Pattern[str]:
+def _compile_pattern(syntax: str) -> re.Pattern[str]:
     return re.compile(syntax, re.DOTALL | re.ASCII)
 
 
-def _counts(repeat: re.Match[str]) -> tuple[int, int | None]:
+def _repeat_bounds(repeat: re.Match[str]) -> tuple[int, int | None]:
     sign, least, comma, most, _ = repeat.groups()
     if sign:
         return int(sign == "+"), 1 if sign == "?" else None
     return int(least), None if comma and not most else int(most or least)
 
 
-def _repeat(body: Program, least: int, most: int | None, *, greedy: bool) -> Program:
-    def fork(more: int, done: int) -> Instruction:
+def _repeat_program(body: Program, least: int, most: int | None, *, greedy: bool) -> Program:
+    def branch_instruction(more: int, done: int) -> Instruction:
         return (more, done) if greedy else (done, more)
 
     if most is None:
-        loop = [*body, fork(-len(body), 1)]
-        return body * (least - 1) + loop if least else [fork(1, len(loop) + 1), *loop]
+        loop = [*body, branch_instruction(-len(body), 1)]
+        return body * (least - 1) + loop if least else [branch_instruction(1, len(loop) + 1), *loop]
     program = body * least
     for left in range(most - least, 0, -1):
-        program += [fork(1, left * (len(body) + 1)), *body]
+        program += [branch_instruction(1, left * (len(body) + 1)), *body]
     return program

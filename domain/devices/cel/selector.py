@@ -25,16 +25,16 @@ from ganger.domain.devices.cel.values import (
     type_name,
 )
 from ganger.domain.devices.cel.view import DeviceView
-from ganger.domain.interruption import may_interrupt
+from ganger.domain.interruption import check_for_interrupt
 
 _NOUNS = {"attributes": "attribute", "capacity": "capacity"}
 _MAX_BOUND_PARTS = 16
-"""Each part repeats the `cel.bind` around it. A longer chain inside one stays whole, to limit the cost."""
+"""The longest `&&` chain in a `cel.bind` that is split. Each part repeats the binding, at a cost."""
 
 MAX_BYTES = 10 * 1024
 """Source: resource.k8s.io/v1, CELSelectorExpressionMaxLength."""
 
-_KEPT = 128
+_CACHE_SIZE = 128
 _COST_EXCEEDED = "operation cancelled: actual cost limit exceeded"
 _NOT_BOOL = {
     "string": "unsupported native conversion from string to 'bool'",
@@ -47,7 +47,7 @@ _MISSING_KEY_HINT = (
 
 
 class DeviceRead(Struct, frozen=True):
-    """`section` is a field of `device`; only attributes and capacity have a domain and a name.
+    """A value of the field `section` of `device`. Only attributes and capacity have a domain and a name.
 
     `value` is printed, a string with quotes. It is None if the device does not have it.
     """
@@ -63,7 +63,7 @@ class DeviceRead(Struct, frozen=True):
 
 
 class SelectorMismatch(Struct, frozen=True):
-    """`part` is a piece of the selector's text. It is false if `error` is None."""
+    """The `part` of a selector's text that rejects a device. It is false if `error` is None."""
 
     part: str
     error: str | None
@@ -71,7 +71,7 @@ class SelectorMismatch(Struct, frozen=True):
 
 
 def _conjuncts(node: Expr) -> list[Expr]:
-    """The parts that must all be true. A part inside `cel.bind` keeps the binding, but has its own span."""
+    """Split `node` into the parts that must all be true. Each part of a `cel.bind` retains the binding."""
     if node.name == "_&&_":
         return [part for operand in node.operands for part in _conjuncts(operand)]
     if node.is_bind and len(parts := _conjuncts(node.operands[1])) <= _MAX_BOUND_PARTS:
@@ -79,24 +79,26 @@ def _conjuncts(node: Expr) -> list[Expr]:
     return [node]
 
 
-def reads(node: Expr, device: Mapping[str, Value]) -> tuple[DeviceRead, ...]:
-    """What `node` names of the device, in the order of the text. Keys that it computes are left out."""
+def device_values_read(node: Expr, device: Mapping[str, Value]) -> tuple[DeviceRead, ...]:
+    """Return the device's values that `node` names, in the order of the text, without computed keys."""
     found = []
-    for path in _named_paths(node, device["driver"]):
+    for path in _unique_device_paths(node, device["driver"]):
         match path:
             case [("driver" | "allowMultipleAllocations") as section]:
-                found.append(DeviceRead(section, "", "", _printed(device[section])))
+                found.append(DeviceRead(section, "", "", _format_value(device[section])))
             case [section, domain, name, *_] if section in _NOUNS:
                 value = device[section][domain].get(name)
-                found.append(DeviceRead(section, domain, name, None if value is None else _printed(value)))
+                found.append(
+                    DeviceRead(section, domain, name, None if value is None else _format_value(value))
+                )
             case _:
                 continue
     return tuple(found)
 
 
-def _printed(value: Value) -> str:
+def _format_value(value: Value) -> str:
     if isinstance(value, list):
-        return f"[{', '.join(map(_printed, value))}]"
+        return f"[{', '.join(map(_format_value, value))}]"
     if isinstance(value, Semver | CelQuantity):
         return value.text
     return json.dumps(value, ensure_ascii=False)
@@ -109,8 +111,8 @@ class _Outcome(NamedTuple):
     steps: int
 
 
-class DeviceSelector:
-    """Most devices are equal in the few values that a selector names. It runs once for all of them."""
+class CompiledSelector:
+    """A compiled selector. It runs once for all devices that are equal in the values that it names."""
 
     def __init__(self, text: str, tree: Expr) -> None:
         from ganger.domain.devices.cel.compiler import compile_tree
@@ -118,41 +120,45 @@ class DeviceSelector:
         self._text = text
         self._tree = tree
         self._closure = compile_tree(tree)
-        self._named_entries = lru_cache(maxsize=_KEPT)(partial(named_entries, tree))
+        self._named_entries = lru_cache(maxsize=_CACHE_SIZE)(partial(referenced_entries, tree))
         self._outcomes: dict[str, _Outcome] = {}
 
     def matches(self, view: DeviceView) -> bool:
-        """Raises SelectorRuntimeError, with the text that Kubernetes puts behind `CEL runtime error: `."""
-        outcome = self._outcome(view).answer
+        """Return True if the device is selected. Raises SelectorRuntimeError, with Kubernetes' text."""
+        outcome = self._cached_outcome(view).answer
         if isinstance(outcome, bool):
             return outcome
         raise SelectorRuntimeError(
             outcome + _MISSING_KEY_HINT if outcome.startswith("no such key:") else outcome
         )
 
-    def steps(self, view: DeviceView) -> int:
-        """What a run for `view` costs, whether it is remembered or not."""
-        return len(self._text) // CHARACTERS_PER_STEP + self._outcome(view).steps
+    def cost_in_steps(self, view: DeviceView) -> int:
+        """Return the cost of a run for `view`, whether its result is cached or not."""
+        return len(self._text) // CHARACTERS_PER_STEP + self._cached_outcome(view).steps
 
-    def mismatch(self, view: DeviceView) -> SelectorMismatch | None:
-        """Why the device is not selected, or None if it is.
+    def explain_mismatch(self, view: DeviceView) -> SelectorMismatch | None:
+        """Return why the device is not selected; None if it is.
 
         Names the first part of the `&&` chain that ends as the whole does: false, or with the same error.
         """
-        outcome = self._outcome(view).answer
+        outcome = self._cached_outcome(view).answer
         if outcome is True:
             return None
         try:
-            device = self._named(view).variable()
+            device = self._relevant_view(view).to_cel_value()
         except SelectorRuntimeError as error:
             return SelectorMismatch(self._text, str(error), ())
-        parts = [] if outcome == _COST_EXCEEDED else self._parts
-        tree = next((part._tree for part in parts if part._outcome(view).answer == outcome), self._tree)
-        return SelectorMismatch(self._text[slice(*tree.span)], outcome or None, reads(tree, device))
+        parts = [] if outcome == _COST_EXCEEDED else self._conjunct_selectors
+        tree = next(
+            (part._tree for part in parts if part._cached_outcome(view).answer == outcome), self._tree
+        )
+        return SelectorMismatch(
+            self._text[slice(*tree.span)], outcome or None, device_values_read(tree, device)
+        )
 
-    def _named(self, view: DeviceView) -> DeviceView:
+    def _relevant_view(self, view: DeviceView) -> DeviceView:
         names = self._named_entries(view.driver)
-        return view if names is None else view.only(*names)
+        return view if names is None else view.restricted_to(*names)
 
     @cached_property
     def is_too_complex(self) -> bool:
@@ -160,25 +166,25 @@ class DeviceSelector:
         return estimated_cost(self._tree) > MAX_COST
 
     @cached_property
-    def attributes(self) -> frozenset[str] | None:
+    def attributes_read(self) -> frozenset[str] | None:
         """The attributes that it may read; None for any."""
-        return _attributes_named(self._tree)
+        return _referenced_attributes(self._tree)
 
-    def _outcome(self, view: DeviceView) -> _Outcome:
-        named = self._named(view)
+    def _cached_outcome(self, view: DeviceView) -> _Outcome:
+        named = self._relevant_view(view)
         key = f"{named.driver!r}{named.shared}{named.attributes}{named.capacity}"
         if (outcome := self._outcomes.get(key)) is None:
-            may_interrupt()
-            if len(self._outcomes) >= _KEPT:
+            check_for_interrupt()
+            if len(self._outcomes) >= _CACHE_SIZE:
                 self._outcomes.clear()
             run = CelRun(None)
-            answer = self._run(run, named)
+            answer = self._evaluate(run, named)
             outcome = self._outcomes[key] = _Outcome(answer, MAX_STEPS - max(run.steps_left, 0))
         return outcome
 
-    def _run(self, run: CelRun, view: DeviceView) -> bool | str:
+    def _evaluate(self, run: CelRun, view: DeviceView) -> bool | str:
         try:
-            run.variables[0] = view.variable()
+            run.variables[0] = view.to_cel_value()
             result = self._closure(run)
         except CostExceeded:
             return _COST_EXCEEDED
@@ -191,21 +197,21 @@ class DeviceSelector:
         return f"CEL result of type {name} could not be converted to bool: {reason}"
 
     @cached_property
-    def _parts(self) -> list["DeviceSelector"]:
-        return [DeviceSelector(self._text, part) for part in _conjuncts(self._tree)]
+    def _conjunct_selectors(self) -> list["CompiledSelector"]:
+        return [CompiledSelector(self._text, part) for part in _conjuncts(self._tree)]
 
 
 @lru_cache(maxsize=1024)
-def compile_selector(text: str) -> DeviceSelector:
-    """Raises SelectorCompileError, with the text that the API server puts behind the invalid value."""
-    from ganger.domain.devices.cel.checker import check
+def compile_selector(text: str) -> CompiledSelector:
+    """Parse, check and compile `text`. Raises SelectorCompileError, with the API server's text."""
+    from ganger.domain.devices.cel.checker import check_types
     from ganger.domain.devices.cel.parser import parse
 
     if len(text.encode(errors="replace")) > MAX_BYTES:
         raise SelectorCompileError(f"may not be more than {MAX_BYTES} bytes")
     tree = parse(text)
-    check(text, tree)
-    return DeviceSelector(text, tree)
+    check_types(text, tree)
+    return CompiledSelector(text, tree)
 
 
 # What an expression can read of a device, found from its tree alone.
@@ -218,15 +224,15 @@ EntryNames: TypeAlias = tuple[list[str], list[str]]
 """Names of attributes and of capacities, as in a manifest."""
 
 
-def _named_paths(tree: Expr, driver: str) -> list[_Path]:
-    """In the order of the text. A path ends before a key that is computed, other than `device.driver`."""
-    return list(dict.fromkeys(_paths(tree, {"device": ()}, driver)))
+def _unique_device_paths(tree: Expr, driver: str) -> list[_Path]:
+    """List the paths into `device` in `tree`, in order. A path ends at a computed key, except the driver."""
+    return list(dict.fromkeys(_walk_device_paths(tree, {"device": ()}, driver)))
 
 
-def named_entries(tree: Expr, driver: str) -> EntryNames | None:
+def referenced_entries(tree: Expr, driver: str) -> EntryNames | None:
     """All entries that the result can depend on. None if the expression uses a map as a whole."""
     names: dict[str, list[str]] = {"attributes": [], "capacity": []}
-    for path in _named_paths(tree, driver):
+    for path in _unique_device_paths(tree, driver):
         match path:
             case ["driver" | "allowMultipleAllocations"]:
                 continue
@@ -239,10 +245,10 @@ def named_entries(tree: Expr, driver: str) -> EntryNames | None:
     return names["attributes"], names["capacity"]
 
 
-def _attributes_named(node: Expr) -> frozenset[str] | None:
+def _referenced_attributes(node: Expr) -> frozenset[str] | None:
     """The attributes whose values `node` may read, each `domain/name`; None if it may read any."""
     names = set()
-    for path in _named_paths(node, driver=""):
+    for path in _unique_device_paths(node, driver=""):
         match path:
             case ["attributes", domain, name, *_] if domain and name:
                 names.add(f"{domain}/{name}")
@@ -253,27 +259,27 @@ def _attributes_named(node: Expr) -> frozenset[str] | None:
     return frozenset(names)
 
 
-def _paths(node: Expr, aliases: _Aliases, driver: str) -> Iterator[_Path]:
-    if (path := _path(node, aliases, driver)) is not None:
+def _walk_device_paths(node: Expr, aliases: _Aliases, driver: str) -> Iterator[_Path]:
+    if (path := _device_path_of(node, aliases, driver)) is not None:
         yield path
     elif node.operands:
         first, *others = node.operands
-        alias = _path(first, aliases, driver) if node.is_bind else None
+        alias = _device_path_of(first, aliases, driver) if node.is_bind else None
         if alias is None:
-            yield from _paths(first, aliases, driver)
+            yield from _walk_device_paths(first, aliases, driver)
         inner = {**aliases, **dict.fromkeys(node.variables, alias)}
         for operand in others:
-            yield from _paths(operand, inner, driver)
+            yield from _walk_device_paths(operand, inner, driver)
 
 
-def _path(node: Expr, aliases: _Aliases, driver: str) -> _Path | None:
+def _device_path_of(node: Expr, aliases: _Aliases, driver: str) -> _Path | None:
     if node.kind is ExprKind.NAME:
         return aliases.get(node.name)
     if node.kind in (ExprKind.FIELD, ExprKind.HAS):
         target, name = node.operands[0], node.name
     elif node.name in ("_[_]", "_[?_]", "_?._", "@in"):
         target, key = node.operands[::-1] if node.name == "@in" else node.operands
-        if _path(key, aliases, driver) == ("driver",):
+        if _device_path_of(key, aliases, driver) == ("driver",):
             name = driver
         elif isinstance(key.value, str):
             name = key.value
@@ -281,5 +287,5 @@ def _path(node: Expr, aliases: _Aliases, driver: str) -> _Path | None:
             return None
     else:
         return None
-    path = _path(target, aliases, driver)
+    path = _device_path_of(target, aliases, driver)
     return None if path is None else (*path, name)

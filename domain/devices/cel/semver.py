@@ -9,7 +9,7 @@ from ganger.domain.devices.cel.errors import SelectorRuntimeError
 
 @dataclass(frozen=True, order=True, slots=True)
 class Semver:
-    """Sorts by precedence. A part of a pre-release is ("", number) or (word, 0): numbers come first."""
+    """A version that sorts by precedence. A pre-release part is ("", number) or (word, 0): numbers first."""
 
     major: int
     minor: int
@@ -21,9 +21,9 @@ class Semver:
 
 @lru_cache(maxsize=1024)
 def parse_semver(text: str, normalize: bool = False) -> Semver:
-    """Raises SelectorRuntimeError. `normalize` allows a leading v, leading zeroes and missing numbers."""
+    """Parse a version, or raise SelectorRuntimeError. `normalize` allows `v`, leading zeroes and `1.2`."""
     if normalize:
-        text = _normalized(text)
+        text = _normalize_version(text)
     if not text:
         raise SelectorRuntimeError("Version string empty")
     if text.count(".") < 2:
@@ -31,21 +31,25 @@ def parse_semver(text: str, normalize: bool = False) -> Semver:
     major, minor, rest = text.split(".", 2)
     rest, plus, build = rest.partition("+")
     patch, dash, prerelease = rest.partition("-")
-    numbers = _number(major, "Major number"), _number(minor, "Minor number"), _number(patch, "Patch number")
-    parts = tuple(map(_prerelease_part, prerelease.split("."))) if dash else ()
+    numbers = (
+        _parse_number(major, "Major number"),
+        _parse_number(minor, "Minor number"),
+        _parse_number(patch, "Patch number"),
+    )
+    parts = tuple(map(_parse_prerelease_part, prerelease.split("."))) if dash else ()
     for word in build.split(".") if plus else ():
-        _check_word(word, "Build meta data")
+        _validate_identifier(word, "Build meta data")
     return Semver(*numbers, not parts, parts, text)
 
 
-def _normalized(text: str) -> str:
+def _normalize_version(text: str) -> str:
     parts = [re.sub("^0+(?=[0-9])", "", part) for part in text.removeprefix("v").split(".", 2)]
     if len(parts) < 3 and re.search("[-+]", parts[-1]):
         raise SelectorRuntimeError("short version cannot contain PreRelease/Build meta data")
     return ".".join([*parts, "0", "0"][:3])
 
 
-def _number(text: str, what: str) -> int:
+def _parse_number(text: str, what: str) -> int:
     if not re.fullmatch("[0-9]*", text):
         raise SelectorRuntimeError(f'Invalid character(s) found in {what.lower()} "{text}"')
     if len(text) > 1 and text[0] == "0":
@@ -56,12 +60,12 @@ def _number(text: str, what: str) -> int:
     return int(text)
 
 
-def _prerelease_part(text: str) -> tuple[str, int]:
-    _check_word(text, "Prerelease")
-    return ("", _number(text, "Numeric PreRelease version")) if text.isdigit() else (text, 0)
+def _parse_prerelease_part(text: str) -> tuple[str, int]:
+    _validate_identifier(text, "Prerelease")
+    return ("", _parse_number(text, "Numeric PreRelease version")) if text.isdigit() else (text, 0)
 
 
-def _check_word(text: str, what: str) -> None:
+def _validate_identifier(text: str, what: str) -> None:
     if not text:
         raise SelectorRuntimeError(f"{what} is empty")
     if not re.fullmatch("[0-9A-Za-z-]+", text):

@@ -15,7 +15,7 @@ _SHOWN_NAMES = {"null_type": "null", "google.protobuf.Duration": "duration", "un
 
 
 class CelType(Struct, frozen=True):
-    """A name of one capital letter is a variable of a signature."""
+    """A static type. A name of one capital letter is a type variable of a signature."""
 
     name: str
     parameters: tuple["CelType", ...] = ()
@@ -44,7 +44,7 @@ FAULTY = CelType("!error!")
 """The type of a part whose fault is reported already."""
 
 
-def named_type(text: str) -> CelType:
+def parse_type(text: str) -> CelType:
     """Read a type of a signature. Colons put parameters behind a name: `map:string:list:int`."""
     read: list[CelType] = []
     for name in reversed(text.split(":")):
@@ -84,7 +84,9 @@ def unify(declared: CelType, actual: CelType, bound: dict[str, CelType]) -> bool
     return declared.name == actual.name and all(unify(*pair, bound) for pair in pairs)
 
 
-def substitute(declared: CelType, bound: dict[str, CelType]) -> CelType:
+def substitute_variables(declared: CelType, bound: dict[str, CelType]) -> CelType:
     if declared.is_variable:
         return bound.get(declared.name, UNSET)
-    return CelType(declared.name, tuple(substitute(parameter, bound) for parameter in declared.parameters))
+    return CelType(
+        declared.name, tuple(substitute_variables(parameter, bound) for parameter in declared.parameters)
+    )

@@ -21,7 +21,7 @@ class ExprKind(Enum):
 
 
 class Expr(Struct, frozen=True):
-    """`span` is its place in the text, and errors point to `at`. A chain of `&&` or of `||` is one node."""
+    """A node with its `span` in the text; errors point to `at`. A chain of `&&` or of `||` is one node."""
 
     kind: ExprKind
     name: str

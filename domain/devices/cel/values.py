@@ -34,7 +34,7 @@ class UInt(int):
 
 @dataclass(frozen=True, order=True, slots=True)
 class CelQuantity:
-    """`text` is how it was written; a sum has none. `integral` is whether Kubernetes stores an integer."""
+    """A quantity as written in `text` (empty for a sum). `integral`: Kubernetes stores it as an integer."""
 
     nanos: int
     integral: bool = field(compare=False)
@@ -60,7 +60,7 @@ class CelUrl(Struct, frozen=True):
 
 
 class TypeValue(Struct, frozen=True):
-    """What `type(x)` returns."""
+    """The result of `type(x)`."""
 
     name: str
 
@@ -103,24 +103,24 @@ def type_name(value: Value) -> str:
     return TYPE_NAMES[type(value)]
 
 
-def some(value: Value) -> CelOptional:
+def optional_of(value: Value) -> CelOptional:
     return CelOptional(True, value)
 
 
-def int64(number: int) -> int:
+def checked_int64(number: int) -> int:
     if number not in INT_RANGE:
         raise SelectorRuntimeError("integer overflow")
     return number
 
 
-def uint64(number: float) -> UInt:
+def checked_uint64(number: float) -> UInt:
     if not 0 <= number < 2**64:
         raise SelectorRuntimeError("unsigned integer overflow")
     return UInt(number)
 
 
 @lru_cache(maxsize=1024)
-def quantity(text: str) -> CelQuantity:
+def parse_cel_quantity(text: str) -> CelQuantity:
     try:
         return CelQuantity(int(parse_quantity(text) * NANO), _is_integral(text), text)
     except ValueError as error:
@@ -128,7 +128,7 @@ def quantity(text: str) -> CelQuantity:
 
 
 def _is_integral(text: str) -> bool:
-    """The notation decides: `1.5G` is an integer, `1000m` and `1.5Gi` are not. Source: Quantity.AsInt64."""
+    """Return True by notation, as Quantity.AsInt64 does: for `1.5G`, but not for `1000m` or `1.5Gi`."""
     suffix = text.lstrip("+-.0123456789")
     whole, _, fraction = text.removesuffix(suffix).lstrip("+-0").partition(".")
     digits, unit = max(len(whole), 1) + len(fraction), parse_quantity(f"1{suffix}")
@@ -138,7 +138,7 @@ def _is_integral(text: str) -> bool:
 
 
 def equal(a: Value, b: Value) -> bool:
-    """Numbers are equal across their types. Other values of different types are not."""
+    """Compare two values. Numbers are equal across their types; other values of different types are not."""
     if isinstance(a, dict) and isinstance(b, dict):
         return a.keys() == b.keys() and all(equal(a[key], b[key]) for key in a)
     if type(a) is not type(b):
@@ -151,20 +151,20 @@ def equal(a: Value, b: Value) -> bool:
 
 
 def map_key(value: Value) -> Hashable:
-    """How a map stores the key: a bool in a tuple, apart from 0 and 1. None if it cannot be a key."""
+    """Return `value` as a dict key, with a bool in a tuple to differ from 0 and 1; None if it is no key."""
     if type(value) is bool:
         return (value,)
     return value if type(value) in KEY_CLASSES else None
 
 
-def new_key(value: Value) -> Hashable:
+def checked_map_key(value: Value) -> Hashable:
     """As map_key, but raises if `value` cannot be a key."""
     if (key := map_key(value)) is None:
         raise SelectorRuntimeError(f"unsupported key type: {type_name(value)}")
     return key
 
 
-def entries(mapping: dict[Any, Value]) -> list[tuple[Value, Value]]:
+def sorted_entries(mapping: dict[Any, Value]) -> list[tuple[Value, Value]]:
     """Keys and values, sorted by key: an answer must not depend on the order in a manifest."""
     pairs = [(key[0] if type(key) is tuple else key, value) for key, value in mapping.items()]
     return sorted(pairs, key=lambda pair: (type_name(pair[0]), pair[0]))
@@ -173,16 +173,16 @@ def entries(mapping: dict[Any, Value]) -> list[tuple[Value, Value]]:
 # One run of an expression: its variables and its cost.
 #
 # Without loops, an expression runs each of its nodes at most once. So only three things cost steps: a turn of
-# a loop, the size of the values that a function takes or a literal holds, and the work of a function that is
-# more than linear. No cache changes the count, so a replay has the same result.
+# a loop, the size of the values that a function takes or a literal contains, and the work of a function that
+# is more than linear. No cache changes the count, so a replay has the same result.
 
 
 class CostExceeded(GangerError):
-    """Ends the run. Unlike other errors, `||` and `&&` do not ignore it."""
+    """The error that ends a run at the cost limit. Unlike other errors, `||` and `&&` do not ignore it."""
 
 
 class CelRun:
-    """`variables` has `device` at 0, and a macro's variable at its depth among the variables in scope."""
+    """One evaluation. `variables` has `device` at 0, and a macro's variable at its depth in the scope."""
 
     __slots__ = ("steps_left", "variables")
 
@@ -190,20 +190,20 @@ class CelRun:
         self.variables = {0: device}
         self.steps_left = MAX_STEPS
 
-    def spend(self, steps: int) -> None:
+    def spend_steps(self, steps: int) -> None:
         self.steps_left -= steps
         if self.steps_left < 0:
             raise CostExceeded
 
-    def pay_for(self, value: Value, depth: int = 0) -> Value:
-        """Spend the size of `value`, with all that it holds, and return it."""
+    def charge_size(self, value: Value, depth: int = 0) -> Value:
+        """Spend steps for the size of `value`, with all that it contains, and return it."""
         kind = type(value)
         self.steps_left -= 1 + len(value) // CHARACTERS_PER_STEP if kind is str or kind is bytes else 1
         if self.steps_left < 0 or depth > _MAX_VALUE_DEPTH:
             raise CostExceeded
         if kind in _PARTS:
             for part in _PARTS[kind](value):
-                self.pay_for(part, depth + 1)
+                self.charge_size(part, depth + 1)
         return value
 
 

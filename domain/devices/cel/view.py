@@ -8,21 +8,21 @@ from msgspec import Struct
 
 from ganger.domain.devices.cel.errors import SelectorRuntimeError
 from ganger.domain.devices.cel.semver import parse_semver
-from ganger.domain.devices.cel.values import INT_RANGE, ByDomain, Value, quantity
+from ganger.domain.devices.cel.values import INT_RANGE, ByDomain, Value, parse_cel_quantity
 from ganger.domain.kube.quantities import canonical_quantity
 
 _CLASSES = {"string": str, "int": int, "bool": bool, "version": str}
 
 
 class DeviceView(Struct, frozen=True):
-    """Attributes and capacity are those of the manifest. They are converted when a selector needs them."""
+    """A device with the raw attributes and capacity of its manifest, which are converted on demand."""
 
     driver: str
     shared: bool
     attributes: Mapping[str, Any]
     capacity: Mapping[str, Any]
 
-    def only(self, attributes: Iterable[str], capacity: Iterable[str]) -> "DeviceView":
+    def restricted_to(self, attributes: Iterable[str], capacity: Iterable[str]) -> "DeviceView":
         return DeviceView(
             self.driver,
             self.shared,
@@ -30,17 +30,19 @@ class DeviceView(Struct, frozen=True):
             {name: self.capacity[name] for name in capacity if name in self.capacity},
         )
 
-    def variable(self) -> dict[str, Value]:
+    def to_cel_value(self) -> dict[str, Value]:
         """The value of `device`. Raises SelectorRuntimeError if an attribute or a capacity is invalid."""
         return {
             "driver": self.driver,
             "allowMultipleAllocations": self.shared,
-            "attributes": self._by_domain("attribute", self.attributes, _attribute),
-            "capacity": self._by_domain("capacity", self.capacity, _capacity),
+            "attributes": self._group_by_domain("attribute", self.attributes, _parse_attribute),
+            "capacity": self._group_by_domain("capacity", self.capacity, _parse_capacity),
         }
 
-    def _by_domain(self, noun: str, entries: Mapping[str, Any], read: Callable[[Any], Value]) -> ByDomain:
-        """A short name is in the driver's domain. If a device has both names, the long name counts."""
+    def _group_by_domain(
+        self, noun: str, entries: Mapping[str, Any], read: Callable[[Any], Value]
+    ) -> ByDomain:
+        """Group `entries` by domain. A short name is in the driver's domain; its long form wins over it."""
         domains = ByDomain()
         for qualified in sorted(entries):
             domain, _, name = qualified.rpartition("/")
@@ -59,16 +61,16 @@ def device_view(driver: str, device: Mapping[str, Any]) -> DeviceView:
     return DeviceView(driver, shared, device.get("attributes") or {}, device.get("capacity") or {})
 
 
-def _attribute(entry: Mapping[str, Any]) -> Value:
+def _parse_attribute(entry: Mapping[str, Any]) -> Value:
     for kind in _CLASSES:
         if (value := entry.get(kind)) is not None:
-            return _scalar(kind, value)
+            return _parse_scalar(kind, value)
         if isinstance(values := entry.get(kind + "s"), list):
-            return [_scalar(kind, value) for value in values]
+            return [_parse_scalar(kind, value) for value in values]
     raise SelectorRuntimeError("unsupported attribute value")
 
 
-def _scalar(kind: str, value: Value) -> Value:
+def _parse_scalar(kind: str, value: Value) -> Value:
     if type(value) is not _CLASSES[kind] or (kind == "int" and value not in INT_RANGE):
         raise SelectorRuntimeError("unsupported attribute value")
     try:
@@ -77,14 +79,14 @@ def _scalar(kind: str, value: Value) -> Value:
         raise SelectorRuntimeError(f"parse semantic version: {error}") from None
 
 
-def _capacity(entry: Mapping[str, Any]) -> Value:
-    return _stored_quantity(str(entry.get("value", 0)))
+def _parse_capacity(entry: Mapping[str, Any]) -> Value:
+    return _parse_canonical_quantity(str(entry.get("value", 0)))
 
 
 @lru_cache(maxsize=1024)
-def _stored_quantity(text: str) -> Value:
-    """The API server stores the canonical form, and `isInteger` depends on the form."""
+def _parse_canonical_quantity(text: str) -> Value:
+    """Parse the canonical form of `text`, which the API server stores: `isInteger` depends on the form."""
     try:
-        return quantity(canonical_quantity(text))
+        return parse_cel_quantity(canonical_quantity(text))
     except ValueError as error:
         raise SelectorRuntimeError(str(error)) from None

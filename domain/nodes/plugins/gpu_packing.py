@@ -21,19 +21,19 @@ from ganger.domain.nodes.node_usage import NodeUsage
 
 NAME: Final = "GPUPacking"
 WEIGHT: Final = 1_000
-MOST_WEIGHT: Final = 10_000
+MAX_FIRST_RANK_WEIGHT: Final = 10_000
 """With a larger weight in the first rank, totals would not fit int64."""
 
-_MOST_POINTS: Final = 9_999
-_FIRST_RANK: Final = WEIGHT * (_MOST_POINTS + 1)
-_BY_DEFAULT: Final = ("balanced_allocation", "image_locality", "node_resources_fit")
+_MAX_POINTS: Final = 9_999
+_FIRST_RANK: Final = WEIGHT * (_MAX_POINTS + 1)
+_DEFAULT_SCORES: Final = ("balanced_allocation", "image_locality", "node_resources_fit")
 
 
 @lru_cache(maxsize=64)
-def packing(profile: Profile) -> Profile:
-    """`profile` with this score, and with the weights of the three ranks."""
+def with_gpu_packing(profile: Profile) -> Profile:
+    """Return `profile` with this score added, and with its weights scaled to the three ranks."""
     weights, default = asdict(profile.weights), DEFAULT_PROFILE
-    last = {name for name in _BY_DEFAULT if weights[name] == getattr(default.weights, name)}
+    last = {name for name in _DEFAULT_SCORES if weights[name] == getattr(default.weights, name)}
     if (profile.strategy, profile.resources) != (default.strategy, default.resources):
         last.discard("node_resources_fit")
     ranked = {name: weight * (1 if name in last else _FIRST_RANK) for name, weight in weights.items()}
@@ -47,21 +47,21 @@ def packing(profile: Profile) -> Profile:
 
 def points(usage: NodeUsage, shape: PodShape, rows: Rows | slice, placed: Points | int = 0) -> Points:
     """The points of `rows` for one more Pod of `shape`, once `placed` others are there."""
-    asked = usage.ask(shape).gpus
-    if not asked:
+    gpu_requests = usage.request_vector(shape).gpus
+    if not gpu_requests:
         return (~usage.columns.has_gpus[rows]).astype(np.int64)
     has, used = usage.allocatable, usage.used
-    free = sum(np.maximum(has[each][rows] - used[each][rows] - placed * n, 0) for each, n in asked)
-    found: Points = _MOST_POINTS - np.minimum(free, _MOST_POINTS).astype(np.int64)
+    free = sum(np.maximum(has[each][rows] - used[each][rows] - placed * n, 0) for each, n in gpu_requests)
+    found: Points = _MAX_POINTS - np.minimum(free, _MAX_POINTS).astype(np.int64)
     return found
 
 
 def points_at(usage: NodeUsage, shape: PodShape, row: int) -> int:
     """`points` of one node, without arrays."""
-    asked = usage.ask(shape).gpus
+    asked = usage.request_vector(shape).gpus
     if not asked:
         return int(not usage.columns.has_gpus[row])
     free: int = sum(
         max(usage.allocatable.item(each, row) - usage.used.item(each, row), 0) for each, _ in asked
     )
-    return _MOST_POINTS - min(free, _MOST_POINTS)
+    return _MAX_POINTS - min(free, _MAX_POINTS)

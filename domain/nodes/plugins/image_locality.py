@@ -9,8 +9,8 @@ from ganger.domain.nodes.node_columns import NodeColumns, Points
 from ganger.domain.nodes.plugins.score_plugin import FactsScore
 
 _MEBIBYTE = 2**20
-_NEGLIGIBLE = 23 * _MEBIBYTE
-_PLENTY = 1000 * _MEBIBYTE
+_MIN_THRESHOLD = 23 * _MEBIBYTE
+_MAX_PER_IMAGE = 1000 * _MEBIBYTE
 
 
 class ImageLocality(FactsScore):
@@ -20,24 +20,26 @@ class ImageLocality(FactsScore):
     weight = "image_locality"
     relative = False
 
-    def raw(self, columns: NodeColumns, shape: PodShape) -> Points:
-        """The points themselves.
+    def raw_scores(self, columns: NodeColumns, shape: PodShape) -> Points:
+        """Return the final points of each node: they need no normalizing.
 
         An image counts with its size times the share of all nodes that have it, also of those outside of a
         placement, so that Pods do not crowd where it happens to be.
         """
         present: dict[int, int] = {}
         for image in shape.images:
-            for row, held in _stock(columns):
-                if image in held:
-                    present[row] = present.get(row, 0) + columns.images.spread(held[image], image)
+            for row, sizes in _images_by_row(columns):
+                if image in sizes:
+                    present[row] = present.get(row, 0) + columns.images.scaled_size(sizes[image], image)
         points = np.zeros(len(columns), dtype=np.int64)
-        most = _PLENTY * len(shape.images)
+        most = _MAX_PER_IMAGE * len(shape.images)
         for row, size in present.items():
-            points[row] = (min(max(size, _NEGLIGIBLE), most) - _NEGLIGIBLE) * 100 // (most - _NEGLIGIBLE)
+            points[row] = (
+                (min(max(size, _MIN_THRESHOLD), most) - _MIN_THRESHOLD) * 100 // (most - _MIN_THRESHOLD)
+            )
         return points
 
 
-def _stock(columns: NodeColumns) -> Iterator[tuple[int, dict[str, int]]]:
+def _images_by_row(columns: NodeColumns) -> Iterator[tuple[int, dict[str, int]]]:
     """The images of nodes that report any, with the row of each."""
     return ((row, columns.facts[row].images) for row in columns.stocked)

@@ -1,6 +1,6 @@
 """Filters and scores of other packages, which a configuration adds to those of `registry`.
 
-Nothing is loaded here. Whoever runs ganger says with `load_with` how a plugin is loaded, once a
+Nothing is loaded here. The caller sets with `set_plugin_loader` how a plugin is loaded, once a
 configuration, a decision or an explanation needs it. So this module must stay quick to import.
 """
 
@@ -22,8 +22,8 @@ _INSTALLED: "dict[str, Plugin]" = {}
 _LOADERS: list[Loader] = []
 
 
-def load_with(loader: Loader) -> None:
-    """Have `loader` asked, from now on, for plugins that are not there yet."""
+def set_plugin_loader(loader: Loader) -> None:
+    """Use `loader` from now on for plugins that are not installed yet."""
     _LOADERS[:] = [loader]
 
 
@@ -41,7 +41,7 @@ def installed(name: str) -> "Plugin | None":
     return _INSTALLED.get(name)
 
 
-def needed(name: str) -> Plugin:
+def require_plugin(name: str) -> Plugin:
     """The plugin that a configuration adds by this name. Raises PluginError if it cannot be used."""
     plugin = installed(name)
     if plugin is None:
@@ -53,8 +53,8 @@ def needed(name: str) -> Plugin:
 
 
 @contextmanager
-def naming(plugin: str) -> Iterator[None]:
-    """Have what the code of `plugin` raises name the plugin: the defect is there, not in ganger."""
+def wrap_plugin_errors(plugin: str) -> Iterator[None]:
+    """Raise an exception from the code of `plugin` as a PluginError that names the plugin."""
     try:
         yield
     except GangerError:

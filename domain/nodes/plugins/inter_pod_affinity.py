@@ -1,26 +1,26 @@
-"""InterPodAffinity: the Pods that a Pod insists on having near, or not having near.
+"""InterPodAffinity: the required affinity and anti-affinity of a Pod to other Pods.
 
-As a score: the more liked Pods and the fewer disliked ones near, the better.
+As a score: the more preferred Pods and the fewer avoided ones near, the better.
 """
 
 from collections.abc import Callable, Iterable, Iterator
 
 import numpy as np
 
-from ganger.domain.findings.phrase import Listed, Phrase, Private, Ref
+from ganger.domain.findings.phrase import Phrase, Private, Ref, RefList
 from ganger.domain.kube.node_selectors import selector_text
-from ganger.domain.kube.pod_affinity import Peer, PodTerm, near
+from ganger.domain.kube.pod_affinity import Peer, PodTerm, term_selects_peer
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import Mask, Points, Rows
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, PodOnNode, TopologyFilter
-from ganger.domain.nodes.plugins.score_plugin import TopologyScore, mapped
+from ganger.domain.nodes.plugins.score_plugin import TopologyScore, normalize_with
 from ganger.domain.nodes.topology_counts import DomainCounts, TopologyCounts
-from ganger.domain.nodes.verdict import Verdict
+from ganger.domain.nodes.verdict import FilterVerdict
 
-FAR = "node(s) didn't match pod affinity rules"
-AVOIDED = "node(s) didn't match pod anti-affinity rules"
-REPELLED = "node(s) didn't satisfy existing pods anti-affinity rules"
-_MOST = 3
+AFFINITY_UNMET = "node(s) didn't match pod affinity rules"
+ANTI_AFFINITY_UNMET = "node(s) didn't match pod anti-affinity rules"
+EXISTING_ANTI_AFFINITY = "node(s) didn't satisfy existing pods anti-affinity rules"
+_MAX_LISTED = 3
 
 
 class InterPodAffinity(TopologyFilter, TopologyScore):
@@ -31,48 +31,54 @@ class InterPodAffinity(TopologyFilter, TopologyScore):
     weight = "inter_pod_affinity"
 
     def explain(self, shape: PodShape, cluster: ClusterFacts) -> Iterator[str | Phrase]:
-        """Its own rules about other Pods, and last a Pod on a node that has one against it."""
+        """Describe the Pod's required terms, then a running Pod whose anti-affinity matches it."""
         peer = shape.peer
         if peer is None:
             return
         if peer.terms is not None:
-            yield from (f"it must run in the same {_others(term)}" for term in peer.terms.affinity[:_MOST])
             yield from (
-                f"it must not run in the same {_others(term)}" for term in peer.terms.anti_affinity[:_MOST]
+                f"it must run in the same {_pod_term_text(term)}"
+                for term in peer.terms.affinity[:_MAX_LISTED]
             )
-        if (found := _repelling(peer, cluster)) is not None:
+            yield from (
+                f"it must not run in the same {_pod_term_text(term)}"
+                for term in peer.terms.anti_affinity[:_MAX_LISTED]
+            )
+        if (found := _find_anti_affine_pod(peer, cluster)) is not None:
             pod, term = found
-            other = Ref.of(f"Pod/{pod.pod}")
-            whom = Private(other, _others(term), f"{term.topology_key} as this Pod")
-            yield (Listed((other,)), f" on {pod.node} must not run in the same ", whom)
+            other = Ref.parse(f"Pod/{pod.pod}")
+            whom = Private(other, _pod_term_text(term), f"{term.topology_key} as this Pod")
+            yield (RefList((other,)), f" on {pod.node} must not run in the same ", whom)
 
-    def verdict(self, counts: TopologyCounts, size: int) -> Verdict:
+    def verdict(self, counts: TopologyCounts, size: int) -> FilterVerdict:
         """The nodes that are ruled out by the affinity and anti-affinity that are required, in that order,
         and then by the anti-affinity of Pods that run."""
-        far = ~_near_enough(counts, size)
-        avoided = _some(counts.avoided, size) & ~far
-        repelled = _some(counts.repelled.values(), size) & ~far & ~avoided
-        return Verdict(self.name, {FAR: far, AVOIDED: avoided, REPELLED: repelled}, far)
+        far = ~_nodes_meeting_affinity(counts, size)
+        avoided = _nodes_with_any_match(counts.avoided, size) & ~far
+        repelled = _nodes_with_any_match(counts.repelled.values(), size) & ~far & ~avoided
+        return FilterVerdict(
+            self.name,
+            {AFFINITY_UNMET: far, ANTI_AFFINITY_UNMET: avoided, EXISTING_ANTI_AFFINITY: repelled},
+            far,
+        )
 
-    def narrow(self, nodes: Mask, counts: TopologyCounts) -> None:
-        """Take them out of `nodes`."""
+    def remove_refused(self, nodes: Mask, counts: TopologyCounts) -> None:
         if counts.needed:
-            nodes &= _near_enough(counts, len(nodes))
+            nodes &= _nodes_meeting_affinity(counts, len(nodes))
         for tally in (*counts.avoided, *counts.repelled.values()):
-            nodes &= tally.around <= 0
+            nodes &= tally.by_node <= 0
 
-    def allows(self, row: int, counts: TopologyCounts) -> bool:
-        """Whether the node in `row` is none of them."""
-        if any(tally.at(row) > 0 for tally in (*counts.avoided, *counts.repelled.values())):
+    def allows_node(self, row: int, counts: TopologyCounts) -> bool:
+        if any(tally.count_at(row) > 0 for tally in (*counts.avoided, *counts.repelled.values())):
             return False
-        begins = _begins(counts)
-        return all(tally.domains[row] >= 0 if begins else tally.at(row) > 0 for tally in counts.needed)
+        begins = _is_first_of_series(counts)
+        return all(tally.domains[row] >= 0 if begins else tally.count_at(row) > 0 for tally in counts.needed)
 
-    def among(self, counts: TopologyCounts, rows: Rows) -> Callable[[], Points | None]:
-        """0 for the least liked of the nodes, 100 for the most.
+    def make_scorer(self, counts: TopologyCounts, rows: Rows) -> Callable[[], Points | None]:
+        """Return a scorer that gives 0 to the least preferred of the nodes, and 100 to the most.
 
-        They are cut as in Kubernetes, in floating point: 29 of 100 make 28, for 100 × (29 / 100) comes out
-        just below 29.
+        Points are truncated as in Kubernetes, in floating point: 29 of 100 make 28, for 100 × (29 / 100)
+        comes out just below 29.
         """
 
         def points() -> Points | None:
@@ -80,50 +86,52 @@ class InterPodAffinity(TopologyFilter, TopologyScore):
                 return None
             liked = np.zeros(len(rows), dtype=np.int64)
             for tally in counts.preferred_counts.values():
-                liked += tally.around.take(rows)
-            return mapped(liked, _score)
+                liked += tally.by_node.take(rows)
+            return normalize_with(liked, _normalize_scores)
 
         return points
 
 
-def _score(liked: Points, least: int, most: int) -> Points:
+def _normalize_scores(liked: Points, least: int, most: int) -> Points:
     if most == least:
         return np.zeros_like(liked)
     return (100 * ((liked - least) / (most - least))).astype(np.int64)
 
 
-def _repelling(peer: Peer, cluster: ClusterFacts) -> tuple[PodOnNode, PodTerm] | None:
+def _find_anti_affine_pod(peer: Peer, cluster: ClusterFacts) -> tuple[PodOnNode, PodTerm] | None:
     """The first Pod on a node that has an anti-affinity to `peer`, with that term."""
     labels = {node.name: node.labels for node in cluster.nodes}
     for pod in cluster.pods_with_rules:
         for term in () if pod.peer.terms is None else pod.peer.terms.anti_affinity:
-            if term.topology_key in labels.get(pod.node, ()) and near(term, peer, cluster.namespaces):
+            if term.topology_key in labels.get(pod.node, ()) and term_selects_peer(
+                term, peer, cluster.namespaces
+            ):
                 return pod, term
     return None
 
 
-def _others(term: PodTerm) -> str:
+def _pod_term_text(term: PodTerm) -> str:
     return f"{term.topology_key} as Pods with {selector_text(term.selector)}"
 
 
-def _near_enough(counts: TopologyCounts, size: int) -> Mask:
-    """The nodes that are near what is required, or where a series may begin."""
+def _nodes_meeting_affinity(counts: TopologyCounts, size: int) -> Mask:
+    """Return the nodes that meet the required affinity, or that may get the first Pod of a series."""
     fit = np.ones(size, dtype=np.bool_)
-    begins = _begins(counts)
+    begins = _is_first_of_series(counts)
     for tally in counts.needed:
-        fit &= (tally.domains >= 0) if begins else (tally.around > 0)
+        fit &= (tally.domains >= 0) if begins else (tally.by_node > 0)
     return fit
 
 
-def _begins(counts: TopologyCounts) -> bool:
+def _is_first_of_series(counts: TopologyCounts) -> bool:
     """Whether the Pod is the first of a series: while no Pod that it requires is in any domain, one that
     would be near itself may go wherever there are the labels."""
     return counts.first and not any(tally.by_domain.any() for tally in counts.needed)
 
 
-def _some(tallies: Iterable[DomainCounts], size: int) -> Mask:
-    """The nodes around which there is some of one of `tallies`."""
+def _nodes_with_any_match(tallies: Iterable[DomainCounts], size: int) -> Mask:
+    """Return the nodes whose domain has a positive count in one of `tallies`."""
     some = np.zeros(size, dtype=np.bool_)
     for tally in tallies:
-        some |= tally.around > 0
+        some |= tally.by_node > 0
     return some

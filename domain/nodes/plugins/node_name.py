@@ -19,8 +19,7 @@ class NodeName(NodeFilter):
         """Whether the Pod names another node."""
         return shape.node_name is not None and shape.node_name != node.name
 
-    def refused(self, columns: NodeColumns, shape: PodShape) -> Mask:
-        """As `rules_out`, for all nodes."""
+    def refused_nodes(self, columns: NodeColumns, shape: PodShape) -> Mask:
         if shape.node_name is None:
             return np.zeros(len(columns), dtype=np.bool_)
         return ~columns.mask([shape.node_name])

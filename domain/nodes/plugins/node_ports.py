@@ -5,11 +5,11 @@ from collections.abc import Iterator
 import numpy as np
 
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.wording import named, number_of
+from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, UsageFilter
-from ganger.domain.nodes.verdict import Verdict
+from ganger.domain.nodes.verdict import FilterVerdict
 
 REASON = "node(s) didn't have free ports for the requested pod ports"
 
@@ -21,15 +21,16 @@ class NodePorts(UsageFilter):
     cause = "ports"
 
     def explain(self, shape: PodShape, cluster: ClusterFacts) -> Iterator[str]:
-        """The ports that it asks for."""
+        """Describe the host ports that the Pod requests."""
         ports = [f"{port.protocol} {port.port}" for port in shape.host_ports]
-        yield f"it needs the host {number_of(len(ports), 'port', 'ports')} {named(ports)}"
+        yield f"it needs the host {by_count(len(ports), 'port', 'ports')} {first_few(ports)}"
 
-    def verdict(self, usage: NodeUsage, shape: PodShape) -> Verdict:
+    def verdict(self, usage: NodeUsage, shape: PodShape) -> FilterVerdict:
         """The nodes where a wanted host port is taken."""
-        return Verdict(self.name, {REASON: usage.taken_ports(shape)}, np.zeros(len(usage), dtype=np.bool_))
+        return FilterVerdict(
+            self.name, {REASON: usage.port_conflicts(shape)}, np.zeros(len(usage), dtype=np.bool_)
+        )
 
-    def narrow(self, nodes: Mask, usage: NodeUsage, shape: PodShape) -> None:
-        """Take them out of `nodes`."""
+    def remove_refused(self, nodes: Mask, usage: NodeUsage, shape: PodShape) -> None:
         if shape.host_ports:
-            nodes &= ~usage.taken_ports(shape)
+            nodes &= ~usage.port_conflicts(shape)

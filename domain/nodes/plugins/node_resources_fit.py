@@ -18,12 +18,12 @@ from ganger.domain.kube.profile import (
     CurvePoint,
     Profile,
 )
-from ganger.domain.kube.resources import CPU, MEMORY, PODS, shortage
-from ganger.domain.nodes.node_columns import Mask, Whole
-from ganger.domain.nodes.node_usage import Ask, Load, LoadAt, NodeUsage
+from ganger.domain.kube.resources import CPU, MEMORY, PODS, insufficient_text
+from ganger.domain.nodes.node_columns import AmountArray, Mask
+from ganger.domain.nodes.node_usage import NodeUsage, RequestVector, ScoreInput, ScoreInputAt
 from ganger.domain.nodes.plugins.plugin import UsageFilter
 from ganger.domain.nodes.plugins.score_plugin import UsageScore
-from ganger.domain.nodes.verdict import Verdict
+from ganger.domain.nodes.verdict import FilterVerdict
 
 _SCALE = 10
 """Points of the curve are scores from 0 to 10, scores of nodes are from 0 to 100."""
@@ -47,28 +47,27 @@ class NodeResourcesFit(UsageFilter, UsageScore):
                 return True
         return False
 
-    def verdict(self, usage: NodeUsage, shape: PodShape) -> Verdict:
+    def verdict(self, usage: NodeUsage, shape: PodShape) -> FilterVerdict:
         """The nodes without room for one more Pod of `shape`, with all that is short.
 
         Preemption cannot help where a request that is short exceeds the whole node.
         """
-        ask = usage.ask(shape)
-        reasons: dict[str, Mask] = {shortage(PODS): usage.free(usage.columns.column[PODS]) < 1}
+        ask = usage.request_vector(shape)
+        reasons: dict[str, Mask] = {insufficient_text(PODS): usage.free(usage.columns.column[PODS]) < 1}
         unresolvable = np.zeros(len(usage), dtype=np.bool_)
         for column, amount in ask.columns:
-            reasons[shortage(usage.columns.resources[column])] = usage.free(column) < amount
+            reasons[insufficient_text(usage.columns.resources[column])] = usage.free(column) < amount
             unresolvable |= usage.allocatable[column] < amount
         for column, amount in ask.if_offered:
-            short = _short_where_offered(usage, column, amount)
-            reasons[shortage(usage.columns.resources[column])] = short
+            short = _nodes_short_of_resource(usage, column, amount)
+            reasons[insufficient_text(usage.columns.resources[column])] = short
             unresolvable |= short & (usage.allocatable[column] < amount)
         for resource in ask.unknown:
-            reasons[shortage(resource)] = unresolvable = np.ones(len(usage), dtype=np.bool_)
-        return Verdict(self.name, reasons, unresolvable)
+            reasons[insufficient_text(resource)] = unresolvable = np.ones(len(usage), dtype=np.bool_)
+        return FilterVerdict(self.name, reasons, unresolvable)
 
-    def narrow(self, nodes: Mask, usage: NodeUsage, shape: PodShape) -> None:
-        """Take them out of `nodes`."""
-        ask = usage.ask(shape)
+    def remove_refused(self, nodes: Mask, usage: NodeUsage, shape: PodShape) -> None:
+        ask = usage.request_vector(shape)
         if ask.unknown:
             nodes[:] = False
             return
@@ -76,16 +75,16 @@ class NodeResourcesFit(UsageFilter, UsageScore):
         for column, amount in ask.columns:
             nodes &= usage.free(column) >= amount
         for column, amount in ask.if_offered:
-            nodes &= ~_short_where_offered(usage, column, amount)
+            nodes &= ~_nodes_short_of_resource(usage, column, amount)
 
-    def points(self, load: Load, ask: Ask, profile: Profile) -> Whole:
-        """How empty, how full or how well filled nodes are with the Pod, by the strategy of `profile`.
+    def points(self, load: ScoreInput, ask: RequestVector, profile: Profile) -> AmountArray:
+        """Score the utilization of nodes with the Pod, by the strategy of `profile`.
 
         A resource that a node has none of is left out. Source: kube-scheduler 1.37, LeastAllocated,
         MostAllocated and RequestedToCapacityRatio.
         """
-        if _is_plain(profile):
-            return _least_allocated(load)
+        if _uses_default_strategy(profile):
+            return _least_allocated_score(load)
         by_ratio = profile.strategy == REQUESTED_TO_CAPACITY_RATIO
         total, weights = np.zeros(load.scored.shape, dtype=np.int64)
         cpu, memory = zip(load.allocatable, load.scored, strict=True)
@@ -93,59 +92,59 @@ class NodeResourcesFit(UsageFilter, UsageScore):
         for resource in profile.resources:
             if resource.name in amounts:
                 allocatable, asked = amounts[resource.name]
-                points = _points(allocatable, asked, profile)
+                points = _resource_score(allocatable, asked, profile)
                 counts = (allocatable > 0) & (points > 0) if by_ratio else allocatable > 0
                 total += np.where(counts, points * resource.weight, 0)
                 weights += np.where(counts, resource.weight, 0)
         half = weights // 2 if by_ratio else 0  # the mean of ratios is rounded, the others are cut off
-        mean: Whole = (total + half) // np.maximum(weights, 1)
+        mean: AmountArray = (total + half) // np.maximum(weights, 1)
         return mean
 
-    def points_at(self, load: LoadAt, profile: Profile) -> int | None:
-        """The same of one node by a plain profile."""
-        if not _is_plain(profile):
+    def points_at(self, load: ScoreInputAt, profile: Profile) -> int | None:
+        """Score one node by the default strategy; None if `profile` has another."""
+        if not _uses_default_strategy(profile):
             return None
         cpu = max(load.cpu - load.scored_cpu, 0) * 100 // max(load.cpu, 1)
         memory = max(load.memory - load.scored_memory, 0) * 100 // max(load.memory, 1)
         return (cpu + memory) >> (load.cpu > 0 and load.memory > 0)
 
 
-def _short_where_offered(usage: NodeUsage, column: int, amount: int) -> Mask:
-    short: Mask = usage.limited(column) & (usage.free(column) < amount)
+def _nodes_short_of_resource(usage: NodeUsage, column: int, amount: int) -> Mask:
+    short: Mask = usage.nodes_limited_by(column) & (usage.free(column) < amount)
     return short
 
 
-def _is_plain(profile: Profile) -> bool:
+def _uses_default_strategy(profile: Profile) -> bool:
     """Whether nodes are compared by what is left of cpu and memory, as in the default profile."""
     return profile.strategy == LEAST_ALLOCATED and profile.resources == CPU_AND_MEMORY
 
 
-def _least_allocated(load: Load) -> Whole:
+def _least_allocated_score(load: ScoreInput) -> AmountArray:
     """The mean share of cpu and memory that is left, in percent: what most profiles have."""
     cpu, memory = _percent_left(load.allocatable, load.scored, load.divisor)
     # The share of a resource that a node has none of is 0, so that the sum is the other one's.
-    mean: Whole = (cpu + memory) >> load.both
+    mean: AmountArray = (cpu + memory) >> load.both
     return mean
 
 
-def _points(allocatable: Whole, asked: Whole, profile: Profile) -> NDArray[np.int64]:
+def _resource_score(allocatable: AmountArray, asked: AmountArray, profile: Profile) -> NDArray[np.int64]:
     """The score of one resource; of no meaning where there is none of it."""
     if profile.strategy == LEAST_ALLOCATED:
         return _percent_left(allocatable, asked, np.maximum(allocatable, 1)).astype(np.int64)
     percent = np.minimum(asked, allocatable) * 100 // np.maximum(allocatable, 1)
     utilization: NDArray[np.int64] = percent.astype(np.int64)
     if profile.strategy == REQUESTED_TO_CAPACITY_RATIO:
-        return _curve(profile.curve).take(utilization)
+        return _interpolate_curve(profile.curve).take(utilization)
     return utilization
 
 
-def _percent_left(allocatable: Whole, asked: Whole, divisor: Whole) -> Whole:
-    left: Whole = np.maximum(allocatable - asked, 0)
+def _percent_left(allocatable: AmountArray, asked: AmountArray, divisor: AmountArray) -> AmountArray:
+    left: AmountArray = np.maximum(allocatable - asked, 0)
     return left * 100 // divisor
 
 
 @lru_cache(maxsize=64)
-def _curve(points: tuple[CurvePoint, ...]) -> NDArray[np.int64]:
+def _interpolate_curve(points: tuple[CurvePoint, ...]) -> NDArray[np.int64]:
     """The scores for 0 to 100 percent: level before the first point and after the last."""
     scores = np.full(101, points[-1].score * _SCALE, dtype=np.int64)
     scores[: points[0].utilization + 1] = points[0].score * _SCALE

@@ -4,7 +4,7 @@ import numpy as np
 
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.taints import CORDON_KEY, NO_SCHEDULE, Taint, tolerated
+from ganger.domain.kube.taints import CORDON_KEY, NO_SCHEDULE, Taint, is_taint_tolerated
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 
@@ -21,9 +21,8 @@ class NodeUnschedulable(NodeFilter):
 
     def rules_out(self, node: NodeFacts, shape: PodShape) -> bool:
         """Whether `node` is cordoned and the Pod does not tolerate that."""
-        return node.unschedulable and not tolerated(CORDON, shape.tolerations)
+        return node.unschedulable and not is_taint_tolerated(CORDON, shape.tolerations)
 
-    def refused(self, columns: NodeColumns, shape: PodShape) -> Mask:
-        """As `rules_out`, for all nodes."""
+    def refused_nodes(self, columns: NodeColumns, shape: PodShape) -> Mask:
         cordoned = columns.cordoned
-        return np.zeros_like(cordoned) if tolerated(CORDON, shape.tolerations) else cordoned
+        return np.zeros_like(cordoned) if is_taint_tolerated(CORDON, shape.tolerations) else cordoned

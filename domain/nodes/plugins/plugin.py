@@ -1,7 +1,7 @@
-"""What a filter is to the rest of ganger: one class in one module, with all that is known about one rule.
+"""The base classes of filters. A filter is one class in one module, with all that is known of one rule.
 
-A filter says which nodes it refuses, which changes could lift that (its queueing hint), and how `ganger why`
-explains it. Its name is its switch in the configuration. `registry.py` lists the filters in their order.
+A filter defines which nodes it refuses, which changes could lift that (its queueing hint), and how `ganger
+why` explains it. Its name is its switch in the configuration. `registry.py` lists the filters in their order.
 Other packages can have filters, too (docs/plugins.md): subclasses of NodeFilter.
 """
 
@@ -18,7 +18,7 @@ from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.topology_counts import TopologyCounts
-from ganger.domain.nodes.verdict import Verdict, unresolvable_verdict
+from ganger.domain.nodes.verdict import FilterVerdict, unresolvable_verdict
 
 
 class PodOnNode(NamedTuple):
@@ -30,7 +30,7 @@ class PodOnNode(NamedTuple):
 
 
 class ClusterFacts(NamedTuple):
-    """What an explanation can name: `nodes` by name, the Pods with rules, the labels of namespaces."""
+    """The input of `Filter.explain`: `nodes` by name, the Pods with rules, the labels of namespaces."""
 
     nodes: Sequence[NodeFacts]
     pods_with_rules: Iterable[PodOnNode] = ()
@@ -38,7 +38,7 @@ class ClusterFacts(NamedTuple):
 
 
 class NodeTrait(NamedTuple):
-    """What is in the way on a node. It follows the node's name, as in `is cordoned`."""
+    """The property of a node that blocks a Pod, as text to follow the node's name: `is cordoned`."""
 
     verb: Literal["is", "has", "lacks", "does"]
     rest: str
@@ -48,16 +48,16 @@ class NodeTrait(NamedTuple):
 
 
 class Filter(ABC):
-    """A rule that keeps Pods off nodes."""
+    """A rule that excludes nodes for a Pod."""
 
     name: ClassVar[str]
     """The name in the configuration, in findings and in Events."""
 
     node_is: ClassVar[str] = ""
-    """What `why` says of a node that is refused: `cordoned` gives "all 3 nodes are cordoned"."""
+    """The word of `why` for a refused node: `cordoned` gives "all 3 nodes are cordoned"."""
 
     cause: ClassVar[str] = "plugin"
-    """What a refusal is about, as `cause.kind` in the answer of `why`: a value of CauseKind."""
+    """The subject of a refusal, as `cause.kind` in the answer of `why`: a value of CauseKind."""
 
     def rules_out(self, node: NodeFacts, shape: PodShape) -> bool:
         """Whether `node` cannot have a Pod of `shape`, even if no other Pod were there.
@@ -68,7 +68,7 @@ class Filter(ABC):
         return False
 
     def explain(self, shape: PodShape, cluster: ClusterFacts) -> Iterable[str | Phrase]:
-        """Sentences about a refused Pod, the most important first; none where the reason says all.
+        """Return sentences about a refused Pod, the most important first; none if the reason is enough.
 
         Every tenant reads a plain string, so it must not name a Pod of another namespace.
         """
@@ -85,7 +85,7 @@ class NodeFilter(Filter):
     """The text that is counted in the Pod's condition: `0/3 nodes are available: 3 <reason>.`"""
 
     conflict: ClassVar[str] = ""
-    """The text where `only_nodes` is empty."""
+    """The text where `prefilter_node_names` is empty."""
 
     reads_labels: ClassVar[bool] = False
     """Whether a filter of another package reads `shape.labels` or `shape.namespace`.
@@ -97,56 +97,56 @@ class NodeFilter(Filter):
     def rules_out(self, node: NodeFacts, shape: PodShape) -> bool:
         """Whether `node` is refused for Pods of `shape`. Equal arguments must give equal answers."""
 
-    def obstacle(self, node: NodeFacts, shape: PodShape) -> NodeTrait | None:
-        """What is in the way on `node`; None if nothing is."""
+    def blocking_trait(self, node: NodeFacts, shape: PodShape) -> NodeTrait | None:
+        """Return the property of `node` that blocks the Pod; None if there is none."""
         return (
             NodeTrait("is", self.node_is or f"refused by {self.name}")
             if self.rules_out(node, shape)
             else None
         )
 
-    def refused(self, columns: NodeColumns, shape: PodShape) -> Mask:
+    def refused_nodes(self, columns: NodeColumns, shape: PodShape) -> Mask:
         """The nodes that `rules_out` refuses; a filter can have a faster way for all nodes at once."""
         return np.array([self.rules_out(node, shape) for node in columns.facts], dtype=np.bool_)
 
-    def only_nodes(self, shape: PodShape) -> frozenset[str] | None:
-        """The names of the only nodes worth a look, None for all: what PreFilter returns.
+    def prefilter_node_names(self, shape: PodShape) -> frozenset[str] | None:
+        """Return the names of the only nodes to consider, as PreFilter does; None for all.
 
         Filters of other packages are not asked.
         """
         return None
 
-    def verdict(self, columns: NodeColumns, shape: PodShape) -> Verdict:
+    def verdict(self, columns: NodeColumns, shape: PodShape) -> FilterVerdict:
         """The refused nodes with the reason."""
-        return unresolvable_verdict(self.name, self.reason, self.refused(columns, shape))
+        return unresolvable_verdict(self.name, self.reason, self.refused_nodes(columns, shape))
 
 
 class UsageFilter(Filter):
     """A filter that also reads what Pods use on the node: a Pod changes the answer for its own node only."""
 
     @abstractmethod
-    def verdict(self, usage: NodeUsage, shape: PodShape) -> Verdict:
+    def verdict(self, usage: NodeUsage, shape: PodShape) -> FilterVerdict:
         """The refused nodes with the reasons."""
 
     @abstractmethod
-    def narrow(self, nodes: Mask, usage: NodeUsage, shape: PodShape) -> None:
-        """Take out of `nodes` those that `verdict` refuses."""
+    def remove_refused(self, nodes: Mask, usage: NodeUsage, shape: PodShape) -> None:
+        """Clear in the mask `nodes` those that `verdict` refuses."""
 
 
 class TopologyFilter(Filter):
     """A filter that reads the Pods in the whole topology domain of a node. Any Pod can change any node.
 
-    It has nothing to say where it is off: `TopologyCounts` leaves its rules out.
+    It refuses nothing where it is disabled: `TopologyCounts` leaves its rules out.
     """
 
     @abstractmethod
-    def verdict(self, counts: TopologyCounts, size: int) -> Verdict:
-        """The refused of `size` nodes with the reasons."""
+    def verdict(self, counts: TopologyCounts, size: int) -> FilterVerdict:
+        """Return which of the `size` nodes are refused, with the reasons."""
 
     @abstractmethod
-    def narrow(self, nodes: Mask, counts: TopologyCounts) -> None:
-        """Take out of `nodes` those that `verdict` refuses."""
+    def remove_refused(self, nodes: Mask, counts: TopologyCounts) -> None:
+        """Clear in the mask `nodes` those that `verdict` refuses."""
 
     @abstractmethod
-    def allows(self, row: int, counts: TopologyCounts) -> bool:
+    def allows_node(self, row: int, counts: TopologyCounts) -> bool:
         """Whether `verdict` does not refuse the node in `row`."""

@@ -13,15 +13,15 @@ from ganger.domain.kube.node_selectors import selector_text
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_columns import Mask, Points, Rows
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, TopologyFilter
-from ganger.domain.nodes.plugins.score_plugin import TopologyScore, mapped
+from ganger.domain.nodes.plugins.score_plugin import TopologyScore, normalize_with
 from ganger.domain.nodes.topology_counts import HOSTNAME, SpreadCounts, TopologyCounts
-from ganger.domain.nodes.verdict import Verdict
+from ganger.domain.nodes.verdict import FilterVerdict
 
 REASON = "node(s) didn't match pod topology spread constraints"
 UNLABELLED = f"{REASON} (missing required label)"
 
 
-_CONTEXT = Context(prec=40)
+_DECIMAL_CONTEXT = Context(prec=40)
 
 
 class PodTopologySpread(TopologyFilter, TopologyScore):
@@ -32,7 +32,7 @@ class PodTopologySpread(TopologyFilter, TopologyScore):
     weight = "pod_topology_spread"
 
     def explain(self, shape: PodShape, cluster: ClusterFacts) -> Iterator[str]:
-        """Its hard constraints."""
+        """Describe the Pod's hard spread constraints."""
         for constraint in shape.spread:
             if constraint.hard:
                 yield (
@@ -40,7 +40,7 @@ class PodTopologySpread(TopologyFilter, TopologyScore):
                     f"{constraint.max_skew} between the values of {constraint.topology_key}"
                 )
 
-    def verdict(self, counts: TopologyCounts, size: int) -> Verdict:
+    def verdict(self, counts: TopologyCounts, size: int) -> FilterVerdict:
         """The nodes where a hard constraint would be broken, and those that lack its label.
 
         The first constraint that a node fails gives the reason.
@@ -50,51 +50,49 @@ class PodTopologySpread(TopologyFilter, TopologyScore):
             left = ~(uneven | unlabelled)
             lacking = spread.tally.domains < 0
             unlabelled |= left & lacking
-            uneven |= left & ~lacking & _too_many(spread)
-        return Verdict(self.name, {REASON: uneven, UNLABELLED: unlabelled}, unlabelled)
+            uneven |= left & ~lacking & _nodes_over_max_skew(spread)
+        return FilterVerdict(self.name, {REASON: uneven, UNLABELLED: unlabelled}, unlabelled)
 
-    def narrow(self, nodes: Mask, counts: TopologyCounts) -> None:
-        """Take them out of `nodes`."""
+    def remove_refused(self, nodes: Mask, counts: TopologyCounts) -> None:
         for spread in counts.hard:
-            nodes &= ~_too_many(spread)
+            nodes &= ~_nodes_over_max_skew(spread)
 
-    def allows(self, row: int, counts: TopologyCounts) -> bool:
-        """Whether the node in `row` is none of them."""
-        return not any(_crowded(spread)[spread.tally.domains[row]] for spread in counts.hard)
+    def allows_node(self, row: int, counts: TopologyCounts) -> bool:
+        return not any(_domains_over_max_skew(spread)[spread.tally.domains[row]] for spread in counts.hard)
 
-    def among(self, counts: TopologyCounts, rows: Rows) -> Callable[[], Points | None]:
-        """The fewer Pods of a kind a node's domains have, the better.
+    def make_scorer(self, counts: TopologyCounts, rows: Rows) -> Callable[[], Points | None]:
+        """Return a scorer that prefers the nodes whose domains have the fewest matching Pods.
 
         A domain's Pods weigh ln(number of domains + 2). Nodes that lack a label of some constraint score 0
         and are not compared with.
         """
         if not counts.soft:
-            return _no_difference
+            return _no_scores
         keyed = counts.soft[0].keyed[rows]
         compared = rows[keyed]
-        weights = [_weight(_domains(spread, compared)) for spread in counts.soft]
+        weights = [_topology_weight(_count_domains(spread, compared)) for spread in counts.soft]
         if keyed.all():
-            return lambda: _compare(counts, compared, weights)
+            return lambda: _spread_scores(counts, compared, weights)
 
         def points() -> Points:
             some = np.zeros(len(rows), dtype=np.int64)
-            some[keyed] = _compare(counts, compared, weights)
+            some[keyed] = _spread_scores(counts, compared, weights)
             return some
 
         return points
 
 
-def _no_difference() -> None:
-    """Without a soft constraint."""
+def _no_scores() -> None:
+    """Return None: without a soft constraint, all nodes score the same."""
 
 
-def _too_many(spread: SpreadCounts) -> Mask:
-    """The nodes with more Pods in their domain than may be once this one is there, or in none."""
-    return _crowded(spread).take(spread.tally.domains)
+def _nodes_over_max_skew(spread: SpreadCounts) -> Mask:
+    """Return the nodes on which the Pod would exceed `maxSkew`, or that are in no domain."""
+    return _domains_over_max_skew(spread).take(spread.tally.domains)
 
 
-def _crowded(spread: SpreadCounts) -> Mask:
-    """The domains with more Pods than may be once this one is there; after them True, for none."""
+def _domains_over_max_skew(spread: SpreadCounts) -> Mask:
+    """Return whether the Pod would exceed `maxSkew` in each domain; a last True stands for no domain."""
     constraint, tally = spread.constraint, spread.tally
     found = tally.by_domain.take(spread.eligible)
     fewest = 0 if len(found) < constraint.least_domains else int(found.min(initial=2**62))
@@ -103,20 +101,20 @@ def _crowded(spread: SpreadCounts) -> Mask:
     return crowded
 
 
-def _compare(counts: TopologyCounts, compared: Rows, weights: list[float]) -> Points:
+def _spread_scores(counts: TopologyCounts, compared: Rows, weights: list[float]) -> Points:
     """The scores of the nodes in `compared`, given the `weights` of their domains for each constraint."""
     crowding = np.zeros(len(compared))
     for spread, weight in zip(counts.soft, weights, strict=True):
-        crowding += spread.tally.around.take(compared) * weight + (spread.constraint.max_skew - 1)
-    return mapped(np.floor(crowding + 0.5).astype(np.int64), _score)
+        crowding += spread.tally.by_node.take(compared) * weight + (spread.constraint.max_skew - 1)
+    return normalize_with(np.floor(crowding + 0.5).astype(np.int64), _normalize_scores)
 
 
-def _score(crowding: Points, least: int, most: int) -> Points:
+def _normalize_scores(crowding: Points, least: int, most: int) -> Points:
     return 100 * (most + least - crowding) // most if most else np.full_like(crowding, 100)
 
 
-def _domains(spread: SpreadCounts, rows: Rows) -> int:
-    """How many domains `rows` are in; every host counts."""
+def _count_domains(spread: SpreadCounts, rows: Rows) -> int:
+    """Count the domains of the nodes in `rows`. For the hostname label, every node is one."""
     if spread.constraint.topology_key == HOSTNAME:
         return len(rows)
     found: Mask = np.zeros(spread.tally.size, dtype=np.bool_)
@@ -125,6 +123,6 @@ def _domains(spread: SpreadCounts, rows: Rows) -> int:
 
 
 @lru_cache(maxsize=1024)
-def _weight(domains: int) -> float:
+def _topology_weight(domains: int) -> float:
     """ln(domains + 2), rounded to the nearest on every machine, which `math.log` does not promise."""
-    return float(Decimal(domains + 2).ln(_CONTEXT))
+    return float(Decimal(domains + 2).ln(_DECIMAL_CONTEXT))

@@ -18,7 +18,7 @@ from ganger.domain.nodes.plugins.claims.volume_zone import VolumeZone
 from ganger.domain.nodes.plugins.image_locality import ImageLocality
 from ganger.domain.nodes.plugins.installed import Plugin, installed
 from ganger.domain.nodes.plugins.inter_pod_affinity import InterPodAffinity
-from ganger.domain.nodes.plugins.node_affinity import NodeAffinity
+from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
 from ganger.domain.nodes.plugins.node_name import NodeName
 from ganger.domain.nodes.plugins.node_ports import NodePorts
 from ganger.domain.nodes.plugins.node_resources_fit import NodeResourcesFit
@@ -32,7 +32,7 @@ DEFAULT_FILTERS: tuple[Filter, ...] = (
     NodeUnschedulable(),
     NodeName(),
     TaintToleration(),
-    NodeAffinity(),
+    NodeAffinityPlugin(),
     NodePorts(),
     NodeResourcesFit(),
     VolumeRestrictions(),
@@ -44,24 +44,24 @@ DEFAULT_FILTERS: tuple[Filter, ...] = (
     DynamicResources(),
 )
 
-FILTERS = tuple(each.name for each in DEFAULT_FILTERS)
-"""Their names, by which a configuration switches them."""
+FILTER_NAMES = tuple(each.name for each in DEFAULT_FILTERS)
+"""The names by which a configuration enables and disables filters."""
 
 NODE_FILTERS = tuple(each for each in DEFAULT_FILTERS if isinstance(each, NodeFilter))
-"""Those that depend on nothing but the Pod and the node itself."""
+"""The filters that depend only on the Pod and the node itself."""
 
 USAGE_FILTERS = tuple(each for each in DEFAULT_FILTERS if isinstance(each, UsageFilter))
-"""Those that also depend on what is in use on the node."""
+"""The filters that also depend on what is in use on the node."""
 
 TOPOLOGY_FILTERS = tuple(each for each in DEFAULT_FILTERS if isinstance(each, TopologyFilter))
-"""Those that depend on the Pods of other nodes, too."""
+"""The filters that also depend on the Pods of other nodes."""
 
 CLAIM_PLUGINS = tuple(each for each in DEFAULT_FILTERS if isinstance(each, ClaimPlugin))
-"""Those that read the volumes and devices of a Pod."""
+"""The filters that read the volumes and devices of a Pod."""
 
 SCORES: tuple[Score, ...] = (
     TaintToleration(),
-    NodeAffinity(),
+    NodeAffinityPlugin(),
     NodeResourcesFit(),
     VolumeBinding(),
     PodTopologySpread(),
@@ -76,31 +76,31 @@ USAGE_SCORES = tuple(each for each in SCORES if isinstance(each, UsageScore))
 TOPOLOGY_SCORES = tuple(each for each in SCORES if isinstance(each, TopologyScore))
 CLAIM_SCORES = tuple(each for each in SCORES if isinstance(each, ClaimScore))
 
-HINTS = tuple(
+QUEUEING_HINTS = tuple(
     (each.name, each.rules_out) for each in DEFAULT_FILTERS if type(each).rules_out is not Filter.rules_out
 )
-"""The queueing hints of those that have one, by name."""
+"""The name and the queueing hint of each filter that has one."""
 
 _BY_NAME: dict[str, Filter] = {each.name: each for each in DEFAULT_FILTERS}
 
 
 def claim_plugins(profile: Profile) -> list[ClaimPlugin[Any]]:
     """The plugins about volumes and devices that are on in `profile`."""
-    return [plugin for plugin in CLAIM_PLUGINS if profile.filters_by(plugin.name)]
+    return [plugin for plugin in CLAIM_PLUGINS if profile.has_filter(plugin.name)]
 
 
-def read_labels(added: Iterable[str]) -> bool:
+def any_reads_pod_labels(added: Iterable[str]) -> bool:
     """Whether one of the `added` plugins of other packages reads labels of Pods."""
-    return any((found := _usable(name)) is not None and found.reads_labels for name in added)
+    return any((found := _try_load_plugin(name)) is not None and found.reads_labels for name in added)
 
 
 def filter_named(name: str) -> Filter | None:
     """The filter of this name, None if there is none here, or none that can be used."""
-    plugin = _BY_NAME.get(name) or _usable(name)
+    plugin = _BY_NAME.get(name) or _try_load_plugin(name)
     return plugin if isinstance(plugin, Filter) else None
 
 
-def _usable(name: str) -> "Plugin | None":
+def _try_load_plugin(name: str) -> "Plugin | None":
     """The plugin of another package; None if it cannot be used, so that a log can be read without it."""
     try:
         return installed(name)

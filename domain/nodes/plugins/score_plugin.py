@@ -1,7 +1,7 @@
-"""What a score is to the rest of ganger: a class that gives feasible nodes 0 to 100 points for a Pod.
+"""The base classes of scores. A score gives each feasible node 0 to 100 points for a Pod.
 
 It stands in the module of its plugin, beside the filter if the plugin has one. There are three kinds, by what
-the points depend on: the fast ways of placing keep what a placement cannot change.
+the points depend on: the fast ways of placing cache what a placement cannot change.
 """
 
 from abc import ABC, abstractmethod
@@ -14,8 +14,8 @@ from numpy.typing import NDArray
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import Profile
-from ganger.domain.nodes.node_columns import NodeColumns, Points, Rows, Whole
-from ganger.domain.nodes.node_usage import Ask, Load, LoadAt
+from ganger.domain.nodes.node_columns import AmountArray, NodeColumns, Points, Rows
+from ganger.domain.nodes.node_usage import RequestVector, ScoreInput, ScoreInputAt
 from ganger.domain.nodes.topology_counts import TopologyCounts
 
 
@@ -36,11 +36,11 @@ class FactsScore(Score):
     """Whether a node's points depend on the other feasible nodes."""
 
     if_alike: ClassVar[int] = 0
-    """The points of every node where `raw` is 0 for all."""
+    """The points of every node where `raw_scores` is 0 for all."""
 
     @abstractmethod
-    def raw(self, columns: NodeColumns, shape: PodShape) -> Points:
-        """A number for each node, shape (N,)."""
+    def raw_scores(self, columns: NodeColumns, shape: PodShape) -> Points:
+        """Return the score of each node before normalizing, shape (N,)."""
 
     def points(self, raw: Points) -> Points:
         """The points of the feasible nodes, given the `raw` numbers of all of them."""
@@ -53,14 +53,14 @@ class NodeScore(FactsScore):
     relative = False
 
     reads_labels: ClassVar[bool] = False
-    """As of NodeFilter."""
+    """See `NodeFilter.reads_labels`."""
 
     @abstractmethod
     def rate(self, node: NodeFacts, shape: PodShape) -> int:
         """The points of `node`, 0 to 100. Equal arguments must give equal answers."""
 
-    def raw(self, columns: NodeColumns, shape: PodShape) -> Points:
-        """The points themselves. Raises ValueError if one is no whole number from 0 to 100."""
+    def raw_scores(self, columns: NodeColumns, shape: PodShape) -> Points:
+        """Rate each node. Raises ValueError if a result is no whole number from 0 to 100."""
         points = [self.rate(node, shape) for node in columns.facts]
         for wrong in points:
             if type(wrong) is not int or not 0 <= wrong <= 100:
@@ -72,20 +72,20 @@ class UsageScore(Score):
     """A score that reads what is in use on the node: a Pod changes the points of its own node only."""
 
     @abstractmethod
-    def points(self, load: Load, ask: Ask, profile: Profile) -> Whole:
+    def points(self, load: ScoreInput, ask: RequestVector, profile: Profile) -> AmountArray:
         """The points of n nodes, shape (n,)."""
 
     @abstractmethod
-    def points_at(self, load: LoadAt, profile: Profile) -> int | None:
-        """The points of one node; None if that takes `points`."""
+    def points_at(self, load: ScoreInputAt, profile: Profile) -> int | None:
+        """Return the points of one node; None if only `points` can compute them."""
 
 
 class TopologyScore(Score):
     """A score that reads the Pods in the whole topology domain of a node: any Pod can change any node."""
 
     @abstractmethod
-    def among(self, counts: TopologyCounts, rows: Rows) -> Callable[[], Points | None]:
-        """What gives the points of `rows`, which are all feasible nodes, whenever it is called.
+    def make_scorer(self, counts: TopologyCounts, rows: Rows) -> Callable[[], Points | None]:
+        """Return a function that gives the current points of `rows`, which are all feasible nodes.
 
         It follows `counts` as Pods are placed. None stands for no difference between nodes.
         """
@@ -94,8 +94,8 @@ class TopologyScore(Score):
 Numbers = NDArray[np.int64]
 
 
-def mapped(raw: Numbers, score: Callable[[Numbers, int, int], Numbers]) -> Numbers:
-    """`score(raw, least, most)`, worked out once for each number between where those are fewer."""
+def normalize_with(raw: Numbers, score: Callable[[Numbers, int, int], Numbers]) -> Numbers:
+    """Return `score(raw, least, most)`, through a lookup table if the range of `raw` is small."""
     if len(raw) == 0:
         return raw
     least, most = int(raw.min()), int(raw.max())

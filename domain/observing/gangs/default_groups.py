@@ -1,7 +1,7 @@
 """The PodGroups that ganger makes itself: for a Job that asks for none (KEP-5547), and for 1.35.
 
-It says nothing about its Pods, so it yields to any gang that they declare in another way. A Pod can be seen
-before its PodGroup, and only the PodGroup tells which kind it is.
+The default group of a Job requires nothing, so it yields to any gang that they declare in another way. A Pod
+can be seen before its PodGroup, and only the PodGroup shows which kind it is.
 """
 
 from collections.abc import Iterable, Iterator
@@ -9,9 +9,9 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from ganger.domain.kube.alpha_groups import V1ALPHA1, WorkloadRef, alpha_version_of, group_in
+from ganger.domain.kube.alpha_groups import V1ALPHA1, WorkloadRef, alpha_version_of, group_from_template
 from ganger.domain.log.envelope import canonical_json
-from ganger.domain.observing.gangs.gang_members import maker_of
+from ganger.domain.observing.gangs.gang_members import owner_and_uid_of
 from ganger.domain.observing.journal import Journal
 from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPod, TrimmedPodSpec, TrimmedPodStatus
 
@@ -21,7 +21,7 @@ def group_of_job_pod(pod: TrimmedPod) -> str | None:
     own = pod.spec.scheduling_group
     if own is None or not own.pod_group_name or pod.spec.workload_ref is not None:
         return None
-    is_of_job = (maker_of(pod)[0] or "").startswith("Job/")
+    is_of_job = (owner_and_uid_of(pod)[0] or "").startswith("Job/")
     return f"{pod.metadata.namespace}/{own.pod_group_name}" if is_of_job else None
 
 
@@ -29,7 +29,7 @@ class DefaultGroups:
     """The keys of the default groups. `groups` are the keys and manifests of the PodGroups so far."""
 
     def __init__(self, journal: Journal, groups: Iterable[tuple[str, bytes]]) -> None:
-        self._keys = {key for key, body in groups if _is_default(body)}
+        self._keys = {key for key, body in groups if _is_default_group(body)}
         self._early = journal.open("podsBeforeGroup", str, TrimmedPod)
         """The Pods of Jobs whose PodGroup is not there."""
         self._early_in: dict[str | None, set[str]] = {}
@@ -40,9 +40,9 @@ class DefaultGroups:
         return key in self._keys
 
     def put_group(self, key: str, body: bytes) -> list[TrimmedPod]:
-        """A PodGroup is there. If it is a default one, return its Pods that came before it."""
+        """Record a PodGroup. If it is a default one, return its Pods that were seen before it."""
         early = [pod for name in sorted(self._early_in.pop(key, ())) if (pod := self._early.pop(name))]
-        if not _is_default(body):
+        if not _is_default_group(body):
             self._keys.discard(key)
             return []
         self._keys.add(key)
@@ -52,7 +52,7 @@ class DefaultGroups:
         self._keys.discard(key)
 
     def put_early_pod(self, key: str, pod: TrimmedPod) -> None:
-        """Keep what decides the gang of `pod`, and what it adds to one."""
+        """Store the gang-related fields of a Pod that was seen before its PodGroup."""
         spec = TrimmedPodSpec(
             node_name=pod.spec.node_name,
             node_selector=pod.spec.node_selector,
@@ -60,10 +60,12 @@ class DefaultGroups:
             scheduler_name=pod.spec.scheduler_name,
             scheduling_group=pod.spec.scheduling_group,
         )
-        kept = TrimmedPod(metadata=pod.metadata, spec=spec, status=TrimmedPodStatus(phase=pod.status.phase))
-        if self._early.get(key) != kept:
+        trimmed = TrimmedPod(
+            metadata=pod.metadata, spec=spec, status=TrimmedPodStatus(phase=pod.status.phase)
+        )
+        if self._early.get(key) != trimmed:
             self.drop_pod(key)
-            self._early[key] = kept
+            self._early[key] = trimmed
             self._early_in.setdefault(group_of_job_pod(pod), set()).add(key)
 
     def drop_pod(self, key: str) -> None:
@@ -74,7 +76,7 @@ class DefaultGroups:
                 del self._early_in[group]
 
 
-def _is_default(body: bytes) -> bool:
+def _is_default_group(body: bytes) -> bool:
     """Whether a Job controls this PodGroup, and it has the basic policy and asks for nothing else."""
     if b'"basic"' not in body:
         return False
@@ -106,7 +108,7 @@ class GroupChange(NamedTuple):
 
 
 class _NamedGang(NamedTuple):
-    """`created` is the creationTimestamp of its first Pod."""
+    """A gang that Pods name by `workloadRef`. `created` is the creationTimestamp of its first Pod."""
 
     workload: str
     reference: WorkloadRef
@@ -114,7 +116,7 @@ class _NamedGang(NamedTuple):
 
 
 class WorkloadGroups:
-    """Its methods take a change of a Pod or a Workload, and return the groups that this may change."""
+    """Derives PodGroups from 1.35's Workloads. Its methods return the groups that a change affects."""
 
     def __init__(self, journal: Journal) -> None:
         self._workloads = journal.open("alphaWorkloads", str, dict[str, Any])
@@ -138,7 +140,7 @@ class WorkloadGroups:
         if key not in self._gangs:
             workload = f"{metadata.namespace}/{reference.name}"
             self._gangs[key] = _NamedGang(workload, reference, metadata.creation_timestamp)
-            yield self._group(key)
+            yield self._derive_group(key)
 
     def drop_pod(self, pod: str) -> Iterator[GroupChange]:
         key = self._gang_of.pop(pod)
@@ -150,19 +152,19 @@ class WorkloadGroups:
                 yield GroupChange(key)
 
     def put_workload(self, key: str, body: msgspec.Raw | None) -> list[GroupChange]:
-        """`body` is the stored manifest, None if the Workload is gone."""
+        """Record a Workload's stored manifest, None if it is gone, and return its groups."""
         workload = None if body is None else msgspec.json.decode(body)
         if workload is not None and alpha_version_of(workload["metadata"].get("annotations")) == V1ALPHA1:
             self._workloads[key] = workload
         elif self._workloads.pop(key) is None:
             return []
         named = sorted(group for group, gang in self._gangs.items() if gang.workload == key)
-        return list(map(self._group, named))
+        return list(map(self._derive_group, named))
 
-    def _group(self, key: str) -> GroupChange:
+    def _derive_group(self, key: str) -> GroupChange:
         gang = self._gangs[key]
         workload, name = self._workloads.get(gang.workload), gang.reference.group_name
-        group = None if workload is None else group_in(workload, name, gang.reference.pod_group)
+        group = None if workload is None else group_from_template(workload, name, gang.reference.pod_group)
         if workload is None or group is None:
             return GroupChange(key)
         uid = group["metadata"]["uid"] = f"{workload['metadata']['uid']}.{name}"

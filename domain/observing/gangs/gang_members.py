@@ -8,7 +8,7 @@ import msgspec
 
 from ganger.domain.kube.job_indexes import JOB_NAME, JOB_UID
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.domain.observing.gangs.leaders import Leader, leader_in
+from ganger.domain.observing.gangs.leaders import Leader, to_leader
 from ganger.domain.observing.journal import Journal
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.workloads.gang_systems.labelled import Labelled
@@ -20,8 +20,8 @@ from ganger.domain.workloads.trimming.required_topologies import (
 )
 from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPod
 
-_USUAL_NAME: Final = "ganger"
-"""A record or a dump does not say for which names ganger decides. Its answers must be the same."""
+_ASSUMED_SCHEDULER: Final = "ganger"
+"""The scheduler name assumed for a record or a dump, which has none but must give the same answers."""
 
 
 class GangMember(msgspec.Struct, frozen=True, array_like=True, gc=False):
@@ -34,7 +34,7 @@ class GangMember(msgspec.Struct, frozen=True, array_like=True, gc=False):
     owner: str | None
     succeeded: bool
     minimum: int | None = None
-    """What a pending one says; None if that is unreadable."""
+    """The gang's minimum as a pending member declares it; None if that is unreadable."""
     counts_ended: bool = False
     """Whether its scheduler counts the members that have succeeded."""
     owner_uid: str = ""
@@ -52,8 +52,8 @@ class GangMember(msgspec.Struct, frozen=True, array_like=True, gc=False):
     declines_gang: bool = False
 
     @property
-    def ageless(self) -> "GangMember":
-        """What it has in common with the other Pods of its template."""
+    def without_created(self) -> "GangMember":
+        """This member without its creation time, and so equal for all Pods of its template."""
         return msgspec.structs.replace(self, created="") if self.created else self
 
     @property
@@ -70,18 +70,18 @@ class GangMember(msgspec.Struct, frozen=True, array_like=True, gc=False):
         return self.is_active and not self.is_bound
 
 
-def is_ours(scheduler: str | None, schedules: Sequence[str]) -> bool:
+def is_ganger_scheduler(scheduler: str | None, schedules: Sequence[str]) -> bool:
     """Whether a Pod with this `schedulerName` is for ganger."""
-    return (scheduler or DEFAULT_SCHEDULER) in (schedules or (_USUAL_NAME,))
+    return (scheduler or DEFAULT_SCHEDULER) in (schedules or (_ASSUMED_SCHEDULER,))
 
 
 def owner_uid_of(pod: TrimmedPod) -> str:
-    """The uid of what `controlling_owner` names; empty without an owner."""
+    """Return the uid of the Pod's controller, or else of its first owner; empty without an owner."""
     owners = pod.metadata.owner_references
     return next((each for each in owners if each.controller), owners[0]).uid if owners else ""
 
 
-def maker_of(pod: TrimmedPod) -> tuple[str | None, str]:
+def owner_and_uid_of(pod: TrimmedPod) -> tuple[str | None, str]:
     """The owner and its uid. A Pod that its Job has left as an orphan still has them in its labels."""
     owner, labels = controlling_owner(pod.metadata.owner_references), pod.metadata.labels or {}
     if owner is None and JOB_NAME in labels and JOB_UID in labels:
@@ -89,8 +89,7 @@ def maker_of(pod: TrimmedPod) -> tuple[str | None, str]:
     return owner, owner_uid_of(pod)
 
 
-def required_by(pod: TrimmedPod) -> tuple[TopologyRequirement, ...]:
-    """The topologies that `pod` itself requires."""
+def required_topologies(pod: TrimmedPod) -> tuple[TopologyRequirement, ...]:
     if not (annotations := pod.metadata.annotations):
         return ()
     return tuple(
@@ -98,11 +97,11 @@ def required_by(pod: TrimmedPod) -> tuple[TopologyRequirement, ...]:
     )
 
 
-def member_of(pod: TrimmedPod, group: str | None, schedules: Sequence[str]) -> GangMember | None:
-    """What `pod` means for `group`; None if nothing."""
+def to_gang_member(pod: TrimmedPod, group: str | None, schedules: Sequence[str]) -> GangMember | None:
+    """Return `pod` as a member of `group`; None if it does not affect that gang's minimum or topology."""
     if group is None:
         return None
-    metadata, ours = pod.metadata, is_ours(pod.spec.scheduler_name, schedules)
+    metadata, ours = pod.metadata, is_ganger_scheduler(pod.spec.scheduler_name, schedules)
     succeeded, is_bound = pod.status.phase == "Succeeded", bool(pod.spec.node_name)
     is_terminating = bool(metadata.deletion_timestamp)
     failed = pod.status.phase == "Failed"
@@ -110,7 +109,7 @@ def member_of(pod: TrimmedPod, group: str | None, schedules: Sequence[str]) -> G
         return None
     if not ours and (pod.spec.scheduling_group or (not succeeded and (is_bound or is_terminating))):
         return None
-    owner, owner_uid = maker_of(pod)
+    owner, owner_uid = owner_and_uid_of(pod)
     if succeeded or failed:
         return GangMember(group, owner, succeeded, owner_uid=owner_uid, failed=failed)
     adapter = None if is_bound else next((each for each in ADAPTERS if each.gang_name_of(pod)), None)
@@ -128,15 +127,15 @@ def member_of(pod: TrimmedPod, group: str | None, schedules: Sequence[str]) -> G
         is_bound=is_bound,
         is_terminating=is_terminating,
         created=metadata.creation_timestamp or "",
-        required=required_by(pod),
+        required=required_topologies(pod),
         names_no_gang=not is_bound and adapter is None,
-        leader=None if is_bound or is_terminating else leader_in(pod),
+        leader=None if is_bound or is_terminating else to_leader(pod),
         declines_gang=metadata.declines_gang,
     )
 
 
 class GangMembers:
-    """Equal members are kept together, so that no answer takes longer for a larger gang."""
+    """The members of all gangs. Equal ones are grouped, so that no lookup is slower for a larger gang."""
 
     def __init__(self, journal: Journal) -> None:
         self._members = journal.open("gangMembers", str, GangMember)
@@ -151,24 +150,24 @@ class GangMembers:
         """The groups that have members."""
         return iter(self._pods)
 
-    def of(self, group: str) -> Mapping[GangMember, set[str]]:
-        """The keys of the Pods that are each member, whatever their age."""
+    def pods_by_member(self, group: str) -> Mapping[GangMember, set[str]]:
+        """Return the keys of the Pods of `group`, grouped by equal members without creation times."""
         return self._pods.get(group, {})
 
     def get(self, pod: str) -> GangMember | None:
         return self._members.get(pod)
 
-    def groups_of(self, owner_uid: str) -> set[str]:
+    def groups_of_owner(self, owner_uid: str) -> set[str]:
         return {each.group for each in self._by_owner.get(owner_uid, ())}
 
     def has_pending(self, group: str) -> bool:
-        return any(each.is_pending for each in self.of(group))
+        return any(each.is_pending for each in self.pods_by_member(group))
 
     def has_left(self, pod: str) -> bool:
         return pod in self._left
 
     def put(self, pod: str, member: GangMember | None) -> list[str]:
-        """Say what `pod` is now; return the groups that must be looked at again."""
+        """Record the member that `pod` is now; return the groups that must be recomputed."""
         before = self._members.get(pod)
         if before == member:
             return []
@@ -177,43 +176,47 @@ class GangMembers:
         if member is not None:
             self._members[pod] = member
             self._index(pod, member)
-        groups = [each.group for each in (before, member) if each is not None and self._matters(each)]
-        if before is not None and before.succeeded and any(each.is_active for each in self.of(before.group)):
+        groups = [each.group for each in (before, member) if each is not None and self._may_change_gang(each)]
+        if (
+            before is not None
+            and before.succeeded
+            and any(each.is_active for each in self.pods_by_member(before.group))
+        ):
             groups.append(before.group)  # else the members that still run would seem too few
         return list(dict.fromkeys(groups))
 
-    def _matters(self, changed: GangMember) -> bool:
+    def _may_change_gang(self, changed: GangMember) -> bool:
         """One more of the same, or one less, changes nothing for a gang without leaders or succeeded Pods."""
-        members = self.of(changed.group)
-        is_news = len(members.get(changed.ageless, ())) <= 1
+        members = self.pods_by_member(changed.group)
+        is_news = len(members.get(changed.without_created, ())) <= 1
         return (is_news or any(each.succeeded or each.leader for each in members)) and self.has_pending(
             changed.group
         )
 
     def move(self, pod: str, group: str | None) -> list[str]:
-        """`put` for a Pod of which only the group has changed."""
+        """Move `pod` to `group`; return the groups that must be recomputed."""
         before = self._members.get(pod)
         if before is None or group is None:
             return self.put(pod, None)
         return self.put(pod, msgspec.structs.replace(before, group=group))
 
     def drop(self, pod: str) -> list[str]:
-        """`put` for a Pod that is gone."""
+        """Forget a Pod that is gone; return the groups that must be recomputed."""
         self._left.pop(pod)
         return self.put(pod, None)
 
-    def take_leavers(self, group: str) -> list[str]:
+    def pop_stale_members(self, group: str) -> list[str]:
         """Take out the Pods that must not count for the pending members of `group`, and return them.
 
         They are terminating, or their job was made again and the garbage collector has not reached them yet.
         While no member is pending they stay, so that a gang which is preempted or deleted is still one.
         """
-        members = self.of(group)
+        members = self.pods_by_member(group)
         pending = [each for each in members if each.is_pending]
         leavers = sorted(
             pod
             for old, pods in members.items()
-            if any(old.is_terminating or self._replaces(new, old) for new in pending)
+            if any(old.is_terminating or self._is_from_newer_job(new, old) for new in pending)
             for pod in pods
         )
         for pod in leavers:
@@ -221,22 +224,22 @@ class GangMembers:
             self._left[pod] = True
         return leavers
 
-    def _replaces(self, new: GangMember, old: GangMember) -> bool:
+    def _is_from_newer_job(self, new: GangMember, old: GangMember) -> bool:
         if not old.is_bound or new.owner != old.owner or new.owner_uid == old.owner_uid:
             return False
-        return self._newest(new) >= self._newest(old)
+        return self._latest_creation_time(new) >= self._latest_creation_time(old)
 
-    def _newest(self, member: GangMember) -> str:
-        return max(self._members[pod].created for pod in self.of(member.group)[member])
+    def _latest_creation_time(self, member: GangMember) -> str:
+        return max(self._members[pod].created for pod in self.pods_by_member(member.group)[member])
 
     def _index(self, pod: str, member: GangMember) -> None:
-        member = member.ageless
+        member = member.without_created
         self._pods.setdefault(member.group, {}).setdefault(member, set()).add(pod)
         self._by_owner.setdefault(member.owner_uid, set()).add(member)
 
     def _remove(self, pod: str, member: GangMember) -> None:
         self._members.pop(pod)
-        member = member.ageless
+        member = member.without_created
         members, of_owner = self._pods[member.group], self._by_owner[member.owner_uid]
         members[member].remove(pod)
         if not members[member]:
@@ -250,12 +253,12 @@ class GangMembers:
 
 # The Pods of each gang of another system that have not ended and are not terminating, of any scheduler.
 #
-# A name can be used again while the Pods of an earlier run still exist. Only the present Pods speak for a
+# A name can be used again while the Pods of an earlier run still exist. Only the present Pods define a
 # gang.
 
 
 class PresentPod(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """The fields and their order are in users' stores."""
+    """A Pod that has not ended and is not terminating. The fields and their order are in users' stores."""
 
     group: str
     priority: int
@@ -263,15 +266,15 @@ class PresentPod(msgspec.Struct, frozen=True, array_like=True, gc=False):
     owner_uid: str = ""
 
 
-def present_in(group: str, pod: TrimmedPod) -> PresentPod | None:
-    """None if `pod` has ended or is terminating."""
+def to_present_pod(group: str, pod: TrimmedPod) -> PresentPod | None:
+    """Return `pod` as a present Pod of `group`; None if it has ended or is terminating."""
     if pod.status.phase in TERMINAL_PHASES or pod.metadata.deletion_timestamp:
         return None
-    return PresentPod(group, pod.spec.priority or 0, *maker_of(pod))
+    return PresentPod(group, pod.spec.priority or 0, *owner_and_uid_of(pod))
 
 
 class PresentPods:
-    """Equal Pods are counted together, so that no answer takes longer for a larger gang."""
+    """The present Pods of all gangs. Equal ones are counted, so no lookup is slower for a larger gang."""
 
     def __init__(self, journal: Journal) -> None:
         self._pods = journal.open("presentPods", str, PresentPod)
@@ -280,11 +283,11 @@ class PresentPods:
         for pod in map(self._pods.__getitem__, self._pods):
             self._counts.setdefault(pod.group, Counter())[pod] += 1
 
-    def of(self, group: str) -> Collection[PresentPod]:
+    def in_group(self, group: str) -> Collection[PresentPod]:
         return self._counts.get(group, ())
 
     def put(self, key: str, pod: PresentPod | None) -> list[str]:
-        """Say what a Pod is now; return the groups that have gained or lost a kind of Pod."""
+        """Record a Pod, None if it is gone; return the groups that have gained or lost a kind of Pod."""
         before = self._pods.get(key)
         if before == pod:
             return []
@@ -300,6 +303,6 @@ class PresentPods:
                 del counts[before]
             if not counts:
                 del self._counts[before.group]
-        is_last = before is not None and before not in self.of(before.group)
+        is_last = before is not None and before not in self.in_group(before.group)
         is_first = pod is not None and self._counts[pod.group][pod] == 1
         return [each.group for each, is_news in ((before, is_last), (pod, is_first)) if each and is_news]

@@ -1,4 +1,4 @@
-"""What the owners of Pods mean for a gang: the Pods that they want, now or later, and topologies."""
+"""The owners of a gang's Pods: how many Pods they want, now or later, and in which topologies."""
 
 from collections.abc import Iterator
 from typing import Annotated, Final
@@ -6,10 +6,15 @@ from typing import Annotated, Final
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.observing.gangs.leaders import Leader, MadeLater, later_in_job, later_in_set
-from ganger.domain.observing.gangs.memberships import namings_of
+from ganger.domain.observing.gangs.leaders import (
+    FollowerSpec,
+    Leader,
+    follower_spec_of_job,
+    follower_spec_of_lws,
+)
+from ganger.domain.observing.gangs.memberships import gang_refs_of
 from ganger.domain.observing.journal import Journal
-from ganger.domain.observing.read_objects import MOST_OWNERS
+from ganger.domain.observing.read_objects import MAX_OWNER_DEPTH
 from ganger.domain.state.objects import Rack
 from ganger.domain.state.stored_manifests import preferred_topology_in
 from ganger.domain.workloads.jobs.manifests import name_spec_and_status
@@ -33,32 +38,32 @@ from ganger.domain.workloads.trimming.trimmed_objects import (
 _QUEUE_LABEL: Final = "kueue.x-k8s.io/queue-name"
 
 
-class Stage(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class PodWave(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """`size` Pods that are made at once. The fields and their order are in users' stores.
 
-    A later stage has `jobs`: `Job/train-workers` if it begins with the Pods of `Job/train-workers-0`.
+    A later wave has `jobs`: `Job/train-workers` if it begins with the Pods of `Job/train-workers-0`.
     """
 
     size: int
     jobs: str = ""
 
 
-def stages_in(job: ReadJob, metadata: TrimmedMetadata) -> tuple[Stage, ...]:
-    """Empty if a job makes all its Pods at once, cannot be in a queue, or is invalid. `why` tells of that."""
+def pod_waves_of(job: ReadJob, metadata: TrimmedMetadata) -> tuple[PodWave, ...]:
+    """Return the waves of a job; none if it makes all Pods at once, cannot be queued, or is invalid."""
     facts, is_queued = job.facts, metadata.owner_references or _QUEUE_LABEL in (metadata.labels or ())
     if not is_queued or facts is None or facts.order is None or facts.order.needs_only_node:
         return ()
     return tuple(
-        Stage(role.number, f"Job/{metadata.name}-{role.name}" if role.name in facts.order.later else "")
+        PodWave(role.number, f"Job/{metadata.name}-{role.name}" if role.name in facts.order.later else "")
         for role in job.reader.roles_for_quota(job.manifest, facts)
     )
 
 
 _Count = Annotated[int, msgspec.Meta(ge=0)]
-_SET: Final = LeaderWorkerSetReader.declared.name
+_LEADER_WORKER_SET: Final = LeaderWorkerSetReader.declared.name
 
 
-class JobProgress(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class BatchJobProgress(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A Job of `batch`. `gang` is the key of the one that its template names. The times are in RFC 3339.
 
     `parallelism` is 0 if it makes no Pods now. `completions` are without the indexes that have failed.
@@ -77,8 +82,8 @@ class JobProgress(msgspec.Struct, frozen=True, array_like=True, gc=False):
     placed: int = 0
     """The most Pods of its gang that had got a node together with its own, in this run."""
 
-    def after(self, before: "JobProgress") -> "JobProgress":
-        """With what is remembered of the same Job. A suspension ends its run, unless indexes have failed."""
+    def with_history_of(self, before: "BatchJobProgress") -> "BatchJobProgress":
+        """Merge in what `before` knew of this Job. A suspension ends its run, unless indexes failed."""
         return replace(
             self,
             is_followed=self.is_followed or before.is_followed,
@@ -99,33 +104,33 @@ class JobProgress(msgspec.Struct, frozen=True, array_like=True, gc=False):
         """Whether it can run with fewer Pods than it began with, although none has succeeded."""
         return self.was_scaled_down or self.failed_indexes > 0 or not self.is_followed
 
-    def wants(self, succeeded: int) -> int:
-        """How many Pods it wants at once, if at least so many have `succeeded`. Its own count is late."""
+    def wanted_pods(self, succeeded: int) -> int:
+        """Count the Pods that the Job wants at once if at least `succeeded` have; its own count lags."""
         return wanted_after_successes(self.parallelism, self.completions, max(succeeded, self.succeeded))
 
 
-class Owner(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class GangOwner(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A job of any kind, or a Workload that Kueue has admitted in part. `parent` is its controller's uid."""
 
     uid: str
     parent: str | None
     required: tuple[TopologyRequirement, ...]
-    progress: JobProgress | None
-    later: MadeLater | None = None
+    progress: BatchJobProgress | None
+    later: FollowerSpec | None = None
     not_admitted: int = 0
-    """How many of the Pods that a Workload asks for are left out."""
-    stages: tuple[Stage, ...] = ()
+    """The number of a Workload's Pods that a partial admission leaves out."""
+    stages: tuple[PodWave, ...] = ()
     declines_gang: bool = False
     preference: Rack | None = None
 
 
 class GangOwners:
-    """The jobs that are there now."""
+    """The existing jobs that own the Pods of gangs."""
 
     def __init__(self, journal: Journal) -> None:
-        self._owners = journal.open("gangOwners", tuple[str, str], Owner)
+        self._owners = journal.open("gangOwners", tuple[str, str], GangOwner)
         """By kind and key."""
-        self._by_uid: dict[str, Owner] = {}
+        self._by_uid: dict[str, GangOwner] = {}
         self._naming: dict[str, set[str]] = {}
         """The uids of the Jobs whose templates name each gang."""
         self._names: dict[str, tuple[str, str]] = {}
@@ -135,14 +140,14 @@ class GangOwners:
         for name in self._owners:
             self._index(name, self._owners[name])
 
-    def put(self, kind: str, key: str, source: Source | None, job: ReadJob | None) -> list[Owner]:
-        """Say what a job is now, None if it is gone. If that is news, return what it was and what it is."""
+    def put(self, kind: str, key: str, source: Source | None, job: ReadJob | None) -> list[GangOwner]:
+        """Record a job, None if it is gone. If it has changed, return its old and its new state."""
         before, owner = (
             self._owners.get((kind, key)),
-            None if source is None else _owner_in(kind, source, job),
+            None if source is None else _parse_owner(kind, source, job),
         )
         if before and owner and before.uid == owner.uid and before.progress and owner.progress:
-            owner = replace(owner, progress=owner.progress.after(before.progress))
+            owner = replace(owner, progress=owner.progress.with_history_of(before.progress))
         if before == owner:
             return []
         if before is not None:
@@ -162,58 +167,64 @@ class GangOwners:
             self._index((kind, key), owner)
         return [each for each in (before, owner) if each is not None]
 
-    def note_placed(self, uid: str, number: int) -> None:
-        """`number` Pods of the gang of a known Job have got a node."""
+    def record_placed_count(self, uid: str, number: int) -> None:
+        """Record that `number` Pods of the gang of a known Job have got a node."""
         owner = self._by_uid[uid]
         job = owner.progress
         if job is not None and job.parallelism and number > job.placed:
             owner = replace(owner, progress=replace(job, placed=number))
             self._owners[self._names[uid]] = self._by_uid[uid] = owner
 
-    def not_admitted(self, uid: str) -> int:
-        """How many Pods of a job Kueue has left out by a partial admission."""
+    def count_not_admitted(self, uid: str) -> int:
+        """Count the Pods of a job that Kueue has left out by a partial admission."""
         return max(self._not_admitted.get(uid, {}).values(), default=0)
 
-    def _index(self, name: tuple[str, str], owner: Owner) -> None:
+    def _index(self, name: tuple[str, str], owner: GangOwner) -> None:
         self._by_uid[owner.uid], self._names[owner.uid] = owner, name
         if owner.not_admitted:
             self._not_admitted.setdefault(owner.parent, {})[owner.uid] = owner.not_admitted
         if owner.progress is not None and owner.progress.gang is not None:
             self._naming.setdefault(owner.progress.gang, set()).add(owner.uid)
 
-    def progress_of(self, uid: str) -> JobProgress | None:
-        """None if no Job of `batch` with this uid is known."""
+    def progress_of(self, uid: str) -> BatchJobProgress | None:
+        """Return the progress of the batch Job with this uid; None if none is known."""
         owner = self._by_uid.get(uid)
         return None if owner is None else owner.progress
 
-    def later_than(self, leader: Leader, owner_uid: str) -> MadeLater | None:
-        """None if no Pod waits to be made for `leader`, or its job is not known."""
-        owner = self._owners.get((_SET, leader.of_set)) if leader.of_set else self._by_uid.get(owner_uid)
+    def follower_spec_of(self, leader: Leader, owner_uid: str) -> FollowerSpec | None:
+        """Return how the followers of `leader` are made; None if it has none, or its job is unknown."""
+        owner = (
+            self._owners.get((_LEADER_WORKER_SET, leader.of_set))
+            if leader.of_set
+            else self._by_uid.get(owner_uid)
+        )
         return None if owner is None else owner.later
 
-    def naming(self, gang: str) -> set[str]:
+    def jobs_naming_gang(self, gang: str) -> set[str]:
         """The uids of the Jobs whose templates name `gang`."""
         return self._naming.get(gang, set())
 
     def requires_topology(self, kind: str, key: str) -> bool:
         owner = self._owners.get((kind, key))
-        return owner is not None and any(self.required_by(owner.uid))
+        return owner is not None and any(self.required_topologies(owner.uid))
 
-    def required_by(self, uid: str) -> Iterator[TopologyRequirement]:
-        """What an owner requires, and those above it."""
-        return (each for owner in self.line_of(uid) for each in owner.required)
+    def required_topologies(self, uid: str) -> Iterator[TopologyRequirement]:
+        """Yield the topologies that an owner and its own owners require."""
+        return (each for owner in self.owner_chain(uid) for each in owner.required)
 
-    def preferred_by(self, uid: str) -> Iterator[Rack]:
-        """What an owner prefers, and those above it."""
-        return (owner.preference for owner in self.line_of(uid) if owner.preference)
+    def preferred_topologies(self, uid: str) -> Iterator[Rack]:
+        """Yield the topologies that an owner and its own owners prefer."""
+        return (owner.preference for owner in self.owner_chain(uid) if owner.preference)
 
-    def limits_inference(self, owner: Owner) -> bool:
+    def shrinks_inferred_gang(self, owner: GangOwner) -> bool:
         """Whether `owner`, or one above it, makes the gang of a Workload smaller."""
-        return any(each.stages or each.declines_gang for each in (owner, *self.line_of(owner.parent or "")))
+        return any(
+            each.stages or each.declines_gang for each in (owner, *self.owner_chain(owner.parent or ""))
+        )
 
-    def line_of(self, uid: str) -> Iterator[Owner]:
+    def owner_chain(self, uid: str) -> Iterator[GangOwner]:
         """An owner and those above it, as far as they are known."""
-        for _ in range(MOST_OWNERS):
+        for _ in range(MAX_OWNER_DEPTH):
             if (owner := self._by_uid.get(uid)) is None:
                 return
             yield owner
@@ -224,17 +235,17 @@ class _AnyJob(Trimmed, kw_only=True):
     metadata: TrimmedMetadata
 
 
-class _Pods(Trimmed):
+class _PodSet(Trimmed):
     count: _Count | None = None
     name: str = ""
 
 
 class _WorkloadSpec(Trimmed):
-    pod_sets: tuple[_Pods, ...] = ()
+    pod_sets: tuple[_PodSet, ...] = ()
 
 
 class _Admission(Trimmed):
-    pod_set_assignments: tuple[_Pods, ...] = ()
+    pod_set_assignments: tuple[_PodSet, ...] = ()
 
 
 class _WorkloadStatus(Trimmed):
@@ -246,21 +257,21 @@ class _Workload(_AnyJob, kw_only=True):
     status: _WorkloadStatus = msgspec.field(default_factory=_WorkloadStatus)
 
 
-def _owner_in(kind: str, source: Source, job: ReadJob | None) -> Owner | None:
-    """None if it means nothing for a gang, or is invalid. `why` tells of that, and it counts as unknown."""
+def _parse_owner(kind: str, source: Source, job: ReadJob | None) -> GangOwner | None:
+    """Parse a job or Workload; None if it affects no gang, or is invalid, which `why` reports."""
     if job is None and kind != KUEUE_WORKLOAD.name:
         return None
     try:
-        found = msgspec.json.decode(as_json(source), type=_Workload if job is None else _AnyJob)
+        parsed = msgspec.json.decode(as_json(source), type=_Workload if job is None else _AnyJob)
     except msgspec.ValidationError:
         return None
-    metadata = found.metadata
+    metadata = parsed.metadata
     parent = next((each.uid for each in metadata.owner_references or () if each.controller), None)
     if job is None:
-        left_out = _not_admitted(found) if isinstance(found, _Workload) else 0
-        return Owner(metadata.uid, parent, (), None, not_admitted=left_out) if left_out else None
+        left_out = _count_not_admitted(parsed) if isinstance(parsed, _Workload) else 0
+        return GangOwner(metadata.uid, parent, (), None, not_admitted=left_out) if left_out else None
     annotations = metadata.annotations or {}
-    owner = Owner(
+    owner = GangOwner(
         metadata.uid,
         parent,
         tuple(job_topology_requirements(annotations)),
@@ -269,20 +280,20 @@ def _owner_in(kind: str, source: Source, job: ReadJob | None) -> Owner | None:
         preference=preferred_topology_in(annotations),
     )
     if isinstance(job.reader, BatchJobReader):
-        return _with_progress(owner, job, metadata)
-    later = later_in_set(job.facts) if kind == _SET and job.facts else None
-    owner = replace(owner, later=later, stages=() if later else stages_in(job, metadata))
-    return None if owner == Owner(metadata.uid, None, (), None) else owner
+        return _with_job_progress(owner, job, metadata)
+    later = follower_spec_of_lws(job.facts) if kind == _LEADER_WORKER_SET and job.facts else None
+    owner = replace(owner, later=later, stages=() if later else pod_waves_of(job, metadata))
+    return None if owner == GangOwner(metadata.uid, None, (), None) else owner
 
 
-def _not_admitted(workload: _Workload) -> int:
+def _count_not_admitted(workload: _Workload) -> int:
     asked = {each.name: each.count or 0 for each in workload.spec.pod_sets}
     admitted = (workload.status.admission or _Admission()).pod_set_assignments
     return sum(max(0, asked.get(each.name, 0) - each.count) for each in admitted if each.count is not None)
 
 
-def _with_progress(owner: Owner, job: ReadJob, metadata: TrimmedMetadata) -> Owner | None:
-    """A Job counts even if its containers cannot be read: its gang must start whole all the same."""
+def _with_job_progress(owner: GangOwner, job: ReadJob, metadata: TrimmedMetadata) -> GangOwner | None:
+    """Add a Job's progress, even if its containers are unreadable: its gang must still start whole."""
     try:
         spec, counts = name_spec_and_status(job.manifest)[1], read_job_counts(job.manifest)
         template, is_suspended = spec.at("template"), spec.fields.get("suspend") is True
@@ -292,8 +303,8 @@ def _with_progress(owner: Owner, job: ReadJob, metadata: TrimmedMetadata) -> Own
     except ValueError:
         return None
     own = pod.spec.scheduling_group
-    foreign = (each.gang for each in namings_of(pod) if not each.owner)
-    progress = JobProgress(
+    foreign = (each.gang for each in gang_refs_of(pod) if not each.owner)
+    progress = BatchJobProgress(
         gang=f"{metadata.namespace}/{own.pod_group_name}" if own else next(foreign, None),
         created=metadata.creation_timestamp or "",
         ended=counts.ended,
@@ -303,4 +314,4 @@ def _with_progress(owner: Owner, job: ReadJob, metadata: TrimmedMetadata) -> Own
         failed_indexes=counts.failed_indexes,
         is_followed=(metadata.generation or 1) == 1 and not counts.failed_indexes,
     )
-    return replace(owner, progress=progress, later=later_in_job(named.get("annotations") or {}))
+    return replace(owner, progress=progress, later=follower_spec_of_job(named.get("annotations") or {}))

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.domain.creation.defaults import with_defaults
+from ganger.domain.creation.defaults import with_pod_defaults
 from ganger.domain.errors import GangerError
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.observing.observed_pods import EncodedPod
@@ -32,15 +32,15 @@ class Leader(msgspec.Struct, frozen=True, array_like=True, gc=False):
     size: int = 0
 
 
-class MadeLater(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """How a job makes the Pods that follow a leader. `spec` is theirs in JSON, unless it is the leader's."""
+class FollowerSpec(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The Pods that a job makes after a leader. `spec` is theirs in JSON, unless it is the leader's."""
 
     topology_key: str = ""
     spec: str = ""
 
 
-def leader_in(pod: TrimmedPod) -> Leader | None:
-    """None if no operator can wait for `pod`. Whether one does, its job says."""
+def to_leader(pod: TrimmedPod) -> Leader | None:
+    """Return `pod` as a Leader; None if no operator can wait for it. Its job determines if one does."""
     metadata, labels = pod.metadata, pod.metadata.labels or {}
     if labels.get(_WORKER_INDEX) == "0" and (gang := LeaderWorkerSet().gang_implied_by(pod)):
         of_set = f"{metadata.namespace}/{labels.get(LEADER_WORKER_SET_NAME)}"
@@ -48,26 +48,28 @@ def leader_in(pod: TrimmedPod) -> Leader | None:
     return Leader(metadata.name) if labels.get(_JOB_INDEX) == "0" and JOB_SET_NAME in labels else None
 
 
-def later_in_job(annotations: Mapping[str, str]) -> MadeLater | None:
-    """By the `annotations` of a Job's template, to which a JobSet passes its own."""
+def follower_spec_of_job(annotations: Mapping[str, str]) -> FollowerSpec | None:
+    """Read the followers from the `annotations` of a Job's template, to which a JobSet passes its own."""
     key = annotations.get(EXCLUSIVE_JOBS)
-    return MadeLater(key) if key and BY_NODE_SELECTOR not in annotations else None
+    return FollowerSpec(key) if key and BY_NODE_SELECTOR not in annotations else None
 
 
-def later_in_set(facts: JobFacts) -> MadeLater | None:
-    """Of a LeaderWorkerSet. None if its workers are made at once, or if their template is that of no Pod."""
+def follower_spec_of_lws(facts: JobFacts) -> FollowerSpec | None:
+    """Return a LeaderWorkerSet's followers; None if they are made at once, or their template is invalid."""
     if facts.order is None:
         return None
     try:
         leader, worker = (decode_as((role.template or {})["spec"], TrimmedPodSpec) for role in facts.roles)
         domains = facts.roles[-1].domains
-        return MadeLater(domains.topology if domains else "", "" if leader == worker else _as_created(worker))
+        return FollowerSpec(
+            domains.topology if domains else "", "" if leader == worker else _defaulted_spec_json(worker)
+        )
     except (GangerError, ValueError):
         return None
 
 
-def _as_created(template: TrimmedPodSpec) -> str:
-    """With requests where it has only limits. Raises what reading such a Pod from the log would raise."""
+def _defaulted_spec_json(template: TrimmedPodSpec) -> str:
+    """Return `template` as JSON, with requests where it has only limits. Raises if it is unreadable."""
     pod = TrimmedPod(metadata=TrimmedMetadata(name="worker", namespace="any"), spec=template)
     manifest: dict[str, Any] = msgspec.json.decode(EncodedPod(pod).checked_manifest())
-    return canonical_json(with_defaults(manifest["spec"], (), None)).decode()
+    return canonical_json(with_pod_defaults(manifest["spec"], (), None)).decode()

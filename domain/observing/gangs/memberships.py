@@ -1,8 +1,8 @@
-"""Which Pod is in which gang of another system, and what the gangs are called.
+"""Maps each Pod to its gang of another system, and each such gang to its key in the log.
 
 A Pod names its gang, or a gang belongs to the job that owns the Pod. Either can be seen first. Groups of
-several systems can have the same name. In the log each has one of its own: the first one keeps it, and
-the others get `@` and their system added.
+several systems can have the same name. In the log each has one of its own: the first one has the plain name,
+and the others get `@` and their system added.
 """
 
 from collections.abc import Iterable, Sequence
@@ -16,51 +16,51 @@ from ganger.domain.workloads.gang_systems.registry import ADAPTERS
 from ganger.domain.workloads.trimming.trimmed_objects import TrimmedPod
 
 KUBERNETES: Final = "Kubernetes"
-"""The system of Kubernetes' own groups, which always keep their names."""
+"""The system of Kubernetes' own groups, which always have their plain names."""
 
 
-def also_called(key: str, system: str) -> str:
-    """The key in the log of a gang of `system` that has the same key there as another group."""
+def suffixed_gang_key(key: str, system: str) -> str:
+    """Return the key in the log for a gang of `system` whose plain `key` another group has."""
     return f"{key}@{system.lower()}"
 
 
-class Naming(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """How a Pod names its gang of a `system`: by its key, or with `owner` by the uid of what owns both."""
+class GangRef(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """A Pod's reference to a gang of `system`: its key or, with `owner`, the uid of what owns both."""
 
     system: str
     gang: str
     owner: bool = False
 
 
-def namings_of(pod: TrimmedPod) -> tuple[Naming, ...]:
-    """How `pod` names gangs: first by their names, then by owners."""
+def gang_refs_of(pod: TrimmedPod) -> tuple[GangRef, ...]:
+    """Return the references of `pod` to gangs: first those by name, then those by owner."""
     by_name, by_owner = [], []
     for adapter in ADAPTERS:
         if name := adapter.gang_name_of(pod):
-            by_name.append(Naming(adapter.system, f"{pod.metadata.namespace}/{sanitize_name(name)}"))
+            by_name.append(GangRef(adapter.system, f"{pod.metadata.namespace}/{sanitize_name(name)}"))
         if owners := adapter.owner_uids_of(pod):
-            by_owner += [Naming(adapter.system, uid, owner=True) for uid in owners]
+            by_owner += [GangRef(adapter.system, uid, owner=True) for uid in owners]
     return (*by_name, *by_owner)
 
 
 class Memberships:
-    """The groups and Pods that are there now."""
+    """An index of the existing groups, and of the Pods that refer to them."""
 
     def __init__(self, journal: Journal) -> None:
         self._systems = journal.open("systems", str, str)
         """The system of each group, by its key in the log."""
-        self._namings = journal.open("namings", str, list[Naming])
+        self._namings = journal.open("namings", str, list[GangRef])
         """How Pods name each gang, by its key in the log."""
-        self._keys = journal.open("keys", Naming, str)
-        """The same the other way round. Of several gangs with one owner, it has the newest."""
+        self._keys = journal.open("keys", GangRef, str)
+        """The key in the log for each reference. Of several gangs with one owner, it has the newest."""
         self._created = journal.open("created", str, str)
         """The `creationTimestamp` of each gang, by its key in the log."""
-        self._gangs: dict[Naming, set[str]] = {}
+        self._gangs: dict[GangRef, set[str]] = {}
         """All gangs that are named in each way."""
         for key, namings in self._namings.items():
             for naming in namings:
                 self._gangs.setdefault(naming, set()).add(key)
-        self._named_by = journal.open("namedBy", str, tuple[Naming, ...])
+        self._named_by = journal.open("namedBy", str, tuple[GangRef, ...])
         """How each Pod names its gangs: first by their names, and the one that it is scheduled with first.
 
         The default PodGroup of its Job is last, as an owner of the system KUBERNETES.
@@ -70,54 +70,54 @@ class Memberships:
         for pod, named_by in self._named_by.items():
             self._index(pod, named_by)
 
-    def key_for(self, system: str, gang: str) -> str:
+    def log_key_for(self, system: str, gang: str) -> str:
         """The key that a gang has in the log, or would have if it were there."""
-        known = self._keys.get(Naming(system, gang))
+        known = self._keys.get(GangRef(system, gang))
         if known is not None:
             return known
-        return gang if self._systems.get(gang, system) == system else also_called(gang, system)
+        return gang if self._systems.get(gang, system) == system else suffixed_gang_key(gang, system)
 
     def system_of(self, key: str) -> str | None:
         """The system of the group that has `key` in the log; None if no group has it."""
         return self._systems.get(key)
 
-    def add_group(self, key: str) -> None:
-        """A group of Kubernetes' own is there. No other has its key."""
+    def add_native_group(self, key: str) -> None:
+        """Register a group of Kubernetes' own. No other group may have its key."""
         self._systems[key] = KUBERNETES
 
     def add_gang(self, system: str, gang: str, owners: Iterable[str] = (), created: str | None = None) -> str:
-        """A gang is there; the key that it has in the log."""
-        key = self.key_for(system, gang)
+        """Register a gang of another system, and return its key in the log."""
+        key = self.log_key_for(system, gang)
         self.drop_group(key)
         self._systems[key] = system
         if created:
             self._created[key] = created
         self._namings[key] = [
-            Naming(system, gang),
-            *(Naming(system, owner, owner=True) for owner in owners),
+            GangRef(system, gang),
+            *(GangRef(system, owner, owner=True) for owner in owners),
         ]
         for naming in self._namings[key]:
             self._gangs.setdefault(naming, set()).add(key)
-            self._choose_gang(naming)
+            self._resolve_to_newest_gang(naming)
         return key
 
     def drop_group(self, key: str) -> None:
-        """The group that has `key` in the log is gone, if there was one."""
+        """Forget the group that has `key` in the log, if there is one."""
         self._systems.pop(key)
         self._created.pop(key)
         for naming in dict.fromkeys(self._namings.pop(key) or ()):
             self._gangs[naming].remove(key)
-            self._choose_gang(naming)
+            self._resolve_to_newest_gang(naming)
 
-    def _choose_gang(self, naming: Naming) -> None:
+    def _resolve_to_newest_gang(self, naming: GangRef) -> None:
         if gangs := self._gangs[naming]:
             self._keys[naming] = max(gangs, key=lambda key: (self._created.get(key, ""), key))
         else:
             del self._gangs[naming]
             self._keys.pop(naming)
 
-    def add_pod(self, pod: str, named_by: tuple[Naming, ...]) -> list[Naming]:
-        """A Pod is there, or names other gangs than before; the gangs that no Pod names any more."""
+    def add_pod(self, pod: str, named_by: tuple[GangRef, ...]) -> list[GangRef]:
+        """Record the gangs that a Pod names now; return those that no Pod names any more."""
         before = self._named_by.get(pod, ())
         if before == named_by:
             return []
@@ -127,8 +127,8 @@ class Memberships:
         self._index(pod, named_by)
         return unnamed
 
-    def drop_pod(self, pod: str) -> list[Naming]:
-        """A Pod is gone, or in no gang of another system; the gangs that no Pod names any more."""
+    def drop_pod(self, pod: str) -> list[GangRef]:
+        """Forget the gangs that a Pod named; return those that no Pod names any more."""
         unnamed = []
         for naming in self._named_by.pop(pod) or ():
             pods = self._pods.get(naming.gang, {})
@@ -139,7 +139,7 @@ class Memberships:
                     unnamed.append(naming)
         return unnamed
 
-    def _index(self, pod: str, named_by: Sequence[Naming]) -> None:
+    def _index(self, pod: str, named_by: Sequence[GangRef]) -> None:
         for naming in named_by:
             self._pods.setdefault(naming.gang, {})[pod] = None
 
@@ -150,14 +150,14 @@ class Memberships:
             if (key := self._keys.get(naming)) is not None:
                 return key
         if named_by and not named_by[0].owner:
-            return self.key_for(named_by[0].system, named_by[0].gang)
+            return self.log_key_for(named_by[0].system, named_by[0].gang)
         return None
 
-    def default_of(self, pod: str) -> str | None:
+    def default_group_of(self, pod: str) -> str | None:
         """The key of the default PodGroup that `pod` is in while it has no gang; None if it has no such."""
         named_by = self._named_by.get(pod)
         return named_by[-1].gang if named_by and named_by[-1].system == KUBERNETES else None
 
-    def pods_naming(self, names: Iterable[str]) -> list[str]:
+    def pods_referring_to(self, names: Iterable[str]) -> list[str]:
         """The Pods that name a gang by one of `names`: keys, and uids of owners."""
         return list(dict.fromkeys(pod for name in names for pod in self._pods.get(name, ())))

@@ -1,4 +1,4 @@
-"""The groups that an observer tells of, and which Pod is in which.
+"""Turns observed Pods, jobs and gangs into events about groups and their members.
 
 A group is one of Kubernetes' own, is made of a Workload, or stands for a gang of another system. Some gangs
 have no object: only their Pods name them. Pods and jobs add terms, so one observation can change many groups.
@@ -29,9 +29,20 @@ from ganger.domain.observing.gangs.default_groups import (
     WorkloadGroups,
     group_of_job_pod,
 )
-from ganger.domain.observing.gangs.gang_members import PresentPod, PresentPods, maker_of, present_in
+from ganger.domain.observing.gangs.gang_members import (
+    PresentPod,
+    PresentPods,
+    owner_and_uid_of,
+    to_present_pod,
+)
 from ganger.domain.observing.gangs.gang_terms import GangTerms
-from ganger.domain.observing.gangs.memberships import KUBERNETES, Memberships, Naming, also_called, namings_of
+from ganger.domain.observing.gangs.memberships import (
+    KUBERNETES,
+    GangRef,
+    Memberships,
+    gang_refs_of,
+    suffixed_gang_key,
+)
 from ganger.domain.observing.journal import Journal
 from ganger.domain.observing.known_objects import KnownObjects
 from ganger.domain.state.gating import GANG_NAME
@@ -55,8 +66,8 @@ from ganger.domain.workloads.trimming.trimmed_objects import (
 class ObservedGang(NamedTuple):
     """A gang of another system, and the groups that it is in the log.
 
-    `api_group` is that of its object; None if only Pods name it. `original` is the object, if all is kept.
-    A gang without an object has the uid and the age of a Pod, whose owner has the uid `founder`.
+    `api_group` is that of its object; None if only Pods name it. `original` is the object, if whole objects
+    are stored. A gang without an object has the uid and the age of a Pod, whose owner has the uid `founder`.
     """
 
     metadata: TrimmedMetadata
@@ -68,7 +79,7 @@ class ObservedGang(NamedTuple):
 
 
 class ObservedGangs:
-    """`schedules` gives the scheduler names for which ganger decides."""
+    """Tracks all groups and their Pods. `schedules` gives the scheduler names for which ganger decides."""
 
     def __init__(
         self, journal: Journal, objects: KnownObjects, schedules: Callable[[], Sequence[str]]
@@ -89,95 +100,94 @@ class ObservedGangs:
         """The priority of each gang, by its key in the log. Without present Pods, it is the last one."""
         self._present = PresentPods(journal)
 
-    def is_made(self, kind: Kind, key: str) -> bool:
+    def is_derived_group(self, kind: Kind, key: str) -> bool:
         """Whether `key` is that of a group which the cluster does not have under this kind."""
         is_foreign = kind in GROUP_KINDS and key in self._gang_with
         return is_foreign or (kind is POD_GROUP and key in self._of_workloads)
 
-    def keys_of(self, api_group: str) -> Iterator[str]:
+    def gang_keys_of(self, api_group: str) -> Iterator[str]:
         """The keys of the gangs whose objects are of `api_group`."""
         return (key for (_, key), gang in self._gangs.items() if gang.api_group == api_group)
 
-    def key_for(self, system: str, key: str) -> str:
+    def log_key_for(self, system: str, key: str) -> str:
         """The key in the log of a gang of another system."""
-        return self._members.key_for(system, key)
+        return self._members.log_key_for(system, key)
 
-    def root_of(self, system: str, key: str) -> MadeGroup:
-        """The top one of the groups that a gang of another system is."""
+    def root_group_of(self, system: str, key: str) -> MadeGroup:
         return self._gangs[system, key].groups[0]
 
     # Pods and jobs
 
     def put_pod(self, key: str, pod: TrimmedPod, group: str | None) -> Iterator[Payload]:
-        """Events for what a Pod that is in the log adds to its `group`."""
-        if (default := self._members.default_of(key)) is not None:
+        """Yield the events for what a Pod that is in the log changes in its `group`."""
+        if (default := self._members.default_group_of(key)) is not None:
             pod = replace(pod, spec=replace(pod.spec, scheduling_group=None))
             group = None if group == default else group
         elif group is not None and group not in self._own_groups and group == group_of_job_pod(pod):
             self._defaults.put_early_pod(key, pod)
         if group is None or pod.spec.scheduling_group is not None:
-            yield from self._put_present(key, None)
+            yield from self._update_present_pod(key, None)
         else:
-            yield from self._put_present(key, present_in(group, pod))
+            yield from self._update_present_pod(key, to_present_pod(group, pod))
             if group not in self._priorities:  # all its Pods can have ended
                 yield from self._set_priority(group, pod.spec.priority or 0)
-        yield from self._follow_terms(self._terms.put_pod(key, pod, group, self._schedules()))
+        yield from self._recompute_groups(self._terms.put_pod(key, pod, group, self._schedules()))
 
     def drop_pod(self, key: str) -> Iterator[Payload]:
         self._defaults.drop_pod(key)
-        yield from self._drop_unnamed(self._members.drop_pod(key))
-        yield from self._put_present(key, None)
-        yield from self._follow_terms(self._terms.drop_pod(key))
-        yield from self._change_groups(self._of_workloads.drop_pod(key))
+        yield from self._drop_unreferenced_gangs(self._members.drop_pod(key))
+        yield from self._update_present_pod(key, None)
+        yield from self._recompute_groups(self._terms.drop_pod(key))
+        yield from self._apply_group_changes(self._of_workloads.drop_pod(key))
 
-    def lacks_gang(self, pod: TrimmedPod, group: str | None) -> bool:
+    def names_missing_gang(self, pod: TrimmedPod, group: str | None) -> bool:
         """Whether `pod` names a gang that is not there.
 
         Older records did not read the two labels, and left each Pod in the default group of its Job.
         """
         if group in self._defaults:
-            return self._members.default_of(pod.metadata.key) is None and group == group_of_job_pod(pod)
+            return self._members.default_group_of(pod.metadata.key) is None and group == group_of_job_pod(pod)
         if group is None:
             return GANG_NAME in (pod.metadata.labels or ())
         return self._members.system_of(group) is None
 
-    def group_of(self, pod: TrimmedPod, key: str) -> Generator[Payload, None, str | None]:
-        """The key in the log of the group of `pod`. Tells of a gang that has no object."""
+    def resolve_group(self, pod: TrimmedPod, key: str) -> Generator[Payload, None, str | None]:
+        """Return the log key of the group of `pod`. Yield the events for a gang that has no object."""
         if self._terms.members.has_left(key):
             return None
-        own, default = pod.spec.scheduling_group, self._default_of(pod, key)
+        own, default = pod.spec.scheduling_group, self._default_group_of(pod, key)
         if default is None and own is not None and own.pod_group_name:
             validate_name(own.pod_group_name)
-            yield from self._drop_unnamed(self._members.drop_pod(key))
-            yield from self._change_groups(self._of_workloads.add_pod(pod))
+            yield from self._drop_unreferenced_gangs(self._members.drop_pod(key))
+            yield from self._apply_group_changes(self._of_workloads.add_pod(pod))
             return f"{pod.metadata.namespace}/{own.pod_group_name}"
-        return (yield from self._declared_gang(pod, key, default)) or default
+        return (yield from self._resolve_declared_gang(pod, key, default)) or default
 
-    def _default_of(self, pod: TrimmedPod, key: str) -> str | None:
+    def _default_group_of(self, pod: TrimmedPod, key: str) -> str | None:
         """The default group of the Job of `pod`. Its end does not take the Pod out of its gang."""
-        named, before = group_of_job_pod(pod), self._members.default_of(key)
+        named, before = group_of_job_pod(pod), self._members.default_group_of(key)
         if named in self._defaults:
             return named
         return None if named is not None and named in self._own_groups else before
 
-    def _declared_gang(
+    def _resolve_declared_gang(
         self, pod: TrimmedPod, key: str, default: str | None
     ) -> Generator[Payload, None, str | None]:
-        """`group_of` for a Pod that names no PodGroup of Kubernetes' own, or only a `default` one."""
-        namespace, named_by = pod.metadata.namespace, namings_of(pod)
+        """`resolve_group` for a Pod that names no PodGroup of Kubernetes' own, or only a `default` one."""
+        namespace, named_by = pod.metadata.namespace, gang_refs_of(pod)
         is_alone = all(each.owner for each in named_by)
-        if made_up := is_alone and self._terms.gang_for_topology(pod, self._schedules()):
-            named_by += (Naming(Labelled.system, f"{namespace}/{made_up}"),)
+        if made_up := is_alone and self._terms.topology_gang_name(pod, self._schedules()):
+            named_by += (GangRef(Labelled.system, f"{namespace}/{made_up}"),)
         if default is not None:
-            named_by += (Naming(KUBERNETES, default, owner=True),)
+            named_by += (GangRef(KUBERNETES, default, owner=True),)
         unnamed = self._members.add_pod(key, named_by)
         if unnamed:
-            yield from self._drop_unnamed(unnamed)
+            yield from self._drop_unreferenced_gangs(unnamed)
         group = self._members.gang_of(key)
         system = None if group is None else self._members.system_of(group)
-        is_new_run = group is not None and self._begins_run(pod, group)
+        is_new_run = group is not None and self._begins_new_run(pod, group)
         if made_up and (system is None or is_new_run):
-            return (yield from self._imply_gang(pod, Labelled.system, made_up, ForeignGang(1)))
+            return (yield from self._create_implied_gang(pod, Labelled.system, made_up, ForeignGang(1)))
         if group is None:
             return None
         is_known = system is not None and not is_new_run
@@ -185,9 +195,11 @@ class ObservedGangs:
             return group  # but the two labels go before the Workload that Kueue has for the same Pods
         adapter, name = next((each, name) for each in ADAPTERS if (name := each.gang_name_of(pod)))
         gang = adapter.gang_implied_by(pod)
-        return group if gang is None else (yield from self._imply_gang(pod, adapter.system, name, gang))
+        return (
+            group if gang is None else (yield from self._create_implied_gang(pod, adapter.system, name, gang))
+        )
 
-    def _begins_run(self, pod: TrimmedPod, group: str) -> bool:
+    def _begins_new_run(self, pod: TrimmedPod, group: str) -> bool:
         """Whether `pod` only uses the name of a gang without an object again.
 
         The group is then made anew, so that it does not get the age or the backoff of the earlier run.
@@ -195,7 +207,7 @@ class ObservedGangs:
         named = self._gang_with.get(group)
         if named is None or self._gangs[named].api_group is not None or self._present.get(pod.metadata.key):
             return False
-        gang, new = self._gangs[named], present_in(group, pod)
+        gang, new = self._gangs[named], to_present_pod(group, pod)
         if new is None or (new.owner_uid and new.owner_uid == gang.founder):
             return False
         if (pod.metadata.creation_timestamp or "") < (gang.metadata.creation_timestamp or ""):
@@ -203,93 +215,93 @@ class ObservedGangs:
         # The garbage collector may not have reached the Pods of a job that was made again.
         return all(
             old.owner == new.owner and old.owner_uid not in ("", new.owner_uid)
-            for old in self._present.of(group)
+            for old in self._present.in_group(group)
         )
 
-    def _imply_gang(
+    def _create_implied_gang(
         self, pod: TrimmedPod, system: str, name: str, gang: ForeignGang
     ) -> Generator[Payload, None, str | None]:
-        """Events for a gang that only Pods tell of; the group of `pod`."""
-        own = pod.metadata
+        """Yield the events for a gang that only its Pods declare; return the group of `pod`."""
+        pod_meta = pod.metadata
         metadata = TrimmedMetadata(
-            creation_timestamp=own.creation_timestamp,
+            creation_timestamp=pod_meta.creation_timestamp,
             name=sanitize_name(name),
-            namespace=own.namespace,
-            uid=own.uid,
+            namespace=pod_meta.namespace,
+            uid=pod_meta.uid,
         )
         if (before := self._gangs.get((system, metadata.key))) is not None:
             self._priorities[before.groups[0].key] = pod.spec.priority or 0
-        yield from self.put_gang(system, ObservedGang(metadata, gang, founder=maker_of(pod)[1]))
-        return self._members.gang_of(own.key)
+        yield from self.put_gang(system, ObservedGang(metadata, gang, founder=owner_and_uid_of(pod)[1]))
+        return self._members.gang_of(pod_meta.key)
 
-    def _drop_unnamed(self, namings: Iterable[Naming]) -> Iterator[Payload]:
-        """No Pod names these gangs any more: those without an object are gone."""
+    def _drop_unreferenced_gangs(self, namings: Iterable[GangRef]) -> Iterator[Payload]:
+        """Drop those of these gangs, which no Pod names any more, that have no object."""
         for naming in namings:
             gang = self._gangs.get((naming.system, naming.gang))
             if gang is not None and gang.api_group is None:
                 yield from self.drop_gang(naming.system, naming.gang)
-            for key in (naming.gang, also_called(naming.gang, naming.system)):
+            for key in (naming.gang, suffixed_gang_key(naming.gang, naming.system)):
                 if key not in self._gang_with:
                     self._priorities.pop(key)
 
-    def _update_groups(self, pods: Iterable[str]) -> Iterator[Payload]:
+    def _move_pods_to_groups(self, pods: Iterable[str]) -> Iterator[Payload]:
         """Events for those of `pods` that are now in another group."""
         for key in pods:
             known, group = self._known.get((POD.name, key)), self._members.gang_of(key)
-            logged = group or self._members.default_of(key)
+            logged = group or self._members.default_group_of(key)
             if known is None or known.group == logged:
                 continue
             self._known[POD.name, key] = replace(known, group=logged)
             yield PodUpdated(key=key, group=logged, node=known.node)
             if group is None or known.phase in TERMINAL_PHASES:
-                yield from self._put_present(key, None)
+                yield from self._update_present_pod(key, None)
             else:
                 present = self._present.get(key) or PresentPod(group, known.priority, known.owner)
-                yield from self._put_present(key, replace(present, group=group))
+                yield from self._update_present_pod(key, replace(present, group=group))
             if group is not None and group not in self._priorities:
                 yield from self._set_priority(group, known.priority)
-            yield from self._follow_terms(self._terms.members.move(key, group))
+            yield from self._recompute_groups(self._terms.members.move(key, group))
 
     def put_job(self, kind: str, key: str, source: Source | None, job: ReadJob | None) -> Iterator[Payload]:
         """Events for what a job changes for the gangs of its Pods."""
-        yield from self._follow_terms(self._terms.put_job(kind, key, source, job))
-        for pod in self._terms.loners_below(kind, key):
+        yield from self._recompute_groups(self._terms.put_job(kind, key, source, job))
+        for pod in self._terms.pods_now_needing_gang(kind, key):
             name = pod.metadata.key
-            yield from self.group_of(pod, name)
-            yield from self._update_groups([name])
+            yield from self.resolve_group(pod, name)
+            yield from self._move_pods_to_groups([name])
             group = self._members.gang_of(name)
-            yield from self._follow_terms(self._terms.put_pod(name, pod, group, self._schedules()))
+            yield from self._recompute_groups(self._terms.put_pod(name, pod, group, self._schedules()))
 
-    def _follow_terms(self, groups: Iterable[str]) -> Iterator[Payload]:
-        """Events for the Pods that no longer count for `groups`, and for the terms of those."""
+    def _recompute_groups(self, groups: Iterable[str]) -> Iterator[Payload]:
+        """Yield the events that remove stale members from `groups`, and update the terms of these."""
         for group in groups:
-            for key in self._terms.members.take_leavers(group):
+            for key in self._terms.members.pop_stale_members(group):
                 self._members.drop_pod(key)
-                yield from self._update_groups([key])
+                yield from self._move_pods_to_groups([key])
             if (named := self._gang_with.get(group)) is not None:
                 yield from self._record_groups(self._gangs[named])
             elif (body := self._own_groups.get(group)) is not None:
                 uid = self._known[POD_GROUP.name, group].uid
-                yield from self._record_own_group(group, uid, msgspec.Raw(body))
+                yield from self._record_native_group(group, uid, msgspec.Raw(body))
 
     # Groups and Workloads of Kubernetes' own
 
     def put_group(self, kind: Kind, key: str, uid: str, body: msgspec.Raw) -> Iterator[Payload]:
         if self._members.system_of(key) != KUBERNETES:
-            yield from self._make_way(key)
+            yield from self._claim_key_for_native_group(key)
         if kind is POD_GROUP:
-            yield from self._record_own_group(key, uid, body)
-            yield from self._regroup(self._defaults.put_group(key, bytes(body)))
+            yield from self._record_native_group(key, uid, body)
+            yield from self._regroup_early_pods(self._defaults.put_group(key, bytes(body)))
         else:
             yield from self._objects.record(kind, key, uid, body)
 
-    def _regroup(self, pods: Iterable[TrimmedPod]) -> Iterator[Payload]:
+    def _regroup_early_pods(self, pods: Iterable[TrimmedPod]) -> Iterator[Payload]:
         """Events for Pods whose PodGroup has turned out to be a default one."""
         for pod in pods:
             key = pod.metadata.key
-            yield from self._follow_terms(self._terms.drop_pod(key))
-            group = yield from self.group_of(pod, key)
-            yield from self._update_groups([key])
+            yield from self._recompute_groups(self._terms.drop_pod(key))
+            group = yield from self.resolve_group(pod, key)
+            yield from self._move_pods_to_groups([key])
             yield from self.put_pod(key, pod, group)
 
     def drop_group(self, kind: Kind, key: str) -> Iterator[Payload]:
@@ -299,17 +311,17 @@ class ObservedGangs:
 
     def put_workload(self, key: str, body: msgspec.Raw | None) -> Iterator[Payload]:
         """Events for the groups that are made of a Workload. `body` is None if it is gone."""
-        yield from self._change_groups(self._of_workloads.put_workload(key, body))
+        yield from self._apply_group_changes(self._of_workloads.put_workload(key, body))
 
     def on_gone(self, kind: Kind, key: str) -> Iterator[Payload]:
-        """What the end of an object other than a Pod means for the groups."""
+        """Yield the events for the groups that the deletion of an object other than a Pod affects."""
         if kind is POD_GROUP:
             self._own_groups.pop(key)
             self._defaults.drop_group(key)
         if kind is WORKLOAD:
             yield from self.put_workload(key, None)
 
-    def _change_groups(self, changes: Iterable[GroupChange]) -> Iterator[Payload]:
+    def _apply_group_changes(self, changes: Iterable[GroupChange]) -> Iterator[Payload]:
         """The events for groups that are made of Workloads."""
         for key, uid, body in changes:
             if body is None:
@@ -317,14 +329,14 @@ class ObservedGangs:
             else:
                 yield from self.put_group(POD_GROUP, key, uid, body)
 
-    def _record_own_group(self, key: str, uid: str, body: msgspec.Raw) -> Iterator[Payload]:
+    def _record_native_group(self, key: str, uid: str, body: msgspec.Raw) -> Iterator[Payload]:
         """The event for a PodGroup of Kubernetes' own, with the terms that the Pods of ganger add."""
         logged = body
-        if self._terms.members.of(key):
+        if self._terms.members.pods_by_member(key):
             if self._own_groups.get(key) != bytes(body):
-                self._objects.check(POD_GROUP, key, body)
+                self._objects.validate_manifest(POD_GROUP, key, body)
             manifest = msgspec.json.decode(body)
-            spec = self._terms.applied_to(key, manifest.get("spec", {}))
+            spec = self._terms.apply_to_spec(key, manifest.get("spec", {}))
             if spec != manifest.get("spec", {}):
                 logged = msgspec.Raw(canonical_json({**manifest, "spec": spec}))
         yield from self._objects.record(POD_GROUP, key, uid, logged)
@@ -332,15 +344,17 @@ class ObservedGangs:
 
     # Gangs of other systems
 
-    def put_gang(self, system: str, found: ObservedGang) -> Iterator[Payload]:
-        """Events for the groups that a gang is, and for the Pods in them."""
-        metadata, gang = found.metadata, found.gang
+    def put_gang(self, system: str, observed: ObservedGang) -> Iterator[Payload]:
+        """Yield the events for the groups that represent a gang, and for the Pods in them."""
+        metadata, gang = observed.metadata, observed.gang
         before = self._gangs.get((system, metadata.key))
         for made in to_native_groups(
             system, metadata, gang, lambda name: f"{metadata.namespace}/{name}", None
         ):
             if before is None or made not in before.groups:  # first, so that a bad gang changes nothing
-                self._objects.check(made.kind, made.key, msgspec.Raw(canonical_json(made.manifest)))
+                self._objects.validate_manifest(
+                    made.kind, made.key, msgspec.Raw(canonical_json(made.manifest))
+                )
         namespace, members = metadata.namespace, self._members
         names = [f"{namespace}/{each.name}" for each in gang.subgroups]
         members.add_gang(system, metadata.key, gang.owners, metadata.creation_timestamp)
@@ -350,16 +364,16 @@ class ObservedGangs:
             system,
             metadata,
             gang,
-            lambda name: members.key_for(system, f"{namespace}/{name}"),
-            found.original,
+            lambda name: members.log_key_for(system, f"{namespace}/{name}"),
+            observed.original,
         )
-        self._gangs[system, metadata.key] = found._replace(groups=groups)
+        self._gangs[system, metadata.key] = observed._replace(groups=groups)
         for group in groups:
             self._gang_with[group.key] = system, metadata.key
         if before is not None:
             yield from self._drop_groups(before.groups, but=groups)
         yield from self._record_groups(self._gangs[system, metadata.key])
-        yield from self._update_groups(members.pods_naming((metadata.key, *gang.owners, *names)))
+        yield from self._move_pods_to_groups(members.pods_referring_to((metadata.key, *gang.owners, *names)))
 
     def _record_groups(self, gang: ObservedGang) -> Iterator[Payload]:
         """Events for the groups of `gang`, with the priority of their Pods, and the terms that count.
@@ -368,11 +382,11 @@ class ObservedGangs:
         """
         groups = gang.groups
         ranked = [group.key for group in groups if group.key in self._priorities]
-        deciding = list(filter(self._present.of, ranked)) or ranked[:1]
+        deciding = list(filter(self._present.in_group, ranked)) or ranked[:1]
         priority = max(map(self._priorities.__getitem__, deciding), default=0)
         for group in groups:
             manifest = group.manifest
-            spec = self._terms.applied_to(
+            spec = self._terms.apply_to_spec(
                 group.key,
                 {**manifest["spec"], "priority": priority},
                 has_object=gang.api_group is not None,
@@ -386,14 +400,14 @@ class ObservedGangs:
             yield from self._objects.record(group.kind, group.key, manifest["metadata"]["uid"], body)
 
     def drop_gang(self, system: str, name: str) -> Iterator[Payload]:
-        """A gang is gone, if it was there."""
+        """Yield the events that remove a gang, if it is known."""
         gang = self._gangs.pop((system, name))
         if gang is not None:
             yield from self._drop_groups(gang.groups)
-            yield from self._update_groups(self._members.pods_naming((name, *gang.gang.owners)))
+            yield from self._move_pods_to_groups(self._members.pods_referring_to((name, *gang.gang.owners)))
 
     def _drop_groups(self, groups: Sequence[MadeGroup], but: Sequence[MadeGroup] = ()) -> Iterator[Payload]:
-        """Groups are gone, except for those that are in `but`."""
+        """Yield the events that delete `groups`, except for those in `but`."""
         stay = {(group.kind, group.key) for group in but}
         keys = {group.key for group in but}
         for group in groups:
@@ -404,22 +418,22 @@ class ObservedGangs:
                 self._priorities.pop(group.key)
                 self._gang_with.pop(group.key)
 
-    def _make_way(self, key: str) -> Iterator[Payload]:
-        """A group of Kubernetes' own comes that has `key`: no gang of another system keeps it."""
+    def _claim_key_for_native_group(self, key: str) -> Iterator[Payload]:
+        """Give `key` to a group of Kubernetes' own, and rename any other system's gang that has it."""
         named = self._gang_with.get(key)
         gang = None if named is None else self._gangs[named]
         if named is not None:
             yield from self.drop_gang(*named)
-        self._members.add_group(key)
+        self._members.add_native_group(key)
         self._priorities.pop(key)
-        yield from self._update_groups(self._members.pods_naming([key]))
+        yield from self._move_pods_to_groups(self._members.pods_referring_to([key]))
         if named is not None and gang is not None:
             yield from self.put_gang(named[0], gang)
 
-    def _put_present(self, key: str, pod: PresentPod | None) -> Iterator[Payload]:
-        """A gang has the priority of its highest present Pod."""
+    def _update_present_pod(self, key: str, pod: PresentPod | None) -> Iterator[Payload]:
+        """Record a present Pod, and give its gang the highest priority of such Pods."""
         for group in self._present.put(key, pod):
-            priorities = {each.priority for each in self._present.of(group)}
+            priorities = {each.priority for each in self._present.in_group(group)}
             if priorities and self._priorities.get(group) != max(priorities):
                 yield from self._set_priority(group, max(priorities))
             elif (named := self._gang_with.get(group)) is not None and self._gangs[named].gang.subgroups:

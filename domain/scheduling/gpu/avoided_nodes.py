@@ -74,15 +74,15 @@ def _shorten_to_backoff(refusal: NodeRefusal) -> NodeRefusal:
 
 def _fits_on_other_nodes(state: State, demand: Demand, nodes: frozenset[str]) -> bool:
     """Whether the nodes other than `nodes` would have enough places for `demand` if they were empty."""
-    cache = state.cached(_fits_on_other_nodes, state.nodes.arranged(), dict[Hashable, bool])
+    cache = state.cached(_fits_on_other_nodes, state.nodes.current_columns(), dict[Hashable, bool])
     if (demand, nodes) not in cache:
         if len(cache) >= _MAX_CACHED_ANSWERS:
             cache.clear()
-        usage, places = state.nodes.for_cycle(), 0
+        usage, places = state.nodes.usage_for_cycle(), 0
         for shape, count in demand.counts:
             others = nodes_fitting_if_empty(usage, shape) & ~usage.columns.mask(nodes)
             on_node = np.full(np.count_nonzero(others), count)
-            for column, amount in usage.ask(shape).columns:
+            for column, amount in usage.request_vector(shape).columns:
                 on_node = np.minimum(on_node, usage.allocatable[column, others] // amount)
             places += min(int(on_node.sum()), count)
         cache[demand, nodes] = places >= demand.needed
@@ -92,7 +92,10 @@ def _fits_on_other_nodes(state: State, demand: Demand, nodes: frozenset[str]) ->
 def needs_plugin_devices(state: State, demand: Demand) -> bool:
     """Whether each Pod of `demand` requests devices of a device plugin, and so can use no closed node."""
     return all(
-        any(is_extended_resource(name) and not state.devices.class_for(name) for name, _ in shape.requests)
+        any(
+            is_extended_resource(name) and not state.devices.class_for_resource(name)
+            for name, _ in shape.requests
+        )
         for shape, _ in demand.counts
     )
 

@@ -20,7 +20,7 @@ from functools import partial
 from typing import ClassVar
 
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.place import place
+from ganger.domain.nodes.place import place_pods
 from ganger.domain.scheduling.gpu.victim_plan import (
     EvictionCost,
     FreeByRow,
@@ -125,7 +125,7 @@ def preemption_nodes_for_pod(
     ((pod, shape),) = pods_with_shapes(policy.state, [policy.state.pods[entity.key]])
 
     def place_pod(usage: NodeUsage) -> Sequence[PlacedPod]:
-        return [PlacedPod(pod, shape, usage.names[row]) for row in place(usage, shape, 1)]
+        return [PlacedPod(pod, shape, usage.names[row]) for row in place_pods(usage, shape, 1)]
 
     search = _VictimSearch(policy, entity, [pod], now, costs, place_pod, [PlacedPod(pod, shape, first.node)])
     if len(first.victims) > 1 and search.try_victims([numbers[unit.name] for unit in first.victims]):

@@ -11,7 +11,7 @@ import numpy as np
 
 from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.nodes.eligibility import eligibility
+from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.state.state import State
@@ -19,8 +19,8 @@ from ganger.domain.state.state import State
 
 def nodes_fitting_if_empty(usage: NodeUsage, shape: PodShape) -> Mask:
     """The nodes that could take a Pod of `shape` if they were empty."""
-    ask = usage.ask(shape)
-    mask: Mask = eligibility(usage, shape).allowed & (not ask.unknown)
+    ask = usage.request_vector(shape)
+    mask: Mask = node_eligibility(usage, shape).allowed & (not ask.unknown)
     for column, amount in ask.columns:
         mask &= usage.allocatable[column] >= amount
     return mask
@@ -31,7 +31,7 @@ def gpus_on_contested_nodes(state: State) -> Mapping[str, int]:
     if not len(state.nodes):
         return state.gpu.in_use
     waiting = set(_awaited_pools(state))
-    stamp = state.nodes.arranged(), waiting
+    stamp = state.nodes.current_columns(), waiting
     if not (nodes := state.cached(_uncontested_nodes, stamp, lambda: _uncontested_nodes(state, waiting))):
         return state.gpu.in_use
     elsewhere = _gpus_by_namespace_on(state, nodes)
@@ -69,7 +69,7 @@ def _pool_shape(shape: PodShape, named: tuple[str, ...]) -> PodShape:
 
 def _uncontested_nodes(state: State, waiting: set[tuple[str, PodShape]]) -> frozenset[str]:
     """The nodes with GPUs for which at most one namespace waits."""
-    usage = state.nodes.for_cycle()
+    usage = state.nodes.usage_for_cycle()
     wanted: dict[str, Mask] = {}
     for namespace, pool in waiting:
         wanted[namespace] = nodes_fitting_if_empty(usage, pool) | wanted.get(namespace, False)

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import GPU_DEVICES, PODS
 from ganger.domain.kube.times import SECOND
-from ganger.domain.nodes.eligibility import eligibility
+from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.greedy import Numbers
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
@@ -64,7 +64,7 @@ def soonest_reservations_and_end(
     Places beyond the `held` count only if ready now.
     """
     shape = with_plain_gpu_request(forecast.state, wanted.shape)
-    ask = usage.ask(shape)
+    ask = usage.request_vector(shape)
     if ask.unknown or not len(usage):
         return [], NEVER
     # 1. Find when each place of each node is expected to be ready.
@@ -74,7 +74,7 @@ def soonest_reservations_and_end(
         for node in held.keys() & usage.columns.row.keys():
             counts[usage.columns.row[node]] = held[node]
         ready[(np.arange(len(ready))[:, np.newaxis] >= counts) & (ready != HAS_ROOM)] = NEVER
-    usable = eligibility(usage, shape).allowed
+    usable = node_eligibility(usage, shape).allowed
     # Pods without GPUs avoid the nodes that have some, as when they are placed.
     gpu_node_penalty = (usage.columns.has_gpus & (not ask.gpus)).astype(np.int64)
     free = sum((usage.free(column) for column, _ in ask.gpus), gpu_node_penalty)
@@ -118,7 +118,7 @@ def _gpus_just_taken(forecast: Forecast, node: str, wanted: WantedPods) -> int:
 def _slot_ready_times(forecast: Forecast, usage: NodeUsage, wanted: WantedPods) -> Numbers:
     """When each place for the gang's Pods is expected to be ready, or NEVER: shape (places, N)."""
     state, now, columns = forecast.state, forecast.now, usage.columns
-    requests = [(columns.column[PODS], 1), *usage.ask(wanted.shape).columns]
+    requests = [(columns.column[PODS], 1), *usage.request_vector(wanted.shape).columns]
     named = tuple((columns.resources[column], amount) for column, amount in requests)
     free = np.array([usage.free(column) for column, _ in requests])
     # Gangs that differ only in their size mostly have the same shares, and so share a table.

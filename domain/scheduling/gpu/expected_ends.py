@@ -56,7 +56,7 @@ def is_expected_to_end(pod: Pod) -> bool:
 def cache_by_node(state: State, about: Hashable) -> tuple[dict[str, Any], set[str]]:
     """`PodsByNode.cache_for`, emptied when the nodes change, or an object that may set a deadline."""
     cache, changed = state.pods_by_node.cache_for(about)
-    columns, revision = state.nodes.arranged(), (limits_revision(state), state.observed)
+    columns, revision = state.nodes.current_columns(), (limits_revision(state), state.observed)
     if cache.get("columns") is not columns or cache["revision"] != revision:
         cache.clear()
         cache.update(columns=columns, revision=revision)

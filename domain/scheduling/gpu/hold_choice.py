@@ -16,7 +16,7 @@ from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.nodes.plugins.claims.claim_cycle import PodRefused
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DeviceCycle, DynamicResources
-from ganger.domain.nodes.topology_counts import topology_counts
+from ganger.domain.nodes.topology_counts import relevant_topology_counts
 from ganger.domain.scheduling.gang import Member
 from ganger.domain.scheduling.gpu import avoided_nodes
 from ganger.domain.scheduling.gpu.contested_nodes import nodes_fitting_if_empty
@@ -64,7 +64,7 @@ class HoldCandidate:
         self._pods = pods_to_try(state, entity) if len(state.nodes) else []
         self._members = _members_with_plain_gpus(state, self._pods)
         self._shapes = {shape for _, shape in self._members}
-        usage = state.nodes.for_cycle(state.profile_for(self._pods))
+        usage = state.nodes.usage_for_cycle(state.profile_for(self._pods))
         self._config = state.config if self._has_stable_shapes() else None
         self._wrong_gpus = _nodes_with_unsuitable_gpus(state, usage, self._pods)
         self.eligible: Mask = np.zeros(len(usage), dtype=np.bool_)
@@ -73,7 +73,7 @@ class HoldCandidate:
             mask = nodes_fitting_if_empty(usage, shape)
             mask = mask & ~self._wrong_gpus if shape.requested(GPU_DEVICES) else mask
             self.eligible |= mask
-            with_gpus |= mask & bool(usage.ask(shape).gpus)
+            with_gpus |= mask & bool(usage.request_vector(shape).gpus)
         self.contested = with_gpus if with_gpus.any() else self.eligible
         self._closed = avoided_nodes.closed_nodes(state, entity.namespace, forecast.now)
         refusals = avoided_nodes.refusals_of(state, entity)
@@ -119,7 +119,7 @@ class HoldCandidate:
         is_plain = root.is_leaf and len(plain) == 1 and not root.leader_subgroups and not (key and root.bound)
         # 2. Where resources alone decide, count the Pods that fit on each node. That is far faster.
         if is_plain and not any(
-            s.claimant or s.host_ports or topology_counts(usage, s) for s in self._shapes
+            s.claimant or s.host_ports or relevant_topology_counts(usage, s) for s in self._shapes
         ):
             domains = None if key is None else usage.columns.domains(key)
             rows = None if domains is None else map(domains.rows_of, range(len(domains)))
@@ -129,7 +129,7 @@ class HoldCandidate:
             return HoldChoice(tuple(HeldRoom(node=node, pod=like, pods=count) for node, count in counts), end)
         # 3. Otherwise, try the gang with the filters, without the Pods that are expected to end first.
         if usage.claims is not None and any(_claims_counted_gpus(state, pod) for pod in pods):
-            usage.claims.ignore(DynamicResources.name)
+            usage.claims.disable_plugin(DynamicResources.name)
         rules = pod_rules_apply(state, pods)
         among = usage.names if rules else [usage.names[row] for row in np.flatnonzero(self.eligible)]
         among = among if held is None else sorted(held)
@@ -151,7 +151,11 @@ class HoldCandidate:
 
     def is_hold_as_good(self, held: Sequence[HeldRoom], choice: HoldChoice) -> bool:
         """Whether the `held` capacity serves as well as `choice`. If so, the hold does not move."""
-        forecast, name, rows = self._forecast, self._entity.name, self._forecast.state.nodes.arranged().row
+        forecast, name, rows = (
+            self._forecast,
+            self._entity.name,
+            self._forecast.state.nodes.current_columns().row,
+        )
         return (
             _count_held_pods(held) == _count_held_pods(choice.room)
             and all(each.node in rows and self.eligible[rows[each.node]] for each in held)
@@ -265,7 +269,7 @@ class HoldBounds:
 
     def __init__(self, state: State, now: int, least: Demand, kept: Sequence[NodeReservation]) -> None:
         self._state, self._now, self._least = state, now, least
-        self._usage = state.nodes.for_cycle(state.profile_of(least.scheduler))
+        self._usage = state.nodes.usage_for_cycle(state.profile_of(least.scheduler))
         apply_reservations(self._usage, kept)
 
     @cached_property

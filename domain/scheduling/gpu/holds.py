@@ -454,7 +454,7 @@ class _HoldReview:
             state, forecast = self._state, Forecast(self._state, self.now)
             nodes: Iterable[str] = state.node_records
             if entity is not None:
-                nodes = compress(state.nodes.arranged().names, self._cached_candidate(entity).eligible)
+                nodes = compress(state.nodes.current_columns().names, self._cached_candidate(entity).eligible)
             endings = (each for node in nodes for each in forecast.node_forecast(node).endings)
             self._deadlines[name] = sorted(each.deadline_us for each in endings if each.deadline_us < NEVER)
         return self._deadlines[name]

@@ -21,7 +21,7 @@ import numpy as np
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.policy import GpuPolicy
-from ganger.domain.nodes.eligibility import could_have
+from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.avoided_nodes import closed_nodes, exclude_node_devices, exclude_nodes
@@ -179,7 +179,7 @@ def _can_take_replacement(state: State, node: str, lost: Vacancy) -> bool:
     """Whether `node` could take the successor of `lost`. A stuck Pod still uses its capacity there."""
     if node not in state.nodes or lost.pod in state.gpu.setbacks.stuck:
         return False
-    return could_have(state.nodes.facts(node), lost.shape)
+    return fits_if_empty(state.nodes.facts(node), lost.shape)
 
 
 def follower_reservations(state: State, usage: NodeUsage, nominated: Pod) -> list[NodeReservation]:
@@ -286,7 +286,7 @@ def _reserve_other_nodes(
     state: State, job: _ExpectingJob, wanted: Counter[PodShape], taken: Sequence[NodeReservation], now: int
 ) -> list[NodeReservation]:
     running = [] if job.root is None else _running_members(state, job.root)
-    usage = state.nodes.for_cycle(state.profile_for(running))
+    usage = state.nodes.usage_for_cycle(state.profile_for(running))
     own = {job.subject, *job.successors}
     nominated = (
         pod for pod in blocking_nominated_pods(state, job.priority, ()) if state.entity_name(pod) not in own

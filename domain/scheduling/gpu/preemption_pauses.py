@@ -39,7 +39,7 @@ def apply_preemption_pause(
     else:
         return answer
     return PreemptionResult(
-        texts.preemption_paused(rfc3339(until)),
+        texts.preemption_paused_text(rfc3339(until)),
         PreemptionAnswer.PAUSED,
         nominations=None if times <= _PAUSES_WITH_NOMINATIONS else {},
         pauses_until=until if pause.victims else None,

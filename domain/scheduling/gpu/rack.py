@@ -8,7 +8,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.kube.pod_affinity import near
+from ganger.domain.kube.pod_affinity import term_selects_peer
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.state.objects import Group, Rack
 from ganger.domain.state.state import State
@@ -62,10 +62,10 @@ def affinity_topology_key(state: State, group: Group) -> str | None:
     peers = Counter(state.pods[key].spec.peer for key in (*members.pending, *members.bound))
     namespaces = state.nodes.pods_on_nodes.namespaces
     for term in dict.fromkeys(term for peer in peers if peer.terms for term in peer.terms.affinity):
-        selected = sum(count for peer, count in peers.items() if near(term, peer, namespaces))
+        selected = sum(count for peer, count in peers.items() if term_selects_peer(term, peer, namespaces))
         without = [peer for peer in peers if not (peer.terms and term in peer.terms.affinity)]
         if selected and (
-            not without or (selected == len(without) == 1 and near(term, without[0], namespaces))
+            not without or (selected == len(without) == 1 and term_selects_peer(term, without[0], namespaces))
         ):
             return term.topology_key
     return None

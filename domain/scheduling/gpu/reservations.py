@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.nodes.eligibility import could_have
+from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.gpu.avoided_nodes import (
     closed_nodes,
@@ -106,12 +106,12 @@ def is_blocked_by_reservation(state: State, entity: Entity, now: int) -> bool:
     """Whether capacity is reserved against `entity` on a node that could take one of its Pods."""
     if not (blocking := reservations_blocking(state, entity.name, entity.priority, now)):
         return False
-    stamp = active_reservations(state, now), state.nodes.arranged()
+    stamp = active_reservations(state, now), state.nodes.current_columns()
     cache = state.cached(is_blocked_by_reservation, stamp, dict[tuple[PodShape, str], bool])
     for shape in {pod.spec.shape for pod in state.pending_of(entity)}:
         for each in blocking:
             if (key := (shape, each.entity)) not in cache:
-                cache[key] = any(could_have(state.nodes.facts(node), shape) for node in each.nodes)
+                cache[key] = any(fits_if_empty(state.nodes.facts(node), shape) for node in each.nodes)
             if cache[key]:
                 return True
     return False

@@ -17,9 +17,9 @@ import numpy as np
 
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS
-from ganger.domain.nodes.eligibility import eligibility
-from ganger.domain.nodes.filter import feasible
-from ganger.domain.nodes.node_columns import Whole, whole_numbers
+from ganger.domain.nodes.eligibility import node_eligibility
+from ganger.domain.nodes.filter import feasible_nodes
+from ganger.domain.nodes.node_columns import AmountArray, amount_array
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import PlacedPod
@@ -200,9 +200,11 @@ class PodDemand(NamedTuple):
         """Count the Pods that fit on a node with so much `free`."""
         return max(min([left // each for left, each in zip(free, self.amounts, strict=True) if each]), 0)
 
-    def count_fitting_by_row(self, free: Whole) -> Whole:
+    def count_fitting_by_row(self, free: AmountArray) -> AmountArray:
         """Count the Pods that fit for each row of `free`."""
-        fitting: Whole = np.min([free[:, at] // each for at, each in enumerate(self.amounts) if each], axis=0)
+        fitting: AmountArray = np.min(
+            [free[:, at] // each for at, each in enumerate(self.amounts) if each], axis=0
+        )
         return np.maximum(fitting, 0)
 
 
@@ -210,13 +212,16 @@ class FreeResources:
     """The free resources in `usage` for the `wanted` Pods, and those that each unit would free."""
 
     def __init__(self, usage: NodeUsage, costs: VictimCosts, wanted: Mapping[PodShape, int]) -> None:
-        asked = {shape: {usage.columns.column[PODS]: 1, **dict(usage.ask(shape).columns)} for shape in wanted}
+        asked = {
+            shape: {usage.columns.column[PODS]: 1, **dict(usage.request_vector(shape).columns)}
+            for shape in wanted
+        }
         columns = sorted(set().union(*asked.values()))
         self.demands = {
             shape: PodDemand(
                 pods,
                 [asked[shape].get(column, 0) for column in columns],
-                frozenset(np.flatnonzero(eligibility(usage, shape).allowed).tolist()),
+                frozenset(np.flatnonzero(node_eligibility(usage, shape).allowed).tolist()),
             )
             for shape, pods in wanted.items()
         }
@@ -225,14 +230,16 @@ class FreeResources:
         sizes = [len(unit.pods) for unit in costs.units]
         examples = {pod.spec: pod for pod in pods}
         numbers = {spec: number for number, spec in enumerate(examples)}
-        by_spec = np.array([usage.taken(costs.state.shape_of(pod))[columns] for pod in examples.values()])
-        self._back: Whole = by_spec[[numbers[pod.spec] for pod in pods]]
+        by_spec = np.array(
+            [usage.usage_per_pod(costs.state.shape_of(pod))[columns] for pod in examples.values()]
+        )
+        self._back: AmountArray = by_spec[[numbers[pod.spec] for pod in pods]]
         rows, nowhere = usage.columns.row, len(usage)
         self._row = np.array([rows.get(pod.node or "", nowhere) for pod in pods])
         self._unit = np.repeat(np.arange(len(sizes)), sizes)
         self._first_pod = [0, *accumulate(sizes)]
-        self._shares = [(whole_numbers(each) // sizes)[self._unit] for each in (costs.gpus, costs.run_us)]
-        self._free: Whole = np.array([np.append(usage.free(column), 0) for column in columns]).T
+        self._shares = [(amount_array(each) // sizes)[self._unit] for each in (costs.gpus, costs.run_us)]
+        self._free: AmountArray = np.array([np.append(usage.free(column), 0) for column in columns]).T
         self.free: list[ResourceAmounts] = self._free.tolist()
         self._given_back: dict[int, FreeByRow] = {}
         self._units_on: dict[int, list[int]] = {}
@@ -286,11 +293,11 @@ class FreeResources:
         pods = np.flatnonzero(np.isin(self._row, rows))
         pods = pods[[unit in pool and unit not in gone for unit in self._unit[pods].tolist()]]
         on, back = self._row[pods], self._back[pods]
-        cleared: Whole = self._free.copy()
+        cleared: AmountArray = self._free.copy()
         for row in demand.rows.intersection(free):
             cleared[row] = free[row]
         np.add.at(cleared, on, back)
-        if_it_stays: Whole = cleared[on] - back
+        if_it_stays: AmountArray = cleared[on] - back
         must_go = pods[demand.count_fitting_by_row(if_it_stays) == 0]
         sums = [np.zeros(len(cleared), dtype=shares.dtype) for shares in self._shares]
         for total, shares in zip(sums, self._shares, strict=True):
@@ -328,7 +335,7 @@ class VictimPlanner:
         self._wanted = {each.pod.key for each in placed}
         self._demands: dict[PodShape, PodDemand] = {}
         for shape, first in {each.shape.without_claims: each.shape for each in reversed(placed)}.items():
-            rows = frozenset(np.flatnonzero(feasible(cleared, first)).tolist())
+            rows = frozenset(np.flatnonzero(feasible_nodes(cleared, first)).tolist())
             demand = resources.demands[shape]
             self._demands[shape] = demand._replace(rows=rows or demand.rows)  # none: it follows a member
         # Host ports and rules about other Pods can limit the Pods on a node. The filters have shown how far.

@@ -3,7 +3,8 @@
 The devices of a DeviceClass for GPUs appear as one more resource, `GPU_DEVICES`: a node has as many as its
 ResourceSlices name, and the shape of a Pod requests as many as its claims do. So the rules that pack, order
 and reserve need not know about claims. The number cannot tell whether a claim can be allocated: that is left
-to DynamicResources. It refuses a Pod only on a node where such devices are reserved (`NodeUsage.limited`).
+to DynamicResources. It refuses a Pod only on a node where such devices are reserved
+(`NodeUsage.nodes_limited_by`).
 
 A Pod is counted when it is added to the State, and again when one of its claims or a DeviceClass changes.
 A claim that several Pods name counts for each of them.
@@ -52,14 +53,14 @@ class GpuClaims:
 
     def count_node_gpus(self, devices: DeviceObjects, node: str) -> int:
         """Return the number of GPUs that the ResourceSlices give to `node` alone."""
-        from ganger.domain.devices.picks import selector_answer  # CEL is slow to import
+        from ganger.domain.devices.picks import cached_selector_result  # CEL is slow to import
 
         return sum(
             any(
-                all(selector_answer(selector, device)[0] is True for selector in each.selectors)
+                all(cached_selector_result(selector, device)[0] is True for selector in each.selectors)
                 for each in self.classes.values()
             )
-            for pool in devices.pools.near(node)
+            for pool in devices.pools.candidates_for_node(node)
             for device in pool.devices
             if device.reach.node_name == node
         )
@@ -84,7 +85,7 @@ class GpuClaims:
         served = {
             name: int(amount)
             for name, amount in (pod.spec.shape.requests if pod.spec.extended else ())
-            if (serving := devices.class_for(name)) is not None and serving.name in self.classes
+            if (serving := devices.class_for_resource(name)) is not None and serving.name in self.classes
         }
         if not claims and not served:
             return None

@@ -6,7 +6,7 @@ from typing import Final
 
 import msgspec
 
-from ganger.domain.devices.allocations import AllocatedDevice, allocation_of
+from ganger.domain.devices.allocations import AllocatedDevice, parse_allocation
 from ganger.domain.kube.kinds import POD, RESOURCE_CLAIM
 from ganger.domain.log import events as ev
 from ganger.domain.nodes.plugins.claims.claim_cycle import PodRefused
@@ -48,7 +48,7 @@ def unsupported_choice_message(chosen: Iterable[ev.ClaimPayload]) -> str | None:
         if isinstance(each, ev.ResourceClaimAdded):
             return NO_EXTENDED_RESOURCES
         if isinstance(each, ev.DevicesAllocated):
-            devices = allocation_of(msgspec.json.decode(each.allocation)).devices
+            devices = parse_allocation(msgspec.json.decode(each.allocation)).devices
             if reason := _unsupported_device_message(each.claim, devices):
                 return reason
     return None

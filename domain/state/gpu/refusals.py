@@ -6,7 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.domain.errors import CorruptLog
-from ganger.domain.kube.messages import binding_was_refused
+from ganger.domain.kube.messages import binding_refused_text
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.conditions import set_failed_binding_condition, was_binding_refused
@@ -54,7 +54,7 @@ def apply_node_refused(state: State, refused: ev.NodeRefused, position: int, at:
         if pause and not pause.times and not before:  # if its first nodes refuse it, it chooses other victims
             del setbacks.preemptions[entity.name]
         if not was_binding_refused(pod):  # the dry run of a preemptor counts as a failed binding
-            message = binding_was_refused(pod.key, refused.node, refused.message)
+            message = binding_refused_text(pod.key, refused.node, refused.message)
             set_failed_binding_condition(state, pod, message, position, at)
         _requeue_with_backoff(state, entity, setbacks.refusals[job], position, at)
     # 3. Device errors count against the node itself.

@@ -27,7 +27,7 @@ import numpy as np
 from msgspec.structs import replace
 from numpy.typing import NDArray
 
-from ganger.domain.kube.uids import KeptUid
+from ganger.domain.kube.uids import PackedUid
 from ganger.domain.log.events import Deletion
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.state.objects import (
@@ -118,13 +118,13 @@ class Uids(msgspec.Struct, array_like=True, gc=False):
     texts: dict[int, str]
 
     @classmethod
-    def of(cls, column: Sequence[KeptUid]) -> "Uids":
+    def of(cls, column: Sequence[PackedUid]) -> "Uids":
         texts = {record: uid for record, uid in enumerate(column) if isinstance(uid, str)}
         return cls(b"".join(_NO_UID if isinstance(uid, str) else uid for uid in column), texts)
 
-    def read(self) -> list[KeptUid]:
+    def read(self) -> list[PackedUid]:
         """The uid of each record. Raises ValueError if `texts` names a row that is not there."""
-        uids: list[KeptUid] = np.frombuffer(self.packed, dtype=_UID).tolist()
+        uids: list[PackedUid] = np.frombuffer(self.packed, dtype=_UID).tolist()
         for record, text in self.texts.items():
             if not 0 <= record < len(uids):
                 raise ValueError("a column has a uid for a record that it does not have")

@@ -10,8 +10,8 @@ from collections.abc import Container, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
 from ganger.domain.findings.edits import Manifest
-from ganger.domain.kube.resources import effective_requests, quantity_of
-from ganger.domain.quota.gang_queues import summed
+from ganger.domain.kube.resources import effective_requests, to_quantity
+from ganger.domain.quota.gang_queues import sum_by_resource
 from ganger.domain.state.state import State
 from ganger.domain.workloads.controllers.named_queues import named_queues
 from ganger.domain.workloads.gang_systems.kai import KAI_GROUP, Kai
@@ -103,10 +103,10 @@ def queues_of(state: State, job: JobView) -> Iterator[str]:
 
 def _volcano_pod_group(job: Mapping[str, Any], pods: Sequence[Manifest], minimum: int) -> Manifest:
     first = sorted(pods, key=lambda pod: -(pod["spec"].get("priority") or 0))[:minimum]
-    requests = summed(effective_requests(pod["spec"]) for pod in first)
+    requests = sum_by_resource(effective_requests(pod["spec"]) for pod in first)
     spec: Manifest = {
         "minMember": minimum,
-        "minResources": {name: quantity_of(name, amount) for name, amount in requests.items()},
+        "minResources": {name: to_quantity(name, amount) for name, amount in requests.items()},
     }
     if qualified_kind(job) == VOLCANO_JOB:
         job_spec = Section(job).at("spec")

@@ -11,11 +11,11 @@ from typing import Final, NamedTuple
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.kube.kinds import NODE
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.node_selectors import Requirement, equality, selects, term_of
+from ganger.domain.kube.node_selectors import Requirement, equals_requirement, parse_term, selects_labels
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.resources import CPU, MEMORY, amounts_of, quantity_of
-from ganger.domain.kube.taints import Taint, taint_of, tolerated
-from ganger.domain.kube.wording import named
+from ganger.domain.kube.resources import CPU, MEMORY, parse_amounts, to_quantity
+from ganger.domain.kube.taints import Taint, is_taint_tolerated, parse_taint
+from ganger.domain.kube.wording import first_few
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.per_state import once_per_state
@@ -79,12 +79,13 @@ def autoscaler_outlook(state: State, lacking: Mapping[PodShape, int], *, is_abou
             return NewNodes()
         if sum(_pool_pod_capacity(each, shape) for each in suitable) < number:
             limit = (
-                f"spec.limits of NodePool {named([each.name for each in suitable])} allows too few new nodes"
+                f"spec.limits of NodePool "
+                f"{first_few([each.name for each in suitable])} allows too few new nodes"
             )
             rest = number - sum(_pool_pod_capacity(each, shape) for each in suitable[1:])
             return NewNodes(limit=limit, way_out=_describe_raised_limits(suitable[0], shape, rest))
         useful.update(each.name for each in suitable if _pool_pod_capacity(each, shape))
-    return NewNodes(f"Karpenter may add nodes to NodePool {named(sorted(useful))}")
+    return NewNodes(f"Karpenter may add nodes to NodePool {first_few(sorted(useful))}")
 
 
 def extender_resources(state: State, asked: Iterable[str]) -> list[str]:
@@ -96,7 +97,7 @@ def extender_resources(state: State, asked: Iterable[str]) -> list[str]:
     if any(re.match("hami-(?:scheduler|device-plugin)", each) for each in _program_name_hints(state)):
         used.update(_HAMI_RESOURCES)
     unlisted = used.intersection(asked) - listed_resources(state)
-    return sorted(name for name in unlisted if "/" in name and state.devices.class_for(name) is None)
+    return sorted(name for name in unlisted if "/" in name and state.devices.class_for_resource(name) is None)
 
 
 def unlimited_resource_edits(state: State, resources: Iterable[str]) -> list[ChangeObject]:
@@ -142,16 +143,16 @@ def _read_node_pools(state: State) -> Iterator[_Pool]:
             continue
         template, own = spec.at("template"), [each for each in nodes if each.labels.get(_POOL_LABEL) == name]
         labels = {**template.at("metadata", "labels").fields, _POOL_LABEL: name}
-        stated = term_of(
+        stated = parse_term(
             {"matchExpressions": [each.fields for each in template.at("spec").items_of("requirements")]}
         )
-        requirements = (*stated.labels, *(equality(*each) for each in labels.items()))
-        limits = amounts_of(spec.at("limits").fields)
+        requirements = (*stated.labels, *(equals_requirement(*each) for each in labels.items()))
+        limits = parse_amounts(spec.at("limits").fields)
         left = {
             resource: limit - sum(_node_size(each).get(resource, 0) for each in own)
             for resource, limit in limits.items()
         }
-        taints = [taint_of(each.fields) for each in template.at("spec").items_of("taints")]
+        taints = [parse_taint(each.fields) for each in template.at("spec").items_of("taints")]
         yield _Pool(name, requirements, taints, left, _instance_type_sizes(requirements, nodes), limits)
 
 
@@ -172,7 +173,7 @@ def _node_size(node: NodeFacts) -> dict[str, int]:
 def _pool_suits_pod(pool: _Pool, shape: PodShape) -> bool:
     repelling = (each for each in pool.taints if each.effect != "PreferNoSchedule")
     is_large_enough = not pool.sizes or any(_pods_per_node(size, shape) for size in pool.sizes)
-    is_tolerated = all(tolerated(each, shape.tolerations) for each in repelling)
+    is_tolerated = all(is_taint_tolerated(each, shape.tolerations) for each in repelling)
     return is_large_enough and is_tolerated and _may_select_new_node(shape, pool.requirements)
 
 
@@ -184,13 +185,17 @@ def _may_select_new_node(shape: PodShape, of_pool: Collection[Requirement] | Non
             return asked.operator != "In"
         same = (asked, *(each for each in of_pool or () if each.key == asked.key))
         if of_pool is not None and len(same) == 1 and not _CLOUD_LABELS.match(asked.key):
-            return selects(same, {})
+            return selects_labels(same, {})
         values = ("", *(value for each in same for value in each.values))
         is_range = any(each.operator[:2] in ("Gt", "Lt") for each in same)
-        return is_range or selects(same, {}) or any(selects(same, {asked.key: each}) for each in values)
+        return (
+            is_range
+            or selects_labels(same, {})
+            or any(selects_labels(same, {asked.key: each}) for each in values)
+        )
 
     terms = [()] if shape.required is None else [each.labels for each in shape.required if not each.fields]
-    selector = [equality(*each) for each in shape.node_selector]
+    selector = [equals_requirement(*each) for each in shape.node_selector]
     return any(all(map(may_meet_requirement, (*selector, *term))) for term in terms)
 
 
@@ -215,7 +220,7 @@ def _describe_raised_limits(pool: _Pool, shape: PodShape, number: int) -> str:
         name: max(needs[name], name in (CPU, MEMORY, "nodes")) - left for name, left in pool.left.items()
     }
     raised = (
-        f"{quantity_of(name, pool.limits[name] + lack)} {name}"
+        f"{to_quantity(name, pool.limits[name] + lack)} {name}"
         for name, lack in sorted(lacks.items())
         if lack > 0
     )

@@ -10,9 +10,9 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Any, Final
 
-from ganger.domain.creation.containers import SIDES, containers_of, stated
+from ganger.domain.creation.containers import SIDES, containers_of, stated_resources
 from ganger.domain.kube.job_indexes import JOB_NAME
-from ganger.domain.kube.taints import Taint, Toleration, tolerated, toleration_of
+from ganger.domain.kube.taints import Taint, Toleration, is_taint_tolerated, parse_toleration
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
@@ -51,7 +51,9 @@ def _auto_tolerated_resources(state: State, spec: Mapping[str, Any]) -> list[str
     found = []
     for resource in sorted(_requested_extended_resources(spec)):
         own = _tolerations_in(spec)
-        is_needed = any(not tolerated(taint, own) for taint in _no_schedule_taints(state).get(resource, ()))
+        is_needed = any(
+            not is_taint_tolerated(taint, own) for taint in _no_schedule_taints(state).get(resource, ())
+        )
         shown = partial(_is_plugin_seen_to_add, state, resource)
         if is_needed and state.cached((__name__, resource), state.position, shown):
             found.append(resource)
@@ -59,12 +61,12 @@ def _auto_tolerated_resources(state: State, spec: Mapping[str, Any]) -> list[str
 
 
 def _requested_extended_resources(spec: Mapping[str, Any]) -> set[str]:
-    names = (name for each in containers_of(spec) for side in SIDES for name in stated(each, side))
+    names = (name for each in containers_of(spec) for side in SIDES for name in stated_resources(each, side))
     return {name for name in names if "/" in name and is_extended_resource(name)}
 
 
 def _tolerations_in(spec: Mapping[str, Any]) -> list[Toleration]:
-    return [toleration_of(each.fields) for each in Section(spec, ("spec",)).items_of("tolerations")]
+    return [parse_toleration(each.fields) for each in Section(spec, ("spec",)).items_of("tolerations")]
 
 
 @once_per_state
@@ -80,7 +82,7 @@ def _no_schedule_taints(state: State) -> Mapping[str, set[Taint]]:
 
 def _is_plugin_seen_to_add(state: State, resource: str) -> bool:
     """Whether existing Pods show that the plugin adds the toleration for `resource`."""
-    added = toleration_of(_toleration_for(resource))
+    added = parse_toleration(_toleration_for(resource))
     having, last_without = [], -1
     for pod in list(state.pods.values()):
         if pod.spec.extended and any(each.resource == resource for each in pod.spec.extended):

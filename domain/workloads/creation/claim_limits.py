@@ -9,12 +9,12 @@ from typing import Final, NamedTuple
 
 from ganger.domain.admission import faults
 from ganger.domain.admission.claims.checks import Faults
-from ganger.domain.creation.containers import Json, amount_of
-from ganger.domain.creation.defaults import items_of
+from ganger.domain.creation.containers import Json, to_base_units
+from ganger.domain.creation.defaults import limit_range_items
 from ganger.domain.creation.limit_ranges import BrokenBound
-from ganger.domain.creation.quotas import OF_STORAGE_CLASS, hard_of, quota_amounts, resource_of
+from ganger.domain.creation.quotas import STORAGE_CLASS_INFIX, base_resource_name, hard_limits, quota_amounts
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM
-from ganger.domain.kube.resources import quantity_of
+from ganger.domain.kube.resources import to_quantity
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import VolumeRequest, claim_facts
 from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity_message
@@ -63,7 +63,7 @@ def quota_needed_by_claims(claims: Iterable[NewClaims], spare: int) -> Counter[s
 def _claim_usage(request: VolumeRequest) -> Counter[str]:
     """Return what one claim takes, under the names that quotas have for it."""
     usage = {f"requests.{_STORAGE}": request.size, _CLAIMS: 1}
-    of_class = {f"{request.storage_class}{OF_STORAGE_CLASS}{name}": usage[name] for name in usage}
+    of_class = {f"{request.storage_class}{STORAGE_CLASS_INFIX}{name}": usage[name] for name in usage}
     return Counter({**usage, **of_class, f"count/{_CLAIMS}": 1})
 
 
@@ -87,10 +87,10 @@ def quota_used_by_claims(before: State, now: State, quota: Json) -> Counter[str]
 
 def broken_claim_bounds(size: int, limit_range: Json) -> Iterator[BrokenBound]:
     """Yield the bounds that a claim of `size` bytes breaks."""
-    for index, item in items_of(limit_range, PERSISTENT_VOLUME_CLAIM.name):
+    for index, item in limit_range_items(limit_range, PERSISTENT_VOLUME_CLAIM.name):
         for rule, sign in (("min", -1), ("max", 1)):
             bound = (item.get(rule) or {}).get(_STORAGE)
-            if bound is not None and sign * (size - amount_of(_STORAGE, bound)) > 0:
+            if bound is not None and sign * (size - to_base_units(_STORAGE, bound)) > 0:
                 yield BrokenBound(index, rule, _STORAGE, bound, None, "requests", size)
 
 
@@ -115,10 +115,12 @@ def refused_claims(before: State, now: State, keys: Sequence[str]) -> Iterator[t
 
 
 def _exceeded_quota_messages(quota: Json, total: Mapping[str, int], asked: Counter[str]) -> Iterator[str]:
-    for name, hard in hard_of(quota).items():
+    for name, hard in hard_limits(quota).items():
         if asked[name] and total[name] > hard:
             amounts = {"requested": asked[name], "used": total[name] - asked[name], "limited": hard}
-            told = (f"{word}: {name}={quantity_of(resource_of(name), amounts[word])}" for word in amounts)
+            told = (
+                f"{word}: {name}={to_quantity(base_resource_name(name), amounts[word])}" for word in amounts
+            )
             yield f"exceeded quota: {quota['metadata']['name']}, {', '.join(told)}"
 
 

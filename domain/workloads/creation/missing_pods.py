@@ -6,7 +6,7 @@ from typing import Any, Final, NamedTuple
 
 from ganger.domain.admission.api_types.core import Pod
 from ganger.domain.admission.api_types.structs import decode
-from ganger.domain.admission.priority import default_class
+from ganger.domain.admission.priority import default_priority_class
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.kinds import POD
@@ -61,7 +61,9 @@ def pending_creation_of(state: State, job: JobView) -> Creation:
         except (BadRequest, ValueError) as error:
             unreadable.append((role, str(error)))
             continue
-        spec["priorityClassName"] = spec.get("priorityClassName") or default_class(state.priority_classes)
+        spec["priorityClassName"] = spec.get("priorityClassName") or default_priority_class(
+            state.priority_classes
+        )
         pods.append(MissingPods(role, role.template.get("spec") or {}, spec))
     return Creation(tuple(pods), tuple(unreadable), _creation_refusals(state, job))
 

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from msgspec import json
 
 from ganger.domain.creation.containers import Json
-from ganger.domain.creation.quotas import hard_of, quota_amounts
+from ganger.domain.creation.quotas import hard_limits, quota_amounts
 from ganger.domain.state.read_objects import ReadObject
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView
@@ -53,7 +53,7 @@ def exceeded_object_quotas(
         if needed <= 0 or not (is_new or is_kind_read(before, declared, namespace)):
             continue  # objects that were not read may exist, and the status has then counted them
         for quota, manifest in quotas.items():
-            if (hard := hard_of(manifest).get(name)) is None:
+            if (hard := hard_limits(manifest).get(name)) is None:
                 continue
             seen = [key for key in before.read_objects.get(kind, ()) if key.startswith(f"{namespace}/")]
             status = quota_amounts((manifest.get("status") or {}).get("used")).get(name, len(seen))

@@ -3,7 +3,7 @@
 from collections.abc import Mapping
 from typing import Any
 
-from ganger.domain.creation.defaults import with_defaults
+from ganger.domain.creation.defaults import with_pod_defaults
 from ganger.domain.state.state import State
 from ganger.domain.workloads.creation.added_tolerations import added_tolerations
 from ganger.domain.workloads.read_kinds.objects import object_of, objects_of_kind
@@ -29,4 +29,4 @@ def with_admission_defaults(state: State, namespace: str, template: Mapping[str,
     spec = template.get("spec") or {}
     runtime_class = object_of(state, RUNTIME_CLASS, spec.get("runtimeClassName") or "")
     limit_ranges = objects_of_kind(state, LIMIT_RANGE, namespace)
-    return {**template, "spec": with_defaults(spec, limit_ranges, runtime_class)}
+    return {**template, "spec": with_pod_defaults(spec, limit_ranges, runtime_class)}

@@ -6,7 +6,7 @@ from typing import Any
 
 import msgspec
 
-from ganger.domain.kube.node_selectors import label_selector_of, selects
+from ganger.domain.kube.node_selectors import parse_selector, selects_labels
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_kinds.gang_queues import HYPER_NODE
 from ganger.domain.workloads.read_kinds.objects import objects_of_kind
@@ -62,5 +62,5 @@ def _nodes_of_member(state: State, member: _HyperMember, lower: Mapping[str, set
         return lower[name] if member.type == "HyperNode" else {name} & state.node_records.keys()
     if selector.regex_match is not None:
         return set(filter(re.compile(selector.regex_match["pattern"]).search, state.nodes.names()))
-    labels = label_selector_of(selector.label_match)
-    return {name for name in state.nodes.names() if selects(labels, state.nodes.facts(name).labels)}
+    labels = parse_selector(selector.label_match)
+    return {name for name in state.nodes.names() if selects_labels(labels, state.nodes.facts(name).labels)}

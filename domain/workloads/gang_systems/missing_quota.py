@@ -7,8 +7,8 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from ganger.domain.kube.readable_amounts import readable
-from ganger.domain.kube.resources import amounts_of
+from ganger.domain.kube.readable_amounts import format_amount
+from ganger.domain.kube.resources import parse_amounts
 
 _TOO_SMALL: Final = re.compile(
     r"insufficient quota for (?P<resource>\S+) in flavor (?P<flavor>[^\s,]+), previously considered podsets "
@@ -41,16 +41,19 @@ class MissingQuota(NamedTuple):
     def text(self) -> str:
         """`its queue can get at most 4 nvidia.com/gpu, it requests 6`."""
         if self.quota is None:
-            return f"quota for {self.resource} is in use, {readable(self.resource, self.missing)} more needed"
-        requested = readable(self.resource, self.quota + self.missing)
-        most = readable(self.resource, self.quota)
+            return (
+                f"quota for {self.resource} is in use, "
+                f"{format_amount(self.resource, self.missing)} more needed"
+            )
+        requested = format_amount(self.resource, self.quota + self.missing)
+        most = format_amount(self.resource, self.quota)
         return f"its queue can get at most {most} {self.resource}, it requests {requested}"
 
     @property
     def remedy_text(self) -> str:
         """`raise the quota for nvidia.com/gpu in flavor h100 by 2`."""
         quota = f"raise the quota for {self.resource} in flavor {self.flavor}"
-        return f"{quota} by {readable(self.resource, self.missing)}"
+        return f"{quota} by {format_amount(self.resource, self.missing)}"
 
 
 def parse_missing_quota(message: str) -> list[MissingQuota]:
@@ -89,6 +92,6 @@ def _parse_quota_in_use(message: str) -> Iterator[MissingQuota]:
 def _parse_amount(resource: str, quantity: str) -> int | None:
     """Return `quantity` in base units; None if it is invalid."""
     try:
-        return amounts_of({resource: quantity})[resource]
+        return parse_amounts({resource: quantity})[resource]
     except ValueError:
         return None

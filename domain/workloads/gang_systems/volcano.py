@@ -6,8 +6,8 @@ from typing import Any
 
 import msgspec
 
-from ganger.domain.kube.quantities import canonical_quantity, milli
-from ganger.domain.kube.resources import amounts_of
+from ganger.domain.kube.quantities import canonical_quantity, to_milli
+from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.workloads.gang_systems.adapter import Adapter, ForeignGang, PodSet
 from ganger.domain.workloads.trimming.trimmed_objects import (
     Quantity,
@@ -167,8 +167,8 @@ def _infer_pod_sets(spec: _VolcanoSpec, requests: dict[str, str]) -> list[PodSet
     count, tasks = max(spec.min_member, 1), list(spec.min_task_member.values())
     if len(tasks) != 1 or tasks[0] < count or not requests:
         return []
-    if any(amount < 0 or amount % count for amount in amounts_of(requests).values()):
+    if any(amount < 0 or amount % count for amount in parse_amounts(requests).values()):
         return []
-    each: dict[str, Quantity] = {name: f"{milli(amount) // count}m" for name, amount in requests.items()}
+    each: dict[str, Quantity] = {name: f"{to_milli(amount) // count}m" for name, amount in requests.items()}
     container = TrimmedContainer(resources=TrimmedResources(requests=each))
     return [PodSet(count, TrimmedPodSpec(containers=[container]))]

@@ -8,14 +8,14 @@ and end with it. An entry also has the uid, since a reader may still ask about a
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple, Protocol, TypeAlias
 
-from ganger.domain.kube.uids import KeptUid
+from ganger.domain.kube.uids import PackedUid
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import MANIFESTS_AT_A_TIME
 from ganger.domain.workloads.jobs.owners import Maker
 
 ManifestsAt: TypeAlias = Callable[[Sequence[int]], Mapping[int, Mapping[str, Any]]]
-_MakerCache: TypeAlias = dict[int, tuple[KeptUid, Maker]]
+_MakerCache: TypeAlias = dict[int, tuple[PackedUid, Maker]]
 
 
 class LoggedCluster(Protocol):

@@ -64,7 +64,7 @@ READER_OF: Final = Readers({reader.declared.name: reader for reader in READERS})
 
 def readers_with(declarations: Iterable[JobKind]) -> Readers:
     """Return the built-in readers, and one for each of a user's `declarations`."""
-    own = {each.job_kind.qualified: _declared_reader(each, is_of_user=True) for each in declarations}
+    own = {each.job_kind.qualified_name: _declared_reader(each, is_of_user=True) for each in declarations}
     return Readers({**READER_OF, **{name: own[name] for name in sorted(own) if name not in READER_OF}})
 
 

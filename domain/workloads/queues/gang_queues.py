@@ -4,7 +4,7 @@ from abc import ABC, abstractmethod
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, ClassVar
 
-from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, QueuedGang, summed
+from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, QueuedGang, sum_by_resource
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
@@ -70,7 +70,7 @@ class GangQueueReader(ABC):
             if is_partial and roots[uid].key.partition("/")[0] not in seen:
                 gangs[uid] = gang._replace(is_abandoned=False)  # its Pods were not read
         nodes = [state.nodes.facts(name).allocatable for name in state.nodes.names()]
-        cluster = summed({name: int(amount) for name, amount in each.items()} for each in nodes)
+        cluster = sum_by_resource({name: int(amount) for name, amount in each.items()} for each in nodes)
         return GangQueues(queues, gangs, cluster if nodes and not state.absent else None, problems)
 
     def _build_queued_gang(
@@ -89,10 +89,12 @@ class GangQueueReader(ABC):
             str(manifest.get("spec", {}).get("queue") or ""),
             min((pod.started_us or pod.created_us for pod in bound), default=root.created_us),
             root.priority,
-            allocated=summed(requests[pod.key] for pod in bound),
-            pending=summed(requests[pod.key] for pod in pending),
-            step=summed(requests[pod.key] for pod in step),
-            gated=summed(requests[pod.key] for pod in pending if pod.spec.gates not in ((), self.own_gates)),
+            allocated=sum_by_resource(requests[pod.key] for pod in bound),
+            pending=sum_by_resource(requests[pod.key] for pod in pending),
+            step=sum_by_resource(requests[pod.key] for pod in step),
+            gated=sum_by_resource(
+                requests[pod.key] for pod in pending if pod.spec.gates not in ((), self.own_gates)
+            ),
             is_abandoned=not (bound or pending or metadata.get("ownerReferences")),
             needed=tuple(pod.key for pod in step),
             bound=tuple((key, requests[key]) for key in sorted((pod.key for pod in bound), reverse=True)),

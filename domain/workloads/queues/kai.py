@@ -9,10 +9,10 @@ from typing import Any, Final
 import msgspec
 
 from ganger.domain.gpus.cards import CARD
-from ganger.domain.gpus.fractions import GpuFraction, fraction_in
-from ganger.domain.kube.quantities import milli
-from ganger.domain.kube.resources import CPU, MEMORY, amounts_of
-from ganger.domain.kube.times import nanoseconds_in, parse_rfc3339
+from ganger.domain.gpus.fractions import GpuFraction, parse_gpu_fraction
+from ganger.domain.kube.quantities import to_milli
+from ganger.domain.kube.resources import CPU, MEMORY, parse_amounts
+from ganger.domain.kube.times import parse_duration_nanos, parse_rfc3339
 from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, QueuedGang
 from ganger.domain.quota.kai import GPU, is_preemptible
 from ganger.domain.state.objects import Pod
@@ -79,8 +79,8 @@ class KaiQueueReader(GangQueueReader):
             _parse_bounds("limit", {name: each.limit for name, each in bounds.items()}),
             _parse_bounds("quota", {name: each.quota for name, each in bounds.items()}),
             reported=_nonzero_queue_amounts(
-                amounts_of(allocated),
-                _gpu_quota_of_devices({name: milli(each) for name, each in allocated.items()}),
+                parse_amounts(allocated),
+                _gpu_quota_of_devices({name: to_milli(each) for name, each in allocated.items()}),
             ),
             pool=_node_pool_of(manifest),
             weights={name: _parse_weight(name, each.over_quota_weight) for name, each in bounds.items()},
@@ -98,7 +98,7 @@ class KaiQueueReader(GangQueueReader):
         named = state.priority_classes.get(spec.get("priorityClassName", ""))
         priority = gang.priority if named is None else named.value
         preemptible = is_preemptible(spec.get("preemptibility", ""), priority)
-        metadata, delay = manifest["metadata"], nanoseconds_in(str(spec.get("preemptionDelay"))) or 0
+        metadata, delay = manifest["metadata"], parse_duration_nanos(str(spec.get("preemptionDelay"))) or 0
         notes = metadata.get("annotations") or {}
         waits_since = max(
             _parse_time_or_zero(metadata.get("creationTimestamp")),
@@ -126,7 +126,10 @@ class KaiQueueReader(GangQueueReader):
         }
         others = {pod.key: pod.manifest for pod in pods if not gpus[pod.key]}
         manifests = manifests_at(list(others.values())) if others else {}
-        parts = {key: fraction_in(manifests[at]["metadata"].get("annotations")) for key, at in others.items()}
+        parts = {
+            key: parse_gpu_fraction(manifests[at]["metadata"].get("annotations"))
+            for key, at in others.items()
+        }
         gpus |= {key: _gpu_quota_of_fraction(each) for key, each in parts.items()}
         by_memory = any(each.memory_mib for each in parts.values() if each)
         return {
@@ -196,7 +199,7 @@ def _parse_weight(resource: str, weight: Decimal) -> Fraction:
 def _parse_min_runtime(field: str, text: str | None) -> int | None:
     if text is None:
         return None
-    if (nanos := nanoseconds_in(text)) is None:
+    if (nanos := parse_duration_nanos(text)) is None:
         raise ValueError(f"spec.{field}: Invalid value: {text[:40]!r}: must be a duration, such as 10m")
     return nanos // 1000
 

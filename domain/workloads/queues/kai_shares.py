@@ -3,8 +3,8 @@
 from collections import Counter
 from typing import Final
 
-from ganger.domain.quota.gang_queues import GangQueues, summed
-from ganger.domain.quota.kai import GPU, Shares, fair_shares
+from ganger.domain.quota.gang_queues import GangQueues, sum_by_resource
+from ganger.domain.quota.kai import GPU, KaiShares, fair_shares
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.makers import ManifestsAt
 from ganger.domain.workloads.jobs.per_state import once_per_state
@@ -20,14 +20,14 @@ _NOT_READY: Final = frozenset(
 _OWN_PODS: Final = frozenset(("app", each) for each in ("kai-resource-reservation", "scaling-pod"))
 
 
-def _compute_fair_shares(state: State, manifests_at: ManifestsAt) -> Shares:
+def _compute_fair_shares(state: State, manifests_at: ManifestsAt) -> KaiShares:
     tree = KAI_QUEUES.read(state, manifests_at)
     if tree.cluster is None or lacks_other_namespaces(state) or not is_kind_read(state, KAI_QUEUE):
-        return Shares({}, {}, ("some Nodes, Pods or Queues were not read",))
+        return KaiShares({}, {}, ("some Nodes, Pods or Queues were not read",))
     if len({each.pool for each in tree.queues.values()}) > 1:
-        return Shares({}, {}, ("the Queues are in several node pools",))
+        return KaiShares({}, {}, ("the Queues are in several node pools",))
     if any(each.is_uncounted for each in tree.gangs.values()):
-        return Shares({}, {}, ("ganger does not count gpu-memory, or claims that were not read",))
+        return KaiShares({}, {}, ("ganger does not count gpu-memory, or claims that were not read",))
     return fair_shares(tree, _shareable_capacity(state, tree))
 
 
@@ -39,12 +39,14 @@ def _shareable_capacity(state: State, tree: GangQueues) -> dict[str, int]:
         if not node.unschedulable and _NOT_READY.isdisjoint(each.key for each in node.taints)
     }
     total = Counter(
-        to_queue_amounts(summed({k: int(v) for k, v in n.allocatable.items()} for n in nodes.values()))
+        to_queue_amounts(
+            sum_by_resource({k: int(v) for k, v in n.allocatable.items()} for n in nodes.values())
+        )
     )
     total[GPU] += UNITS[GPU] * sum(
         device.reach.node_name == name
         for name in (nodes if state.devices.classes else ())
-        for pool in state.devices.pools.near(name)
+        for pool in state.devices.pools.candidates_for_node(name)
         if "gpu" in pool.id[0].lower()
         for device in pool.devices
     )

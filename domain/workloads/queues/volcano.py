@@ -5,9 +5,9 @@ from typing import Any, Final
 
 import msgspec
 
-from ganger.domain.kube.resources import CPU, MEMORY, amounts_of
+from ganger.domain.kube.resources import CPU, MEMORY, parse_amounts
 from ganger.domain.quota.gang_queues import GangQueue, GangQueues, QueuedGang
-from ganger.domain.quota.volcano import PENDING, uses_capacity
+from ganger.domain.quota.volcano import PENDING, uses_capacity_plugin
 from ganger.domain.state.state import State
 from ganger.domain.workloads.gang_systems.volcano import pod_requests_among
 from ganger.domain.workloads.queues.gang_queues import GangQueueReader
@@ -70,13 +70,13 @@ class VolcanoQueueReader(GangQueueReader):
         )
 
     def describe_assumed_config(self, tree: GangQueues) -> str:
-        if uses_capacity(tree):
+        if uses_capacity_plugin(tree):
             return "Volcano runs the plugin capacity, since a Queue has a parent or spec.deserved"
         return "Volcano has its default configuration: the plugin proportion, and no reclaim"
 
 
 def _parse_amounts(quantities: Mapping[str, Quantity]) -> dict[str, int]:
-    return amounts_of(pod_requests_among(quantities))
+    return parse_amounts(pod_requests_among(quantities))
 
 
 VOLCANO_QUEUES: Final = VolcanoQueueReader()

@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from ganger.domain.kube.wording import LONGEST_TEXT, cut_message
+from ganger.domain.kube.wording import LONGEST_TEXT, shorten_message
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state.read_objects import MAX_OBJECT_BYTES
 from ganger.domain.state.stored_manifests import INFER_GANG
@@ -120,7 +120,7 @@ def controlling_owner(owners: list[TrimmedOwner] | None) -> str | None:
 
 def trim_message(message: str) -> str:
     """Return `message` without a quoted command, cut to the length that the log stores."""
-    return cut_message(_COMMAND.sub('"..."', message), LONGEST_TEXT)
+    return shorten_message(_COMMAND.sub('"..."', message), LONGEST_TEXT)
 
 
 def select_fields(value: Any, kept: Fields | Value, annotations: tuple[str, ...] = (), depth: int = 0) -> Any:

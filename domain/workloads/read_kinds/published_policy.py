@@ -60,9 +60,9 @@ class PublishedPolicy(msgspec.Struct, frozen=True, rename="camel"):
 
 def policy_annotation(config: SchedulerConfigured, holder: str) -> str:
     """JSON with the keys that a configuration has under `ganger`."""
-    from ganger.domain.admission.configuration.policy import written_policy
+    from ganger.domain.admission.configuration.policy import dump_policy
 
-    settings = {key: value for key, value in written_policy(config.gpu).items() if key != "gpuResources"}
+    settings = {key: value for key, value in dump_policy(config.gpu).items() if key != "gpuResources"}
     is_default = all(profile == DEFAULT_PROFILE for profile in config.profiles)
     more = {
         "retry": config.retry,

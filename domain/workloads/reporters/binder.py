@@ -5,12 +5,12 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.finding import Quoted
-from ganger.domain.kube.messages import binding_was_refused
+from ganger.domain.kube.messages import binding_refused_text
 
 _FAILED: Final = re.compile(
     r'running (?:Pre)?Bind plugin "([^"\s]+)"|^[Bb]inding rejected|^node "[^"]+" not found'
 )
-_REFUSED: Final = re.compile(binding_was_refused(r"\S+", r"\S+", ""))
+_REFUSED: Final = re.compile(binding_refused_text(r"\S+", r"\S+", ""))
 _WEBHOOK: Final = re.compile(r'webhook "([^"\s]+)"')
 _POLICY: Final = re.compile(r"ValidatingAdmissionPolicy '([^'\s]+)'")
 _DENIED: Final = re.compile(r"denied (the )?request|is forbidden")

@@ -7,7 +7,7 @@ import re
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.finding import Quoted
-from ganger.domain.kube.wording import named
+from ganger.domain.kube.wording import first_few
 
 
 class ScaleUpObstacle(NamedTuple):
@@ -66,7 +66,9 @@ def parse_scale_up_event(event: Quoted) -> ScaleUpAnswer | None:
             f"{name.rpartition('/')[2]} from {now} to {then} nodes"
             for name, now, then in _GROWS.findall(event.message)
         ]
-        return ScaleUpAnswer(_NAME, event, f"grows node group {named(groups)}" if groups else "adds a node")
+        return ScaleUpAnswer(
+            _NAME, event, f"grows node group {first_few(groups)}" if groups else "adds a node"
+        )
     if event.reason == "FailedScaleUp":
         return ScaleUpAnswer(_NAME, event, obstacles=(ScaleUpObstacle("its scale-up failed", _CLOUD),))
     if not event.reason and (request := _CONSUMES.search(event.message)):
@@ -76,7 +78,7 @@ def parse_scale_up_event(event: Quoted) -> ScaleUpAnswer | None:
     if event.reason != "NotTriggerScaleUp":
         return None
     known = [ScaleUpObstacle(*ours) for words, *ours in _OBSTACLES if re.search(words, event.message)]
-    if short := named(sorted(set(_INSUFFICIENT.findall(event.message)))):
+    if short := first_few(sorted(set(_INSUFFICIENT.findall(event.message)))):
         remedy = f"add a node group with enough {short}, or declare it in the template of an empty group"
         known.append(ScaleUpObstacle(f"it expects too little {short} on a new node", remedy))
     return ScaleUpAnswer(_NAME, event, obstacles=tuple(known))

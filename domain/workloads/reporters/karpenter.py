@@ -5,7 +5,7 @@ from collections.abc import Mapping
 from typing import Final
 
 from ganger.domain.findings.finding import Quoted
-from ganger.domain.kube.wording import named
+from ganger.domain.kube.wording import first_few
 from ganger.domain.workloads.reporters.cluster_autoscaler import ScaleUpAnswer, ScaleUpObstacle
 
 NODE_CLAIM_EVENT_NAMESPACE: Final = "default"
@@ -56,7 +56,7 @@ def parse_scale_up_event(event: Quoted) -> ScaleUpAnswer | None:
     if event.reason != "FailedScheduling" or not event.message.startswith("Failed to schedule pod"):
         return None
     known = [ScaleUpObstacle(*ours) for words, *ours in _OBSTACLES if re.search(words, event.message)]
-    if full := named(sorted(set(_FULL_POOL.findall(event.message)))):
+    if full := first_few(sorted(set(_FULL_POOL.findall(event.message)))):
         known[0] = ScaleUpObstacle(
             f"the limits of NodePool {full} are reached", f"raise spec.limits of NodePool {full}"
         )

@@ -103,7 +103,7 @@ class ReadKind(NamedTuple):
     @property
     def name(self) -> str:
         """The kind's name in the log and the State: `Job.batch`, `ResourceQuota`."""
-        return self.kind.qualified
+        return self.kind.qualified_name
 
     def __hash__(self) -> int:
         """Hash only the kind, since lists of fields cannot be hashed."""

@@ -8,7 +8,7 @@ import msgspec
 
 from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.devices.resource_slices import NOT_UNDERSTOOD
-from ganger.domain.kube.alpha_groups import WRITTEN_IN, as_current
+from ganger.domain.kube.alpha_groups import VERSION_ANNOTATION, to_stored_version
 from ganger.domain.kube.kinds import (
     CLAIM_KINDS,
     COMPOSITE_POD_GROUP,
@@ -101,7 +101,7 @@ def convert_api_version(kind: Kind, version: str, body: msgspec.Raw) -> msgspec.
     """Convert the manifest `body`, observed in the API `version`, to the version that the log stores."""
     version = version.rpartition("/")[2]
     return (
-        msgspec.Raw(canonical_json(as_current(kind, version, decode_whole(body))))
+        msgspec.Raw(canonical_json(to_stored_version(kind, version, decode_whole(body))))
         if version in kind.converted
         else body
     )
@@ -124,7 +124,7 @@ def user_written_fields(source: Source) -> dict[str, Any]:
         manifest.pop(field, None)
     for field in ("managedFields", "resourceVersion"):
         metadata.pop(field, None)
-    for annotation in (NOT_UNDERSTOOD, SYSTEM_ANNOTATION, WRITTEN_IN):  # only ganger writes these
+    for annotation in (NOT_UNDERSTOOD, SYSTEM_ANNOTATION, VERSION_ANNOTATION):  # only ganger writes these
         metadata.get("annotations", {}).pop(annotation, None)
     return manifest
 

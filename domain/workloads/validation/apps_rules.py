@@ -38,8 +38,8 @@ def stateful_set_faults(stateful_set: apps.StatefulSet) -> Faults:
     yield from enum_faults(
         "spec.podManagementPolicy", spec.pod_management_policy, ("OrderedReady", "Parallel")
     )
-    if not names.subdomain(name):
-        yield from (faults.invalid("metadata.name", name, text) for text in names.label(name))
+    if not names.subdomain_errors(name):
+        yield from (faults.invalid("metadata.name", name, text) for text in names.dns_label_errors(name))
 
 
 def _spec_faults(spec: apps.CommonSpec, claimed: Collection[str] = ()) -> Faults:

@@ -5,7 +5,7 @@ from typing import Any, Final
 
 from ganger.domain.admission import faults, names
 from ganger.domain.admission.api_types.core import Pod
-from ganger.domain.admission.claims.checks import Faults, items_at
+from ganger.domain.admission.claims.checks import Faults, items_with_paths
 from ganger.domain.workloads.validation.batch import BatchJob, CronJob, CronJobSpec, JobSpec, JobTemplateSpec
 from ganger.domain.workloads.validation.cron import ZONED_SCHEDULE, parse_cron_schedule
 from ganger.domain.workloads.validation.templates import (
@@ -38,12 +38,12 @@ def job_faults(job: BatchJob) -> Faults:
     elif spec.selector is not None and not GENERATED_LABELS.issuperset(spec.selector.match_labels or ()):
         rule = "`selector` not auto-generated: remove it, or set manualSelector"
         yield faults.invalid("spec.selector", spec.selector.dump(), rule)
-    if names.subdomain(name):
+    if names.subdomain_errors(name):
         return
     if not spec.manual_selector:  # the name becomes the value of a label
-        yield from (faults.invalid("metadata.name", name, text) for text in names.label_value(name))
+        yield from (faults.invalid("metadata.name", name, text) for text in names.label_value_errors(name))
     host = f"{name}-{(spec.completions or 0) - 1}"
-    if spec.completion_mode == INDEXED and (spec.completions or 0) > 0 and names.label(host):
+    if spec.completion_mode == INDEXED and (spec.completions or 0) > 0 and names.dns_label_errors(host):
         yield faults.invalid("metadata.name", name, f"the hostname of its last Pod is no DNS label: {host}")
 
 
@@ -113,24 +113,26 @@ def _failure_policy_faults(path: str, spec: JobSpec) -> Faults:
     policy = spec.pod_failure_policy
     supported = ("Failed", "TerminatingOrFailed") if policy is None else ("Failed",)
     yield from enum_faults(f"{path}.podReplacementPolicy", spec.pod_replacement_policy, supported)
-    for at, rule in items_at(f"{path}.podFailurePolicy.rules", policy.rules if policy else None):
+    for at, rule in items_with_paths(f"{path}.podFailurePolicy.rules", policy.rules if policy else None):
         if rule.action not in _ACTIONS:
             yield faults.not_supported(f"{at}.action", rule.action or "", _ACTIONS)
         elif rule.action == "FailIndex" and spec.backoff_limit_per_index is None:
             yield faults.invalid(f"{at}.action", rule.action, "requires the backoffLimitPerIndex to be set")
         members = {"onExitCodes": rule.on_exit_codes, "onPodConditions": rule.on_pod_conditions}
-        yield from faults.exactly_one(at, [name for name, each in members.items() if each], list(members))
+        yield from faults.exactly_one_faults(
+            at, [name for name, each in members.items() if each], list(members)
+        )
 
 
 def _gang_policy_faults(path: str, spec: JobSpec) -> Faults:
     if spec.scheduling is None or (policy := spec.scheduling.scheduling_policy) is None:
         return
-    yield from faults.exactly_one(path, list(policy.dump(unknown=False)), ("basic", "gang"))
+    yield from faults.exactly_one_faults(path, list(policy.dump(unknown=False)), ("basic", "gang"))
     if policy.gang is None or (least := policy.gang.min_count) is None:
         return
     parallelism = 1 if spec.parallelism is None else spec.parallelism
     if least < 1:
-        yield faults.not_at_least(f"{path}.gang.minCount", least, 1)
+        yield faults.below_minimum(f"{path}.gang.minCount", least, 1)
     elif least > parallelism:
         rule = f"must not be greater than parallelism ({parallelism})"
         yield faults.invalid(f"{path}.gang.minCount", least, rule)

@@ -3,7 +3,7 @@
 import re
 from typing import Final, NamedTuple
 
-from ganger.domain.kube.times import nanoseconds_in
+from ganger.domain.kube.times import parse_duration_nanos
 
 ZONED_SCHEDULE: Final = re.compile(r"(?:CRON_)?TZ=(\S*) +(.*)")
 """The older way to give a time zone, allowed only in a CronJob that has it already."""
@@ -37,7 +37,7 @@ class CronSchedule(NamedTuple):
 
 def parse_cron_schedule(text: str) -> CronSchedule:
     """Parse `text`. Raises ValueError with the rule that it breaks."""
-    if text.startswith(_EVERY) and (nanos := nanoseconds_in(text.removeprefix(_EVERY))) is not None:
+    if text.startswith(_EVERY) and (nanos := parse_duration_nanos(text.removeprefix(_EVERY))) is not None:
         return CronSchedule(every_s=max(nanos // 10**9, 1))
     if len(fields := _MACROS.get(text, text).split()) != len(_FIELDS):
         raise ValueError("must be a cron schedule with five fields")

@@ -13,9 +13,9 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from ganger.domain.admission import faults
 from ganger.domain.admission.api_types.core import Pod, PodTemplateSpec
-from ganger.domain.admission.api_types.go_types import TypeFault, WrongTypes, as_plain
+from ganger.domain.admission.api_types.go_types import TypeFault, WrongTypes, to_plain_json
 from ganger.domain.admission.api_types.meta import DEFAULT_NAMESPACE, Object, meta_faults
-from ganger.domain.admission.api_types.opaque_fields import unknown_in_opaque
+from ganger.domain.admission.api_types.opaque_fields import unknown_opaque_fields
 from ganger.domain.admission.api_types.structs import Struct, unknown_fields
 from ganger.domain.admission.claims.checks import Faults
 from ganger.domain.errors import BadRequest, FieldError
@@ -289,13 +289,13 @@ def _parse_and_validate(struct: type[_S], value: Any, check: Callable[[_S], Faul
         made = struct.read(value)
     except WrongTypes as wrong:
         return [_wrong_type_fault(value, each) for each in wrong.faults]
-    paths = (*unknown_fields(made), *unknown_in_opaque(made))
+    paths = (*unknown_fields(made), *unknown_opaque_fields(made))
     unknown = [faults.forbidden(path, _UNKNOWN) for path in sorted(paths) if not _GATED_FIELDS.search(path)]
     return [*unknown, *check(made)]
 
 
 def _wrong_type_fault(manifest: Any, fault: TypeFault) -> FieldError:
-    value = as_plain(reduce(getitem, fault.path, manifest))
+    value = to_plain_json(reduce(getitem, fault.path, manifest))
     shown = "{...}" if isinstance(value, dict) else "[...]" if isinstance(value, list) else value
     return faults.invalid(format_path(fault.path), shown, fault.rule)
 

@@ -10,10 +10,10 @@ from ganger.domain.admission import faults, names
 from ganger.domain.admission.api_types import meta
 from ganger.domain.admission.api_types.core import Container, Pod, PodSpec, PodTemplateSpec
 from ganger.domain.admission.api_types.meta import LabelSelector, ObjectMeta
-from ganger.domain.admission.api_types.structs import Struct, json_name
-from ganger.domain.admission.claims.checks import Faults, items_at, optional_name
+from ganger.domain.admission.api_types.structs import Struct, json_field_name
+from ganger.domain.admission.claims.checks import Faults, items_with_paths, optional_name_faults
 from ganger.domain.admission.pods import containers_with_paths, pod_faults, set_defaults
-from ganger.domain.kube.node_selectors import label_selector_of, selects
+from ganger.domain.kube.node_selectors import parse_selector, selects_labels
 
 _PULL_POLICIES = ("Always", "IfNotPresent", "Never")
 _DNS_POLICIES = ("ClusterFirstWithHostNet", "ClusterFirst", "Default", "None")
@@ -41,21 +41,25 @@ def runtime_field_faults(spec: PodSpec, claimed: Collection[str] = ()) -> Faults
     for path, container in containers_with_paths(spec):
         yield from _container_faults(path, container, volumes)
     yield from enum_faults("spec.dnsPolicy", spec.dns_policy, _DNS_POLICIES)
-    yield from optional_name("spec.serviceAccountName", spec.service_account_name or None, names.subdomain)
-    yield from optional_name("spec.runtimeClassName", spec.runtime_class_name or None, names.subdomain)
-    yield from optional_name("spec.hostname", spec.hostname or None, names.label)
-    yield from optional_name("spec.subdomain", spec.subdomain or None, names.label)
+    yield from optional_name_faults(
+        "spec.serviceAccountName", spec.service_account_name or None, names.subdomain_errors
+    )
+    yield from optional_name_faults(
+        "spec.runtimeClassName", spec.runtime_class_name or None, names.subdomain_errors
+    )
+    yield from optional_name_faults("spec.hostname", spec.hostname or None, names.dns_label_errors)
+    yield from optional_name_faults("spec.subdomain", spec.subdomain or None, names.dns_label_errors)
 
 
 def _container_faults(path: str, container: Container, volumes: Collection[str]) -> Faults:
     yield from enum_faults(f"{path}.imagePullPolicy", container.image_pull_policy, _PULL_POLICIES)
-    for at, variable in items_at(f"{path}.env", container.env):
+    for at, variable in items_with_paths(f"{path}.env", container.env):
         if not variable.name:
             yield faults.required(f"{at}.name")
         if variable.value and variable.value_from is not None:
             yield faults.invalid(f"{at}.valueFrom", "", "may not be specified when `value` is not empty")
     mounted: set[str] = set()
-    for at, mount in items_at(f"{path}.volumeMounts", container.volume_mounts):
+    for at, mount in items_with_paths(f"{path}.volumeMounts", container.volume_mounts):
         if mount.name not in volumes:
             yield faults.not_found(f"{at}.name", mount.name or "", "must be the name of a volume of the Pod")
         if not mount.mount_path:
@@ -72,7 +76,7 @@ def pod_selector_faults(path: str, selector: LabelSelector | None, pod: Pod) -> 
         yield faults.required(f"{path}.selector")
     elif found := meta.selector_faults(f"{path}.selector", selector):
         yield from found
-    elif not selects(label_selector_of(selector.dump()), labels):
+    elif not selects_labels(parse_selector(selector.dump()), labels):
         rule = "`selector` does not match template `labels`"
         yield faults.invalid(f"{path}.template.metadata.labels", labels, rule)
 
@@ -86,4 +90,4 @@ def enum_faults(path: str, value: str | None, supported: Sequence[str]) -> Fault
 def negative_value_faults(path: str, spec: Struct) -> Faults:
     for name, value in vars(spec).items():
         if isinstance(value, int) and value < 0:
-            yield faults.not_at_least(f"{path}.{json_name(name)}", value, 0)
+            yield faults.below_minimum(f"{path}.{json_field_name(name)}", value, 0)

@@ -14,7 +14,7 @@ from ganger.domain.admission.api_types.core import PodTemplateSpec
 from ganger.domain.admission.api_types.go_types import WrongTypes
 from ganger.domain.admission.claims.checks import Faults
 from ganger.domain.errors import FieldError
-from ganger.domain.kube.node_selectors import label_selector_of, selects
+from ganger.domain.kube.node_selectors import parse_selector, selects_labels
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.workloads.queues.kueue.reading import QUEUE_LABEL
 from ganger.domain.workloads.read_kinds.field_selection import select_fields
@@ -101,7 +101,7 @@ def _apps_update_faults(written: Json, new: Json, old: Json, before: Json) -> Fa
     The old selector is trimmed, so a selector counts as changed if it does not select the old template.
     """
     labels = before.get("metadata", {}).get("labels")
-    if labels and not selects(label_selector_of(written["selector"]), labels):
+    if labels and not selects_labels(parse_selector(written["selector"]), labels):
         yield _immutable_fault("spec.selector", written["selector"])
     if (policy := new.get("podManagementPolicy") or "OrderedReady") != (
         old.get("podManagementPolicy") or "OrderedReady"

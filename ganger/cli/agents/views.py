@@ -8,7 +8,7 @@ from msgspec.structs import asdict, replace
 from ganger.cli.agents.results import Said
 from ganger.cli.console import out_of_date
 from ganger.cli.text.whatif import admission_lines, summary_of, warnings_of
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.log import events as ev
 from ganger.whatif.affected_jobs import JobDifference
 from ganger.whatif.start_gate import about_others
@@ -126,5 +126,5 @@ def _fate(found: WhatIf, about: Explanation) -> str:
 
 
 def _effect(job: JobDifference) -> str:
-    waits = f", and {so_many(job.waiting, 'Pod')} of it would have no node" if job.waiting else ""
+    waits = f", and {count_noun(job.waiting, 'Pod')} of it would have no node" if job.waiting else ""
     return f"the effect on it is `{job.effect}`{waits}"

@@ -13,7 +13,7 @@ from ganger.cli.files import Manifests, naming_the_place, read_configuration
 from ganger.cli.moments import moment_of
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.flags import after_store_options
-from ganger.domain.admission.configuration.write import CONFIGURATION, configuration_of
+from ganger.domain.admission.configuration.write import CONFIGURATION, dump_configuration
 
 
 class _ShowByDefault(click.Group):
@@ -85,7 +85,7 @@ def _in_force(settings: Settings, *, at: str | None, server: str | None) -> dict
     with open_for_reading(settings) as cluster:
         moment = moment_of(cluster, at)
         state = cluster.state if moment is None else cluster.state_at(moment.position)
-        return configuration_of(state.config)
+        return dump_configuration(state.config)
 
 
 def _configure(settings: Settings, documents: Manifests, *, dry_run: bool) -> tuple[str, Sequence[str]]:

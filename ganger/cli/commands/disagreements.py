@@ -10,7 +10,7 @@ from ganger.cli import options
 from ganger.cli.console import align, fitted, note, print_json
 from ganger.cli.moments import MomentText, moment_of
 from ganger.cli.settings import Settings, pass_settings
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.tables.unsafe_characters import visible
 
 if TYPE_CHECKING:
@@ -77,7 +77,7 @@ def command(
 
 def _lines(found: "SchedulerDisagreement") -> list[str]:
     kinds = Counter(manifest["kind"] for manifest in found.manifests)
-    example = filter(None, (*(so_many(number, kind) for kind, number in kinds.items()), found.note))
+    example = filter(None, (*(count_noun(number, kind) for kind, number in kinds.items()), found.note))
     rows = [(found.scheduler, found.said), ("ganger", found.finding), ("example", ", ".join(example))]
     lines = [
         f"{found.entity} at {found.at} (position {found.position})",
@@ -100,7 +100,8 @@ def _notes(found: "DisagreementList", output: str | None) -> None:
         note("For the manifests of one, add its name and `--limit 1 -o yaml`.")
     if found.explained:
         note(
-            f"Left out: {so_many(found.explained, 'difference')} that events shortly before or after explain."
+            f"Left out: {count_noun(found.explained, 'difference')} "
+            f"that events shortly before or after explain."
         )
     if found.more:
         note("There are older differences: use --limit or --until.")

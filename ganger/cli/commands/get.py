@@ -11,7 +11,7 @@ from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import Objects, open_objects
 from ganger.cli.source.objects import Shown, labels_of
 from ganger.cli.targets import NamedObject, parse_targets
-from ganger.domain.admission.label_selectors import LabelSelector, selects
+from ganger.domain.admission.label_selectors import LabelSelector, matches_labels
 from ganger.domain.kube.kinds import Kind, readable_kind_named
 from ganger.history.lookup.find import found_in
 from ganger.tables.printer_columns import Header
@@ -84,7 +84,7 @@ def _select(
     if name:
         assert namespace is not None
         return [objects.one(kind, namespace, name)]
-    return [shown for shown in objects.all(kind, namespace) if selects(selector, labels_of(shown))]
+    return [shown for shown in objects.all(kind, namespace) if matches_labels(selector, labels_of(shown))]
 
 
 def _names_one(targets: Sequence[NamedObject]) -> bool:
@@ -108,7 +108,7 @@ def _tables(
         rows = [
             (shown, cells)
             for shown, cells in zip(found, table.rows, strict=True)
-            if selects(selector, labels_of(shown))
+            if matches_labels(selector, labels_of(shown))
         ]
         if rows:
             tables.setdefault((kind, table.headers), []).extend(rows)

@@ -154,7 +154,7 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
     """
     from ganger.cli.open_cluster import open_log
     from ganger.domain.kube.times import rfc3339
-    from ganger.domain.kube.wording import so_many
+    from ganger.domain.kube.wording import count_noun
     from ganger.history.times.written_times import AGE
     from ganger.replay.exporting import retention
     from ganger.worker.clocks import SystemClock, earliest_now
@@ -173,9 +173,9 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
         base, removed, carried = retention.prune(
             cluster, until, dry_run=dry_run, progress=lambda done: bar(done, until)
         )
-    print(f"removed {so_many(removed, 'event')}{' (dry run)' if dry_run else ''}")
+    print(f"removed {count_noun(removed, 'event')}{' (dry run)' if dry_run else ''}")
     if base.position:
-        print(f"kept {so_many(carried, 'older event')} of objects that existed at {rfc3339(base.at)}")
+        print(f"kept {count_noun(carried, 'older event')} of objects that existed at {rfc3339(base.at)}")
         print(f"the log {'would continue' if dry_run else 'continues'} {_line(base)}")
 
 

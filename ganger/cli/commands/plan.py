@@ -19,7 +19,7 @@ from ganger.cli.policies import config_in_file, config_of_policy
 from ganger.cli.settings import ObservedCluster, Settings, pass_settings
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, POLICIES
 from ganger.domain.kube.quantities import parse_quantity
-from ganger.domain.kube.times import WITH_DAYS, nanoseconds_in
+from ganger.domain.kube.times import UNITS_WITH_DAYS, parse_duration_nanos
 
 if TYPE_CHECKING:
     from ganger.domain.log.events import SchedulerConfigured
@@ -77,7 +77,7 @@ class _GoalText(click.ParamType):
         from ganger.plan.goal import FIGURES, Goal
 
         figure, _, length = value.partition("=")
-        nanos = nanoseconds_in(length, WITH_DAYS)
+        nanos = parse_duration_nanos(length, UNITS_WITH_DAYS)
         if figure not in FIGURES or nanos is None or nanos < 0:
             self.fail(f"{value!r} must be mean, p95 or max with a duration, such as p95=1h", param, ctx)
         return Goal(figure, nanos / 1e9)

@@ -11,7 +11,7 @@ from ganger.cli.console import note, out_of_date, print_json
 from ganger.cli.moments import moment_of
 from ganger.cli.settings import Settings, pass_settings
 from ganger.domain.describing.queue_listing import QueuedEntity, QueueListing
-from ganger.domain.kube.ages import duration
+from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.queue import Lane
 
@@ -113,8 +113,8 @@ def _rows(waiters: Sequence[QueuedEntity], now: int) -> list[list[str]]:
             str(waiter.priority),
             str(waiter.pods),
             str(waiter.attempts) if waiter.attempts or waiter.lane != Lane.UNSCHEDULABLE else "-",
-            f"{duration(now - parse_rfc3339(waiter.since))} ago",
-            f"in {duration(parse_rfc3339(waiter.due) - now)}" if waiter.due else "-",
+            f"{format_duration(now - parse_rfc3339(waiter.since))} ago",
+            f"in {format_duration(parse_rfc3339(waiter.due) - now)}" if waiter.due else "-",
             waiter.waits_for,
         ]
         for waiter in waiters

@@ -16,7 +16,7 @@ from ganger.cli.targets import NamedObject
 from ganger.domain.admission.documents import Document
 from ganger.domain.errors import Refused
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import KINDS, known_kind
+from ganger.domain.kube.kinds import KINDS, find_kind
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.pods_of_jobs import qualified_kind
 from ganger.domain.workloads.jobs.registry import readers_with
@@ -60,13 +60,13 @@ class AskedChanges:
             try:
                 answers.append(sender.send(as_wanted([document.value])[0]))
             except Refused as refusal:
-                raise CannotDo(f"{document.place}: {refusal}") from refusal
+                raise CannotDo(f"{document.location}: {refusal}") from refusal
             return structs.replace(document, value=answers[-1].manifest)
 
         cluster = settings.observed or ObservedCluster()
         access = find_access(cluster.context, cluster.kubeconfig, overrides=cluster.overrides)
         with closing(ApiClient(access)) as client:
-            deleted = [Ref.of(f"{each.kind.name}/{each.key}") for each in self.delete]
+            deleted = [Ref.parse(f"{each.kind.name}/{each.key}") for each in self.delete]
             sender = DryRunSender(client, self.namespace, deleted)
             manifests = read_applied(settings, paths, recursive=recursive, through=send)
         dry_run = DryRun(
@@ -125,14 +125,14 @@ def read_applied(
         paths, recursive=recursive, also=also, if_saved_cluster=if_saved_cluster, through=through
     )
     kinds = set(map(qualified_kind, found[:]))
-    used = (as_manifest(each) for each in declarations if each.job_kind.qualified in kinds)
+    used = (as_manifest(each) for each in declarations if each.job_kind.qualified_name in kinds)
     first = (Document(value=each, source="--kinds", index=1, line=1) for each in used)
     return Manifests([*first, *found.documents], found.skipped)
 
 
 def _is_cluster_wide(manifest: dict[str, Any]) -> bool:
     declared = read_kind_for(manifest)
-    kind = known_kind(str(manifest.get("kind"))) if declared is None else declared.kind
+    kind = find_kind(str(manifest.get("kind"))) if declared is None else declared.kind
     return kind is not None and not kind.namespaced
 
 

@@ -21,7 +21,7 @@ from ganger.cli.settings import DEFAULT_CLUSTER
 from ganger.domain.describing.difference import StateDifference
 from ganger.domain.describing.queue_listing import QueueListing
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.kube.locations import shown
+from ganger.domain.kube.locations import mask_secrets
 from ganger.domain.kube.wording import HIDDEN
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import Event
@@ -64,13 +64,13 @@ class Client:
     def __init__(self, url: str, cluster: str) -> None:
         server = parse_url(url)
         if server is None:
-            raise CannotDo(f"{shown(url)!r} is not the URL of a server, such as http://127.0.0.1:8470")
+            raise CannotDo(f"{mask_secrets(url)!r} is not the URL of a server, such as http://127.0.0.1:8470")
         path = server.path.rstrip("/")
         if cluster != DEFAULT_CLUSTER:
             check_cluster_name(cluster)
             path += f"/clusters/{quote(cluster, safe='')}"
         server = server._replace(path=path)
-        self.who = f"the server {shown(server.geturl())}"
+        self.who = f"the server {mask_secrets(server.geturl())}"
         self._transport = Transport(server, proxy=proxy_for(server, None, os.environ), tls=_trusted_authority)
         self._token = _token_headers(server)
         self.warnings: list[str] = []
@@ -390,7 +390,9 @@ def _token_headers(server: SplitResult) -> list[tuple[str, str]]:
     if not (token.isascii() and token.isprintable()):
         raise CannotDo(f"{TOKEN}: must be one line of ASCII")
     if token and server.scheme == "http" and not is_this_machine(server.hostname or ""):
-        warn(f"{TOKEN} goes to {shown(server.geturl())} without TLS, so others can read it: use https://")
+        warn(
+            f"{TOKEN} goes to {mask_secrets(server.geturl())} without TLS, so others can read it: use https://"
+        )
     return [("Authorization", f"Bearer {token}")] if token else []
 
 

@@ -14,7 +14,7 @@ import click
 from click.core import ParameterSource
 
 from ganger.cli.settings import ObservedCluster, Settings
-from ganger.domain.kube.locations import shown
+from ganger.domain.kube.locations import mask_secrets
 from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
 
 _OPTIONS: Final = {
@@ -90,7 +90,7 @@ def _check_value(context: click.Context, field: str, value: str, given: Mapping[
     is_before_command = root.get_parameter_source(field) is ParameterSource.COMMANDLINE
     earlier = given.get(field, root.params[field] if is_before_command else value)
     if earlier != value:
-        values = f"{shown(earlier)!r} and {shown(value)!r}"
+        values = f"{mask_secrets(earlier)!r} and {mask_secrets(value)!r}"
         raise click.UsageError(f"--{field} has two values, {values}: give only one", context)
 
 
@@ -115,9 +115,9 @@ class RequestTimeout(click.ParamType):
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> float:
         """`value` in seconds."""
-        from ganger.domain.kube.times import nanoseconds_in
+        from ganger.domain.kube.times import parse_duration_nanos
 
-        nanos = nanoseconds_in(f"{value}s" if value.isdecimal() else value)
+        nanos = parse_duration_nanos(f"{value}s" if value.isdecimal() else value)
         if nanos is None or nanos < 0:
             self.fail(f"{value!r} is not a duration, such as 5s or 1m30s", param, ctx)
         return nanos / 1e9

@@ -12,7 +12,7 @@ from ganger.cli.source.local_questions import LocalQuestions
 from ganger.cli.targets import AskedName, split_name
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.shown import JobCounts
-from ganger.domain.kube.kinds import known_kind
+from ganger.domain.kube.kinds import find_kind
 from ganger.domain.workloads.jobs.owners import normalize_kind
 from ganger.history.lookup.made_by import is_workload
 
@@ -46,7 +46,7 @@ def nearest(name: str, names: Sequence[str]) -> str:
 def _completed(questions: Questions, target: AskedName, at: str | None) -> AskedName:
     """The jobs that have not started tell what NAMESPACE/NAME means, and what a server needs to be told."""
     kind, namespace, name = split_name(target.words)
-    if kind is not None and namespace is None and known_kind(kind) is None and not is_workload(kind):
+    if kind is not None and namespace is None and find_kind(kind) is None and not is_workload(kind):
         meant = [job for job in _unstarted(questions, None, at) if (job.namespace, job.name) == (kind, name)]
         if len(meant) == 1:
             return _exactly(meant[0])

@@ -7,7 +7,7 @@ from ganger.cli.options import is_given
 from ganger.cli.source.objects import Shown
 from ganger.cli.targets import NamedObject, names_one, parse_named
 from ganger.domain.describing.kube_events import KubeEvent
-from ganger.domain.kube.kinds import EVENT, POD, Kind, not_found
+from ganger.domain.kube.kinds import EVENT, POD, Kind, not_found_error
 from ganger.history.history import Entry, history
 from ganger.history.kube_events import as_core, events_about, recent_events
 from ganger.history.lookup.find import missing
@@ -81,7 +81,7 @@ class LocalObjects:
         for event in self._events_about(f"{namespace}/{name.rpartition('.')[0]}"):
             if event.name == name:
                 return as_core(event)
-        raise not_found(EVENT, name)
+        raise not_found_error(EVENT, name)
 
     def _recent_events(self, namespace: str | None) -> list[Shown]:
         found = recent_events(self._cluster, now=self._now, until=self._state.position)

@@ -7,7 +7,7 @@ from ganger.cli.moments import moment_of, time_of
 from ganger.cli.named_objects import find_asked, find_object, job_in
 from ganger.cli.targets import AskedName, AskedPeriod, split_name
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import known_kind
+from ganger.domain.kube.kinds import find_kind
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
@@ -129,7 +129,7 @@ class LocalQuestions:
         ref = self._with_history(target, until and until.position)
         first = ExcerptBound.of(period.since, since and since.now)
         excerpt = Excerpt(cluster, ref, first, ExcerptBound.of(period.until, until and until.now), period.uid)
-        if not excerpt.subjects and (kind := known_kind(ref.kind)) is not None:
+        if not excerpt.subjects and (kind := find_kind(ref.kind)) is not None:
             raise missing(cluster.state, kind, ref.key)
         return excerpt.require_existing()
 
@@ -139,7 +139,7 @@ class LocalQuestions:
         found = find(self.cluster, target.words, target.namespace, position, only=target.only)
         if isinstance(found, Ref):
             return found
-        ref = Ref.of(f"{found[0].name}/{found[1]}")
+        ref = Ref.parse(f"{found[0].name}/{found[1]}")
         if job is None or job.kind is None:
             return ref
         from ganger.why.story.job_subjects import find_owning_job

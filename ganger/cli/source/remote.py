@@ -8,9 +8,9 @@ from ganger.cli.settings import DEFAULT_NAMESPACE
 from ganger.cli.source.client import Client, ObjectList, path_of
 from ganger.cli.source.objects import RequestResult, Shown
 from ganger.cli.targets import NamedObject, parse_named
-from ganger.domain.kube.alpha_groups import as_current
+from ganger.domain.kube.alpha_groups import to_stored_version
 from ganger.domain.kube.kinds import CLAIM_KINDS, EVENT, Kind, kind_of
-from ganger.domain.kube.quantities import milli, whole
+from ganger.domain.kube.quantities import to_milli, to_whole_units
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.history.history import Entry
@@ -65,7 +65,7 @@ class RemoteObjects:
             groups={key_of(shown): group_facts(explanation.quorum, explanation.verdict, explanation.lane)},
             used={
                 name: {
-                    each.name: (milli if each.name == CPU else whole)(each.used)
+                    each.name: (to_milli if each.name == CPU else to_whole_units)(each.used)
                     for each in explanation.capacity
                 }
             },
@@ -92,7 +92,7 @@ class RemoteObjects:
         Raises FromServer, and BadRequest for a kind that ganger does not know.
         """
         kind = kind_of(manifest)
-        manifest = as_current(kind, manifest["apiVersion"].rpartition("/")[2], manifest)
+        manifest = to_stored_version(kind, manifest["apiVersion"].rpartition("/")[2], manifest)
         given = manifest.get("metadata")
         metadata = given if isinstance(given, dict) else {}
         place = str(namespace or metadata.get("namespace") or DEFAULT_NAMESPACE)
@@ -101,9 +101,9 @@ class RemoteObjects:
         path = path_of(kind, place, name, manifest["apiVersion"])
         before = self._find(path) if name else None
         if before is not None and kind in CLAIM_KINDS:
-            from ganger.domain.admission.admit import as_applied  # slow, seldom needed
+            from ganger.domain.admission.admit import with_controller_fields  # slow, seldom needed
 
-            manifest = as_applied(manifest, before)
+            manifest = with_controller_fields(manifest, before)
         after = self._client.request(
             "POST" if before is None else "PUT",
             all_of_them if before is None else path,

@@ -5,9 +5,9 @@ from typing import Any, NamedTuple
 
 from ganger.cli.console import align
 from ganger.cli.source.objects import Shown, labels_of
-from ganger.domain.kube.ages import age
+from ganger.domain.kube.ages import format_age
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.kube.resources import effective_requests, quantity_of
+from ganger.domain.kube.resources import effective_requests, to_quantity
 from ganger.history.history import Entry
 from ganger.tables.dumping import dump
 from ganger.tables.printer_columns import allocatable_of
@@ -64,7 +64,7 @@ def _identity(shown: Shown, facts: Facts) -> list[Fact]:
     found.append(("Labels", _pairs(labels_of(shown))))
     found.append(("Annotations", _pairs(metadata.get("annotations") or {}, sign=": ")))
     created = metadata.get("creationTimestamp")
-    found.append(("Created", f"{created} ({age(created, facts.now)} ago)" if created else "<unknown>"))
+    found.append(("Created", f"{created} ({format_age(created, facts.now)} ago)" if created else "<unknown>"))
     if metadata.get("deletionTimestamp"):
         grace = metadata.get("deletionGracePeriodSeconds")
         found.append(("Terminating", f"until {metadata['deletionTimestamp']} (grace period {grace}s)"))
@@ -147,9 +147,9 @@ def _resources(node: Shown, facts: Facts) -> list[tuple[str, ...]]:
     rows = [
         (
             name,
-            quantity_of(name, there),
-            quantity_of(name, used.get(name, 0)),
-            quantity_of(name, there - used.get(name, 0)),
+            to_quantity(name, there),
+            to_quantity(name, used.get(name, 0)),
+            to_quantity(name, there - used.get(name, 0)),
         )
         for name, there in allocatable_of(node).items()
     ]
@@ -183,7 +183,7 @@ def _conditions(shown: Shown, facts: Facts) -> list[tuple[str, ...]]:
         (
             each.get("type") or "",
             each.get("status") or "",
-            age(each.get("lastTransitionTime"), facts.now),
+            format_age(each.get("lastTransitionTime"), facts.now),
             each.get("reason") or "",
             each.get("message") or "",
         )
@@ -243,7 +243,7 @@ def _section(title: str, rows: Sequence[tuple[str, ...]]) -> list[str]:
 def _requests(spec: Mapping[str, Any], *, separator: str = ", ") -> str:
     """`cpu 8, memory 64Gi, nvidia.com/gpu 1`."""
     requests = effective_requests(spec)
-    return separator.join(f"{name} {quantity_of(name, value)}" for name, value in requests.items())
+    return separator.join(f"{name} {to_quantity(name, value)}" for name, value in requests.items())
 
 
 def _pairs(pairs: Mapping[str, Any], *, sign: str = "=") -> str:

@@ -10,9 +10,9 @@ from ganger.cli.text.lines import LABEL, Cell, TextLines, listed
 from ganger.cli.text.tables import add_table
 from ganger.domain.describing.difference import FieldChange, ObjectChange, QueueChange, StateDifference
 from ganger.domain.describing.figures import LogMoment
-from ganger.domain.kube.ages import duration
-from ganger.domain.kube.times import in_seconds, parse_rfc3339
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.ages import format_duration
+from ganger.domain.kube.times import parse_rfc3339, truncate_to_seconds
+from ganger.domain.kube.wording import count_noun
 
 _SIGNS: dict[str, Cell] = {
     "created": ("+", "green"),
@@ -50,21 +50,25 @@ def _head(page: TextLines, title: str) -> None:
 def _title(found: StateDifference) -> str:
     between = parse_rfc3339(found.until.time) - parse_rfc3339(found.since.time)
     way = "later" if between >= 0 else "earlier"
-    apart = "" if 0 in (found.since.position, found.until.position) else f", {duration(abs(between))} {way}"
+    apart = (
+        ""
+        if 0 in (found.since.position, found.until.position)
+        else f", {format_duration(abs(between))} {way}"
+    )
     return f"From {_moment(found.since)} to {_moment(found.until)}{apart}: {_summary(found)}"
 
 
 def _moment(moment: LogMoment) -> str:
     if moment.position == 0:
         return "the beginning"
-    return f"position {moment.position} ({in_seconds(moment.time)})"
+    return f"position {moment.position} ({truncate_to_seconds(moment.time)})"
 
 
 def _summary(found: StateDifference) -> str:
     counts = Counter(each.change for each in found.objects)
     parts = [f"{counts[change]} {change}" for change in _SIGNS if counts[change]]
     if found.lanes:
-        parts.append(so_many(len(found.lanes), "queue change"))
+        parts.append(count_noun(len(found.lanes), "queue change"))
     if found.configuration:
         parts.append("configuration changed")
     return ", ".join(parts) or "no difference"

@@ -7,7 +7,7 @@ from rich.text import Text
 from ganger.cli.console import PIPE, STYLES, Screen
 from ganger.cli.text.lines import FAINT, Cell, TextLines
 from ganger.cli.text.tables import add_listing
-from ganger.domain.kube.times import in_seconds
+from ganger.domain.kube.times import truncate_to_seconds
 from ganger.history.history import Entry
 from ganger.why.story.items import StoryPage
 
@@ -30,7 +30,7 @@ def render_story(story: StoryPage, *, wide: bool = False, screen: Screen = PIPE)
         if has_lives and item.uid not in (None, uid):
             uid, told = item.uid, set()
             rows.append(["", "", "", (f"uid {uid}:", FAINT)])
-        time = item.time if wide else in_seconds(item.time)
+        time = item.time if wide else truncate_to_seconds(item.time)
         rows.append([str(item.position), (time, FAINT), str(item.count), _summary(item.text)])
         for each in (item.findings or ())[: None if wide else 1]:
             if wide or each.text not in told:
@@ -50,7 +50,7 @@ def render_story(story: StoryPage, *, wide: bool = False, screen: Screen = PIPE)
 
 def _row(entry: Entry, *, wide: bool) -> list[Cell]:
     cells: list[Cell] = [str(entry.position)]
-    cells.append((entry.at if wide else in_seconds(entry.at), FAINT))
+    cells.append((entry.at if wide else truncate_to_seconds(entry.at), FAINT))
     cells.append(entry.type)
     if wide:
         cells += [entry.actor, "" if entry.cause is None else str(entry.cause)]

@@ -8,9 +8,9 @@ from ganger.cli.console import GAP, PIPE, Screen
 from ganger.cli.text.lines import TextLines, shortened
 from ganger.cli.text.tables import add_listing
 from ganger.domain.findings.finding import Outlook
-from ganger.domain.kube.ages import duration
+from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.kube.wording import gpu_figure, so_many
+from ganger.domain.kube.wording import count_noun, format_gpus
 from ganger.why.waiting.overview_items import UnstartedJob, UnstartedJobs
 
 _SHORTEST_CAUSE: Final = 40
@@ -22,7 +22,7 @@ def render_overview(jobs: UnstartedJobs, screen: Screen = PIPE) -> Text:
     page, count = TextLines(screen), len(jobs.items)
     where = "" if jobs.namespace is None else f" in namespace {jobs.namespace}"
     if count:
-        page.line(f"{so_many(count, 'job')}{where} {jobs.verb} started")
+        page.line(f"{count_noun(count, 'job')}{where} {jobs.verb} started")
     else:
         has_more = where and jobs.has_read_pods and not jobs.is_restricted
         page.line(jobs.empty_message, " `-A` asks about all namespaces." if has_more else "")
@@ -49,11 +49,13 @@ def _row(each: UnstartedJob, jobs: UnstartedJobs) -> list[str]:
     """The name is as `ganger why` takes it."""
     job, since = each.job, each.waiting_since
     name = f"{job.kind.lower()}/{job.name if jobs.namespace else f'{job.namespace}/{job.name}'}"
-    age = "-" if since is None else duration(max(parse_rfc3339(jobs.at.time) - parse_rfc3339(since), 0))
+    age = (
+        "-" if since is None else format_duration(max(parse_rfc3339(jobs.at.time) - parse_rfc3339(since), 0))
+    )
     return [
         name,
         age,
-        "-" if each.cards is None else gpu_figure(each.cards),
+        "-" if each.cards is None else format_gpus(each.cards),
         each.outlook or Outlook.UNKNOWN,
         each.findings[0].stage,
     ]

@@ -10,9 +10,9 @@ from rich.text import Text
 from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.lines import TextLines
 from ganger.cli.text.tables import add_listing, filled
-from ganger.domain.kube.ages import duration_of_seconds
-from ganger.domain.kube.times import SECOND, go_duration
-from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.kube.ages import format_seconds
+from ganger.domain.kube.times import SECOND, format_go_duration
+from ganger.domain.kube.wording import by_count, count_noun
 from ganger.plan.goal import Goal
 from ganger.plan.job_sets import GoalRun
 from ganger.plan.plan import Plan, Recorded, RunName, name_of
@@ -80,7 +80,7 @@ def render_plan(
     running = f", beside {plan.already_running} that ran from the start" if plan.already_running else ""
     counted = " or ".join(map(str, sorted({run.jobs for run in runs})))
     lines.append(
-        f"Each run simulates {so_many(jobs, 'job')}{running}."
+        f"Each run simulates {count_noun(jobs, 'job')}{running}."
         + (
             f" The table has the waits of those that the goal counts: {counted}."
             if counted != str(jobs)
@@ -117,20 +117,21 @@ def _without_nodes(runs: Sequence[Run], goal: Goal | None) -> Iterator[str]:
         pods, where = run.pod_waits, f"Under {run.policy} with {nodes_of(run, 'node')}"
         where += f" and {_queues_of(run.queues)}" if run.queues else ""
         if pods.stranded:
-            jobs = so_many(pods.stranded, "job")
+            jobs = count_noun(pods.stranded, "job")
             yield f"{where}, Pods of {jobs} that had started are left without a node, such as {pods.job}."
         else:
-            wait = duration_of_seconds(pods.max)
+            wait = format_seconds(pods.max)
             yield f"{where}, a Pod of {pods.job} waits {wait} for a node after the job's start."
 
 
 def _withdrawn(runs: Sequence[Run], goal: Goal | None) -> Iterator[str]:
     """Why a goal can be met although a job never starts, or missed although all waits are short."""
     for run in [run for run in runs if run.withdrawn.jobs][-1:]:
-        jobs, wait = run.withdrawn.jobs, duration_of_seconds(run.withdrawn.max)
+        jobs, wait = run.withdrawn.jobs, format_seconds(run.withdrawn.max)
         said = (
-            f"Under {run.policy} with {nodes_of(run, 'node')}, NEVER STARTED includes {so_many(jobs, 'job')} "
-            f"that {number_of(jobs, 'was', 'were')} deleted after a wait of up to {wait}."
+            f"Under {run.policy} with {nodes_of(run, 'node')}, "
+            f"NEVER STARTED includes {count_noun(jobs, 'job')} "
+            f"that {by_count(jobs, 'was', 'were')} deleted after a wait of up to {wait}."
         )
         yield said if goal is None else f"{said} Such a wait misses the goal only if it exceeds the limit."
 
@@ -185,7 +186,7 @@ def _figures(of: Run | Recorded | GroupWaits) -> dict[str, object]:
     """Where no job started, there is no wait to show."""
     waits, has_waits = of.wait_seconds, of.never_started < of.jobs
     lengths = (
-        duration_of_seconds(each) if has_waits else "-"
+        format_seconds(each) if has_waits else "-"
         for each in (waits.mean, waits.p95, waits.max, waits.gpu_weighted)
     )
     return {"JOBS": of.jobs, **dict(zip(_WAITS, lengths, strict=True)), "NEVER STARTED": of.never_started}
@@ -196,7 +197,7 @@ def _summary(plan: Plan, goal: Goal | None, by: str | None, *, has_queues: bool)
     if not plan.complete:
         return "The plan was interrupted. These are the runs that had ended."
     if goal is not None:
-        within = go_duration(round(goal.seconds * SECOND)) + (f" in each {by}" if by else "")
+        within = format_go_duration(round(goal.seconds * SECOND)) + (f" in each {by}" if by else "")
         found = "; ".join(
             f"under {under(each)}, {_enough(each, plan.runs[-1].nodes)}" for each in plan.enough
         )
@@ -214,11 +215,11 @@ def _summary(plan: Plan, goal: Goal | None, by: str | None, *, has_queues: bool)
 
 def _enough(answer: Enough, most: int) -> str:
     if answer.doubts:
-        need = "" if answer.estimate is None else f" (the runs need {so_many(answer.estimate, 'node')})"
+        need = "" if answer.estimate is None else f" (the runs need {count_noun(answer.estimate, 'node')})"
         return answer.sentence + need
     if (nodes := answer.nodes) is None:
         return f"{answer.sentence} (up to {most} were tried)"
-    fewer = f" and {nodes - 1} {number_of(nodes - 1, 'is', 'are')} not" if nodes else ""
+    fewer = f" and {nodes - 1} {by_count(nodes - 1, 'is', 'are')} not" if nodes else ""
     return answer.sentence + fewer
 
 
@@ -226,8 +227,8 @@ def _outcome(run: Run) -> str:
     if run.never_started == run.jobs:
         return "no job starts"
     waits = run.wait_seconds
-    never = f", and {so_many(run.never_started, 'job')} never started" if run.never_started else ""
-    mean, longest = duration_of_seconds(waits.mean), duration_of_seconds(waits.max)
+    never = f", and {count_noun(run.never_started, 'job')} never started" if run.never_started else ""
+    mean, longest = format_seconds(waits.mean), format_seconds(waits.max)
     return f"jobs wait {mean} on average and {longest} at most{never}"
 
 
@@ -237,7 +238,7 @@ def _error(recorded: Recorded, run: Run, by: str | None) -> str:
         return "With the same nodes and policy, a run has exactly the waits of the store."
     pairs = (("mean", was.mean, run.wait_seconds.mean), ("p95", was.p95, run.wait_seconds.p95))
     errors = (
-        f"{name} by {'+' if ran > real - 1 else '-'}{duration_of_seconds(abs(ran - real))}"
+        f"{name} by {'+' if ran > real - 1 else '-'}{format_seconds(abs(ran - real))}"
         for name, real, ran in pairs
     )
     never = f", never started by {more:+}" if more else ""
@@ -258,7 +259,7 @@ def _change_lines(baseline: Run, runs: Sequence[Run], by: str) -> Iterator[str]:
         if not (gain or lose):
             said = f"every {by} waits about as long as before"
         if (more := _jobs_without_nodes(run) - _jobs_without_nodes(baseline)) > 0:
-            said += f". That is no improvement: {so_many(more, 'more job')} cannot run"
+            said += f". That is no improvement: {count_noun(more, 'more job')} cannot run"
         yield f"  With {' and '.join(_differences(run, [baseline]))}, {said}."
 
 
@@ -268,7 +269,7 @@ def _queues_of(name: str | None) -> str:
 
 def nodes_of(run: Run, noun: str | None = None) -> str:
     """`3`, or `up to 3` if they came and went."""
-    count = str(run.nodes) if noun is None else so_many(run.nodes, noun)
+    count = str(run.nodes) if noun is None else count_noun(run.nodes, noun)
     return f"up to {count}" if run.nodes_as_recorded else count
 
 
@@ -283,10 +284,10 @@ def _change(old: GroupWaits, new: GroupWaits, by: str) -> tuple[tuple[int, float
     """How much worse off the group is, and that in words."""
     name = f"size {new.name}" if by == "size" else new.name
     if more := new.never_started - old.never_started:
-        jobs = so_many(abs(more), "fewer job" if more > 0 else "more job")
-        return (more, 0), f"{name} ({jobs} {number_of(abs(more), 'starts', 'start')})"
+        jobs = count_noun(abs(more), "fewer job" if more > 0 else "more job")
+        return (more, 0), f"{name} ({jobs} {by_count(abs(more), 'starts', 'start')})"
     was, now = old.wait_seconds.mean, new.wait_seconds.mean
-    before, after = duration_of_seconds(was), duration_of_seconds(now)
+    before, after = format_seconds(was), format_seconds(now)
     is_same = abs(now - was) < max(was * _SAME_SHARE, 1) or before == after
     return (0, 0 if is_same else now - was), f"{name} ({before} to {after})"
 

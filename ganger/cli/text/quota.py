@@ -8,7 +8,7 @@ from rich.text import Text
 from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.lines import TextLines
 from ganger.cli.text.tables import add_listing, filled
-from ganger.domain.describing.figures import title
+from ganger.domain.describing.figures import format_subject
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.why.answer.detail_lines import HIDDEN_JOB
 from ganger.why.quota.listing import FEW_JOBS, QuotaJob, QuotaListing, QuotaQueue, with_depths
@@ -58,7 +58,7 @@ def _figure_rows(queue: QuotaQueue, depth: int) -> Iterator[Sequence[str]]:
 def _job_rows(queue: str, state: str, jobs: Sequence[QuotaJob], most: int | None) -> Iterator[Sequence[str]]:
     shown = jobs[:most]
     for job in shown:
-        name = HIDDEN_JOB if job.job is None else title(job.job)
+        name = HIDDEN_JOB if job.job is None else format_subject(job.job)
         yield queue, name, state, job.since or "-", job.amounts_in_words() or "-"
     if more := len(jobs) - len(shown):
         yield queue, f"and {more} more", state, "-", f"see `ganger quota {queue}`"

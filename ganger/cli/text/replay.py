@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from ganger.cli.console import align
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.replay.replay import Divergence, ReplayResult
 
@@ -16,7 +16,7 @@ _WIDEST = 60
 def result_lines(result: ReplayResult) -> list[str]:
     """The result of a replay, with both sides of the first difference if there is one."""
     begin = f", from position {result.begins_after + 1} on" if result.begins_after else ""
-    events, attempts = so_many(result.events, "event"), so_many(result.attempts, "attempt")
+    events, attempts = count_noun(result.events, "event"), count_noun(result.attempts, "attempt")
     lines = [f"{events} replayed{begin}, {attempts} decided again"]
     if result.snapshots:
         lines.append(f"{result.snapshots} snapshots compared")

@@ -12,8 +12,8 @@ from rich.text import Text
 from ganger.cli.console import PIPE, Screen, one_line
 from ganger.cli.text.lines import TextLines
 from ganger.cli.text.tables import add_listing, filled
-from ganger.domain.kube.ages import duration_of_seconds
-from ganger.domain.kube.wording import gpu_figure
+from ganger.domain.kube.ages import format_seconds
+from ganger.domain.kube.wording import format_gpus
 from ganger.report.summary import percent, readable_hours, summary_of
 from ganger.report.totals import GroupBy, Report, ReportGroup, columns_of, label_in
 
@@ -48,7 +48,7 @@ def render_report(report: Report, by: GroupBy, screen: Screen = PIPE) -> Text:
 def _group_row(group: ReportGroup) -> Sequence[str]:
     counts = map(str, (group.jobs, group.not_started, group.preemptions))
     parts = astuple(group.wait_hours)
-    lengths = (duration_of_seconds(each) if group.jobs else "-" for each in astuple(group.wait_seconds))
+    lengths = (format_seconds(each) if group.jobs else "-" for each in astuple(group.wait_seconds))
     shares = (percent(each, sum(parts)) for each in parts)
     offered = () if group.allocatable_gpu_hours is UNSET else (readable_hours(group.allocatable_gpu_hours),)
     return one_line(group.name), *counts, readable_hours(group.gpu_hours), *lengths, *shares, *offered
@@ -61,13 +61,13 @@ def _job_row(job: ReportGroup) -> Sequence[str]:
         if job.ended
         else ("started" if job.started else "waiting")
     )
-    gpus = gpu_figure(job.exact_gpus or job.gpus or 0)
+    gpus = format_gpus(job.exact_gpus or job.gpus or 0)
     waits = job.wait_seconds.max, *(hours * 3600 for hours in astuple(job.wait_hours))
     return (
         *map(str, (job.namespace, f"{job.kind}/{job.name}", job.queue or "-", gpus, job.created, state)),
         str(job.preemptions) if job.jobs else "-",
         readable_hours(job.gpu_hours),
-        *(duration_of_seconds(each) if job.jobs else "-" for each in waits),
+        *(format_seconds(each) if job.jobs else "-" for each in waits),
     )
 
 

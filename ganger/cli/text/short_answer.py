@@ -12,7 +12,7 @@ from ganger.cli.console import STYLES
 from ganger.cli.text.lines import LABEL, Command, TextLines, shortened, wrapped
 from ganger.domain.findings.finding import Effect, Stage
 from ganger.domain.findings.shown import ShownFinding
-from ganger.domain.kube.wording import cut_message
+from ganger.domain.kube.wording import shorten_message
 from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange
 from ganger.why.answer.headline import (
     describe_test_result,
@@ -128,7 +128,7 @@ def add_quotes(page: TextLines, answer: Explanation, room: Room | None, *, exact
             page.quote(label, lead, message)
             return
         longest, most = (_LONGEST_WARNING, room.warning) if is_warning else (_LONGEST_QUOTE, room.quote)
-        page.quote(label, lead, " ".join(cut_message(message, longest).splitlines()), page.scaled(most))
+        page.quote(label, lead, " ".join(shorten_message(message, longest).splitlines()), page.scaled(most))
 
     quotes = dict(list(quotes_with_opinions(answer).items())[: None if room is None else 1])
     for quote, opinion in quotes.items():

@@ -1,7 +1,7 @@
 """The result of a simulated trace as text."""
 
 from ganger.cli.console import align
-from ganger.domain.kube.ages import duration
+from ganger.domain.kube.ages import format_duration
 from ganger.simulate.simulate import SimulationSummary
 
 
@@ -18,11 +18,14 @@ def summary_lines(summary: SimulationSummary) -> list[str]:
             "Waiting time of gangs:",
             "none started"
             if waits is None
-            else f"p50 {duration(waits.p50_us)}, p95 {duration(waits.p95_us)}, max {duration(waits.max_us)}",
+            else (
+                f"p50 {format_duration(waits.p50_us)}, "
+                f"p95 {format_duration(waits.p95_us)}, max {format_duration(waits.max_us)}"
+            ),
         ),
         ("Longest wait:", summary.longest or "none"),
         ("GPU use:", _percent(summary.gpu_permille)),
-        ("Time simulated:", duration(summary.span_us)),
+        ("Time simulated:", format_duration(summary.span_us)),
     ]
     return align(rows)
 

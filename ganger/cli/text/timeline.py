@@ -7,10 +7,10 @@ from rich.text import Text
 
 from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.lines import FAINT, LABEL, TextLines
-from ganger.domain.kube.ages import duration
+from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.resources import CPU, MEMORY
-from ganger.domain.kube.times import SECOND, parse_rfc3339, without_zeros
-from ganger.domain.kube.wording import gpu_figure, so_many
+from ganger.domain.kube.times import SECOND, parse_rfc3339, strip_zero_micros
+from ganger.domain.kube.wording import count_noun, format_gpus
 from ganger.history.holding import SCHEDULED, AttemptInTime, NodesHeld
 from ganger.history.timeline import GPU_CARDS, GpusInTime, ResourceInTime, Timeline
 
@@ -58,8 +58,8 @@ def render_timeline(found: Timeline, signs: Signs = BLOCKS, screen: Screen = PIP
         _lines(page, "", [_axis(found, page.width - _LABEL_WIDTH)], FAINT)
     end = found.moments[-1]
     page.line(
-        f"At the end, {so_many(end.gangs.running, 'gang')} and {so_many(end.pods.running, 'Pod')} run, "
-        f"{so_many(end.gangs.waiting, 'gang')} and {so_many(end.pods.waiting, 'Pod')} wait."
+        f"At the end, {count_noun(end.gangs.running, 'gang')} and {count_noun(end.pods.running, 'Pod')} run, "
+        f"{count_noun(end.gangs.waiting, 'gang')} and {count_noun(end.pods.waiting, 'Pod')} wait."
     )
     if found.held:
         page.gap()
@@ -73,9 +73,9 @@ def render_timeline(found: Timeline, signs: Signs = BLOCKS, screen: Screen = PIP
 def _title(found: Timeline) -> str:
     first, last = found.moments[0], found.moments[-1]
     if len(found.moments) == 1:
-        return f"At {without_zeros(last.time)}"
-    step = duration(found.step_seconds * SECOND)
-    return f"From {without_zeros(first.time)} to {without_zeros(last.time)}, one column is {step}"
+        return f"At {strip_zero_micros(last.time)}"
+    step = format_duration(found.step_seconds * SECOND)
+    return f"From {strip_zero_micros(first.time)} to {strip_zero_micros(last.time)}, one column is {step}"
 
 
 def _charts(found: Timeline) -> Iterator[tuple[str, Sequence[ResourceInTime | GpusInTime]]]:
@@ -125,7 +125,7 @@ def _rows(heights: Sequence[float], rows: int, signs: Signs) -> Iterator[str]:
 def _short(resource: str, amount: float) -> str:
     """An amount in few characters: cpu in cores, memory in Gi or Ti."""
     if resource == GPU_CARDS and amount < 1_000:
-        return gpu_figure(amount)
+        return format_gpus(amount)
     if resource == CPU:
         return _rounded(amount, 1_000)
     if resource == MEMORY:
@@ -169,7 +169,7 @@ def _attempts(page: TextLines, found: Timeline) -> None:
         if marks[column] != "S":
             marks[column] = "S" if each.outcome == SCHEDULED else "x"
     count = len(found.attempts) + found.more_attempts
-    page.line((str(found.object), LABEL), f"  {so_many(count, 'attempt')}: x not scheduled, S scheduled")
+    page.line((str(found.object), LABEL), f"  {count_noun(count, 'attempt')}: x not scheduled, S scheduled")
     if len(found.moments) > 1:
         _lines(page, "attempts", ["".join(marks)], "")
 
@@ -205,4 +205,4 @@ def _bar(held: NodesHeld, begin: int, end: int, signs: Signs) -> str:
 
 def _job(held: NodesHeld) -> str:
     kind, _, name = (held.workload or held.object).split("/")
-    return f"{kind} {name}, {held.amount} on {so_many(held.nodes, 'node')}"
+    return f"{kind} {name}, {held.amount} on {count_noun(held.nodes, 'node')}"

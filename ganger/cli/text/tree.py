@@ -6,7 +6,7 @@ from typing import NamedTuple
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines
 from ganger.cli.text.tables import add_table
 from ganger.domain.describing.figures import TreeNode
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.why.answer.detail_lines import needed_members_text
 
 _OTHERS = 2
@@ -49,11 +49,11 @@ def _rows(node: TreeNode, always: _AlwaysShown, *, depth: int) -> Iterator[list[
         if kind in shown:
             yield from _rows(kind[0], always, depth=depth + 1)
             if len(kind) > 1:
-                yield _note(f"{so_many(len(kind) - 1, 'more group')} like it", kind[0].reason, depth + 1)
+                yield _note(f"{count_noun(len(kind) - 1, 'more group')} like it", kind[0].reason, depth + 1)
     if hidden:
         reasons = dict.fromkeys(each.reason for each in hidden)
         reason = next(iter(reasons)) if len(reasons) == 1 else "for different reasons"
-        yield _note(so_many(len(hidden), "more group"), reason, depth + 1)
+        yield _note(count_noun(len(hidden), "more group"), reason, depth + 1)
 
 
 def _kinds(children: Sequence[TreeNode], always: _AlwaysShown) -> list[list[TreeNode]]:

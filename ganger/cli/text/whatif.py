@@ -16,10 +16,10 @@ from ganger.cli.text.short_answer import remedy_lines
 from ganger.cli.text.tables import add_table
 from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.findings.finding import Effect
-from ganger.domain.kube.ages import duration
+from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.kinds import kind_named
-from ganger.domain.kube.times import SECOND, in_seconds, parse_rfc3339
-from ganger.domain.kube.wording import number_of
+from ganger.domain.kube.times import SECOND, parse_rfc3339, truncate_to_seconds
+from ganger.domain.kube.wording import by_count
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP
 from ganger.whatif.admissions import WorkloadOutcome
 from ganger.whatif.affected_jobs import JobDifference, OutcomeDifference
@@ -145,16 +145,16 @@ def _still_waiting(found: WhatIf, *, every: bool) -> Iterator[str]:
 
 
 def _so_many(number: int, noun: str) -> str:
-    return f"{number} {number_of(number, noun, f'{noun}s')}"
+    return f"{number} {by_count(number, noun, f'{noun}s')}"
 
 
 def _drained_row(job: JobDifference) -> list[Cell]:
     where = f"on {listed(job.nodes, what='nodes')}"
-    runs = "may fit" if job.effect == "unknown" else number_of(job.placed, "starts", "start")
+    runs = "may fit" if job.effect == "unknown" else by_count(job.placed, "starts", "start")
     parts = (
         (job.placed, f"{runs} {where}"),
-        (job.waiting, number_of(job.waiting, "waits", "wait")),
-        (job.lost, f"{number_of(job.lost, 'is', 'are')} not made again"),
+        (job.waiting, by_count(job.waiting, "waits", "wait")),
+        (job.lost, f"{by_count(job.lost, 'is', 'are')} not made again"),
     )
     then = ", ".join(f"{number} {what}" for number, what in parts if number)
     return [job.job, _so_many(job.evicted, "Pod"), then]
@@ -168,10 +168,10 @@ def _drain_notes(drain: DrainOutcome, for_good: Sequence[BelowMinimum]) -> Itera
         if gang.group not in told:
             yield f"{_below_minimum(gang)}. That lasts until its new Pods run"
     if lost := [f"Pod/{each.pod}" for each in drain.evicted if not each.replaced]:
-        verb = number_of(len(lost), "has", "have")
+        verb = by_count(len(lost), "has", "have")
         yield f"kubectl drain needs --force: {listed(lost, what='Pods')} {verb} no controller"
     if drain.ignored:
-        verb = number_of(drain.ignored, "stays", "stay")
+        verb = by_count(drain.ignored, "stays", "stay")
         yield f"{_so_many(drain.ignored, 'DaemonSet or mirror Pod')} {verb}"
     if drain.unread_budgets and drain.evicted:
         yield "No PodDisruptionBudget was read. If there are any, they can stop the drain"
@@ -234,8 +234,8 @@ def _not_judged(found: WhatIf, *, quoting: bool) -> Iterator[str]:
 
 
 def _fork(found: WhatIf) -> str:
-    span = duration(parse_rfc3339(found.until) - parse_rfc3339(found.fork.time))
-    fork = f"at position {found.fork.position} ({in_seconds(found.fork.time)})"
+    span = format_duration(parse_rfc3339(found.until) - parse_rfc3339(found.fork.time))
+    fork = f"at position {found.fork.position} ({truncate_to_seconds(found.fork.time)})"
     return (
         f"{fork}, {span} simulated"
         if found.complete
@@ -247,11 +247,11 @@ def _log(recorded: ComparedWithLog | None) -> Iterator[str]:
     """How the simulation without the change compares with the log."""
     if recorded is None:
         return
-    upto = f"up to position {recorded.until.position} ({in_seconds(recorded.until.time)})"
-    requests = number_of(recorded.requests, "later request", "later requests")
+    upto = f"up to position {recorded.until.position} ({truncate_to_seconds(recorded.until.time)})"
+    requests = by_count(recorded.requests, "later request", "later requests")
     yield f"{recorded.requests} {requests} repeated, {upto}"
     if recorded.dropped:
-        verb = number_of(recorded.dropped, "does", "do")
+        verb = by_count(recorded.dropped, "does", "do")
         yield f"{recorded.dropped} of them {verb} not apply after the change"
     elsewhere = [
         f"{each.pod} on {each.again or 'no node'} (log: {each.log or 'no node'})"
@@ -325,7 +325,7 @@ def _places(course: EntityOutcome) -> Iterator[str]:
 def _verdict_and_start(course: EntityOutcome) -> str:
     if course.waited_us is None:
         return course.verdict
-    when = f"after {duration(course.waited_us)}" if course.waited_us >= SECOND else "immediately"
+    when = f"after {format_duration(course.waited_us)}" if course.waited_us >= SECOND else "immediately"
     if course.verdict in (VerdictKind.SCHEDULED, VerdictKind.PARTLY_SCHEDULED, CANNOT_TELL):
         return f"{course.verdict} {when}"
     return f"Started {when}, then {course.verdict}"
@@ -333,7 +333,7 @@ def _verdict_and_start(course: EntityOutcome) -> str:
 
 def _below_minimum(gang: BelowMinimum) -> str:
     kind, field = ("groups", "minGroupCount") if gang.group.startswith(COMPOSITE) else ("members", "minCount")
-    verb = number_of(gang.left, "is", "are")
+    verb = by_count(gang.left, "is", "are")
     return (
         f"{gang.group} falls below its minimum: {gang.left} of {gang.members} {kind} {verb} left, "
         f"{field} is {gang.minimum}"
@@ -399,9 +399,7 @@ def _effects(jobs: Sequence[JobDifference], found: WhatIf) -> str:
         "in part" if job.effect == "starts" and job.job in waiting else job.effect for job in jobs
     )
     told = [
-        f"{counts[each]} {number_of(counts[each], *words)}"
-        for each, words in _EFFECTS.items()
-        if counts[each]
+        f"{counts[each]} {by_count(counts[each], *words)}" for each, words in _EFFECTS.items() if counts[each]
     ]
     return f": {', '.join(told)}" if told else ""
 

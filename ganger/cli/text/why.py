@@ -26,11 +26,11 @@ from ganger.domain.describing.figures import (
     Reason,
     Shape,
     VerdictKind,
-    title,
+    format_subject,
 )
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.why.answer import detail_lines
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.headline import format_pod_counts, headline_of, needs_explanation, quotes_with_opinions
@@ -63,7 +63,7 @@ def render_why(
             if len(page.lines) < usual:
                 break
         if page.lines != [line for line in whole.lines if line.plain]:
-            changes = f"{so_many(left_out, 'more change')} that would help, and " if left_out else ""
+            changes = f"{count_noun(left_out, 'more change')} that would help, and " if left_out else ""
             page.fact("More", (f"--level 2 shows {changes}all details", FAINT))
     text = page.text()
     text.rstrip()
@@ -155,7 +155,7 @@ def _status(page: TextLines, explanation: Explanation, *, past: bool, exact: boo
     ):
         page.fact("Then" if past else "Now", explanation.note)
     if explanation.entity is not None and explanation.entity != explanation.object.subject:
-        queued = title(explanation.entity), describe_wait(explanation, exact=exact)
+        queued = format_subject(explanation.entity), describe_wait(explanation, exact=exact)
         page.fact("Queued as", ", ".join(filter(None, queued)))
     else:
         page.fact("Waits", describe_wait(explanation, exact=exact))
@@ -185,7 +185,7 @@ def _status(page: TextLines, explanation: Explanation, *, past: bool, exact: boo
 
 
 def _evicted(answer: Explanation, evicted: Eviction, *, exact: bool) -> tuple[str, str]:
-    by, at = title(evicted.by), format_past_time(answer, evicted.time, exact=exact)
+    by, at = format_subject(evicted.by), format_past_time(answer, evicted.time, exact=exact)
     if evicted.released:
         return "Released", f"for {by} {at}: its gang stayed below its minimum"
     pod = f"Pod {evicted.pod.rpartition('/')[2]} " if evicted.pod else ""
@@ -212,7 +212,7 @@ def _ahead(page: TextLines, line: QueuePlace) -> None:
     if not line.ahead:
         return
     page.fact("Ahead", detail_lines.queue_position_text(line))
-    rows: list[list[Cell]] = [[title(each.entity), (each.because, FAINT)] for each in line.ahead]
+    rows: list[list[Cell]] = [[format_subject(each.entity), (each.because, FAINT)] for each in line.ahead]
     add_table(page, (), rows, align="<~", indent=4)
     if line.place - 1 > len(rows):
         page.line("    ", (f"and {line.place - 1 - len(rows)} more", FAINT))
@@ -296,7 +296,7 @@ def _shape(page: TextLines, shape: Shape, *, said: str, fitted: int) -> None:
     if shape.resources:
         page.gap()
         if fitted:
-            page.line("    ", f"after placing {so_many(fitted, 'other member')}:")
+            page.line("    ", f"after placing {count_noun(fitted, 'other member')}:")
         heads = ["requested", "resource", "free on best node", f"free in {shape.where or 'cluster'}"]
         if elsewhere := any(figures.free_elsewhere is not UNSET for figures in shape.resources):
             heads.append("free on nodes it may not use")

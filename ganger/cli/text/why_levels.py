@@ -12,7 +12,7 @@ from ganger.domain.describing.figures import (
     Placement,
     Preemption,
     PreemptionCandidate,
-    title,
+    format_subject,
 )
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.why.answer.detail_lines import (
@@ -32,7 +32,7 @@ def add_placements(page: TextLines, placements: Sequence[Placement]) -> None:
     for group, domains in by_group.items():
         page.gap()
         result = f": {len(domains)} domains of {domains[0].key}, the group fits in none"
-        page.line("  ", (title(group), LABEL), result)
+        page.line("  ", (format_subject(group), LABEL), result)
         headers = ("domain", "nodes", "fit", "free", "needed", "why")
         add_table(page, headers, list(map(_placement, domains)), align="<>>>>~", indent=4)
 
@@ -117,7 +117,7 @@ def add_preemption(page: TextLines, preemption: Preemption) -> None:
 def _unit(unit: EvictedUnit) -> list[Cell]:
     return [
         str(unit.order),
-        title(unit.unit),
+        format_subject(unit.unit),
         str(unit.priority),
         str(len(unit.pods)),
         listed(unit.nodes, most=3),

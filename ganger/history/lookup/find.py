@@ -6,8 +6,8 @@ from typing import Final, NamedTuple
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.alpha_groups import V1ALPHA1
-from ganger.domain.kube.kinds import NODE, POD, POD_GROUP, Kind, not_found
-from ganger.domain.kube.wording import number_of
+from ganger.domain.kube.kinds import NODE, POD, POD_GROUP, Kind, not_found_error
+from ganger.domain.kube.wording import by_count
 from ganger.domain.state.state import State
 from ganger.history.history import history
 from ganger.worker.cluster import Cluster
@@ -50,14 +50,14 @@ def missing(state: State, kind: Kind, key: str) -> NotFound:
     """The error for an object that does not exist, with the namespaces that have one of its name."""
     name = key.rpartition("/")[2]
     elsewhere = namespaces_with(state, kind, name)
-    error = not_found(kind, name)
+    error = not_found_error(kind, name)
     hint = f"; {found_in(elsewhere)}" if elsewhere else ""
     return NotFound(f"{error}{hint}", name=name, group=kind.group, kind=kind.plural)
 
 
 def found_in(namespaces: Sequence[str]) -> str:
     """`found in namespaces a, b`: where an object is that was not found elsewhere."""
-    return f"found in {number_of(len(namespaces), 'namespace', 'namespaces')} {', '.join(namespaces[:3])}"
+    return f"found in {by_count(len(namespaces), 'namespace', 'namespaces')} {', '.join(namespaces[:3])}"
 
 
 def gangs_of_workload(cluster: Cluster, state: State, key: str) -> list[str]:

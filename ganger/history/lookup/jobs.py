@@ -20,7 +20,7 @@ def job_of(cluster: Cluster, state: State, record: Pod | Group, makers: Makers |
         return node.owner_chain[-1].ref
     root = root_group_of(state, record)
     if root is None:
-        return Ref.of(record.subject)
+        return Ref.parse(record.subject)
     if (node := ownership.node_of.get(root.subject)) is not None:
         return node.owner_chain[-1].ref
     if isinstance(record, Group):
@@ -31,7 +31,7 @@ def job_of(cluster: Cluster, state: State, record: Pod | Group, makers: Makers |
         jobs = {None if each is None else each.owner_chain[-1].ref for each in nodes}
         if len(jobs) == 1 and (job := jobs.pop()) is not None:
             return job
-    return Ref.of(root.subject)
+    return Ref.parse(root.subject)
 
 
 def all_jobs(cluster: Cluster, state: State, namespace: str | None) -> list[Ref]:

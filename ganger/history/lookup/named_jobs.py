@@ -97,7 +97,7 @@ class JobFinder:
 
     def _instead_of(self, found: list[FoundObject], text: str) -> Meant:
         """The job that `text` means better than `found`: their own, or one that is nearer."""
-        place = Ref.of(found[0].subject)
+        place = Ref.parse(found[0].subject)
         if place.name == text and place.namespace in ("", self._namespace):
             return found
         record = self._record(found[0])
@@ -163,7 +163,7 @@ class JobFinder:
         kinds = (kind for kind in job_kinds_in(self._state) if kind in self._state.read_objects)
         for kind in dict.fromkeys(each.partition(".")[0] for each in kinds if _is_called(each, word)):
             keys = log.search_object_keys(kind, name, page=NEWEST, newest_first=True)
-            refs = (Ref.of(f"{kind}/{key}") for key in keys)
+            refs = (Ref.parse(f"{kind}/{key}") for key in keys)
             named = (ref for ref in refs if name == ref.name or (in_part and name in ref.name))
             near = (ref for ref in named if namespace in (None, ref.namespace) and self._is_gone(ref))
             found += islice(near, MOST_LISTED + 1)

@@ -8,7 +8,7 @@ from typing import Final, TypeVar
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import OWN_PLUGIN
 from ganger.domain.state.state import State
@@ -121,7 +121,7 @@ def _named_like(
             if found and (group := _missing_group(state, found)):
                 if _has_wrong_minimum(state, state.pods[found[0].key]):
                     return found[:1]
-                members = so_many(len(found), "Pod")
+                members = count_noun(len(found), "Pod")
                 told = f"{text!r} is {members} of PodGroup {group}, which does not exist or was not read"
                 raise NotFound(f"{told}: save the PodGroups, too", name=text)
             if found:

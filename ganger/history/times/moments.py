@@ -7,12 +7,12 @@ from typing import NamedTuple
 from ganger.domain.errors import Expired
 from ganger.domain.kube.times import (
     SECOND,
-    WITH_DAYS,
-    nanoseconds_in,
+    UNITS_WITH_DAYS,
+    parse_duration_nanos,
     parse_rfc3339,
     rfc3339,
     rfc3339_micro,
-    without_zeros,
+    strip_zero_micros,
 )
 from ganger.history.times.written_times import AGE, UNIT_S, local_time
 from ganger.store.log import EventLog
@@ -48,7 +48,7 @@ def moment_of(cluster: Cluster, text: str, *, may_precede: bool = False) -> Mome
     position = cluster.log.position_at(now)
     begins = None if may_precede or position != cluster.log.begins_after() else begins_at(cluster.log)
     if begins is not None and now < begins:
-        raise Expired(f"{text} is before the log begins, at {without_zeros(rfc3339_micro(begins))}")
+        raise Expired(f"{text} is before the log begins, at {strip_zero_micros(rfc3339_micro(begins))}")
     return Moment(position, now)
 
 
@@ -125,7 +125,7 @@ def _time_named(cluster: Cluster, text: str) -> int:
 
 def _length(found: re.Match[str]) -> int:
     """The duration in a match of `AGE`, in microseconds. Raises ValueError for more than a hundred years."""
-    nanos = nanoseconds_in(found[0].removeprefix("-"), WITH_DAYS)
-    if nanos is None or nanos > _LONGEST_D * WITH_DAYS["d"]:
+    nanos = parse_duration_nanos(found[0].removeprefix("-"), UNITS_WITH_DAYS)
+    if nanos is None or nanos > _LONGEST_D * UNITS_WITH_DAYS["d"]:
         raise ValueError(f"must be at most {_LONGEST_D}d")
     return nanos // 1000

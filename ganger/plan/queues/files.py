@@ -13,10 +13,10 @@ import yaml
 from msgspec.structs import replace
 
 from ganger.domain.admission import faults
-from ganger.domain.admission.api_types.go_types import as_plain
+from ganger.domain.admission.api_types.go_types import to_plain_json
 from ganger.domain.admission.documents import Document, read_documents
 from ganger.domain.errors import BadRequest
-from ganger.domain.kube.wording import named, so_many
+from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.quota.objects import QuotaObjects
 from ganger.domain.quota.tree import QuotaTree
@@ -103,7 +103,7 @@ class _QueueFile:
         if self._skipped:
             yield f"skipped {self._skipped_kinds()}"
         if self._read.unread:
-            yield f"skipped files that are no manifests: {named(self._read.unread)}"
+            yield f"skipped files that are no manifests: {first_few(self._read.unread)}"
         yield from self.configuration.notes() if self.configuration else ()
 
     def check_flavors(self, known: set[str]) -> None:
@@ -181,7 +181,7 @@ class _QueueFile:
 
     def _skipped_kinds(self) -> str:
         return ", ".join(
-            (f"{count} {kind}" if kind else f"{so_many(count, 'document')} without a kind")
+            (f"{count} {kind}" if kind else f"{count_noun(count, 'document')} without a kind")
             + (f" ({_SKIPPED[kind]})" if kind in _SKIPPED else "")
             for kind, count in sorted(self._skipped.items())
         )
@@ -249,7 +249,7 @@ class QueueDocuments:
 
     def _read(self, text: bytes, source: str) -> list[Document]:
         self._texts[source] = text
-        return [replace(each, value=as_plain(each.value)) for each in read_documents(text, source)]
+        return [replace(each, value=to_plain_json(each.value)) for each in read_documents(text, source)]
 
     def _opened(self, document: Document) -> list[Document]:
         inner: list[Document] = []
@@ -309,18 +309,18 @@ def _notes(load: Load, own: Load) -> Iterator[str]:
     hopeless = never_admitted(load)
     for reason, count in Counter(hopeless.values()).items():
         job = next(load.jobs[number].name for number in hopeless if hopeless[number] == reason)
-        yield f"{so_many(count, 'job')} can never start, such as {job}: {reason}"
+        yield f"{count_noun(count, 'job')} can never start, such as {job}: {reason}"
     yield from flavor_notes(load)
     if load is own:
         return
     *_, (_, objects) = objects_over_time(load)
     if outside := sum(job.workload is None and not job.is_in_place for job in load.jobs):
-        yield f"quotas do not apply to {so_many(outside, 'job')} without a queue"
+        yield f"quotas do not apply to {count_noun(outside, 'job')} without a queue"
     # A new ClusterQueue that is empty is often a misspelled one.
     used = {job.queue for job in load.jobs} | {each.cluster_queue for each in objects.local_queues.values()}
     used |= {each.key for each in own.queues if each.kind == "ClusterQueue"}
     if unused := objects.cluster_queues.keys() - used:
-        yield f"no job is in the new ClusterQueue {named(sorted(unused))}"
+        yield f"no job is in the new ClusterQueue {first_few(sorted(unused))}"
     weights = {each.weight for each in objects.cluster_queues.values()} | {
         each.weight for each in objects.cohorts.values()
     }
@@ -352,7 +352,7 @@ def flavor_notes(load: Load) -> Iterator[str]:
     *_, (_, objects) = objects_over_time(load)
     lacking = _without_nodes(load, objects)
     if lacking and load.has_made_nodes:
-        yield f"the nodes of --node get the nodeLabels of ResourceFlavor {named(lacking.values())}"
+        yield f"the nodes of --node get the nodeLabels of ResourceFlavor {first_few(lacking.values())}"
     elif lacking:
         yield f"{_no_node_has(lacking)}; a job that is admitted there never starts"
 
@@ -394,4 +394,4 @@ def _without_nodes(load: Load, objects: QuotaObjects) -> dict[str, str]:
 
 
 def _no_node_has(flavors: Mapping[str, str]) -> str:
-    return f"no node has the nodeLabels of ResourceFlavor {named(flavors.values())}"
+    return f"no node has the nodeLabels of ResourceFlavor {first_few(flavors.values())}"

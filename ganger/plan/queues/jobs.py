@@ -8,7 +8,7 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import asdict, replace
 
-from ganger.domain.kube.taints import number_in
+from ganger.domain.kube.taints import parse_int64
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, ResourceFlavor
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
@@ -102,7 +102,7 @@ class QueuedJobs:
         needed, of_children = Counter[str](), dict[tuple[str, str | None], int]()
         for template, count in left.items():
             own, labels = self._pod_set(template, sets), dict(self.templates[template].labels)
-            if (replicas := number_in(labels.get(_REPLICAS_LABEL, "")) or 0) > 0:
+            if (replicas := parse_int64(labels.get(_REPLICAS_LABEL, "")) or 0) > 0:
                 of_children[own.name, labels.get(_REPLICA_LABEL)] = -(-own.count // replicas)
             else:
                 needed[own.name] += count

@@ -19,18 +19,18 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.quota.backlog import QueueBacklog
-from ganger.domain.quota.bids import QuotaBid, bid_of
+from ganger.domain.quota.bids import QuotaBid, compute_bid
 from ganger.domain.quota.cycles import MOST_EVICTIONS, QuotaContest
 from ganger.domain.quota.draft import QuotaDraft
 from ganger.domain.quota.objects import (
+    FlavorResource,
     KueueWorkload,
-    Pair,
     QuotaNode,
     QuotaObjects,
     QuotaReservation,
     ResourceFlavor,
 )
-from ganger.domain.quota.stops import eviction_due
+from ganger.domain.quota.stops import due_eviction_reason
 from ganger.domain.quota.tree import QuotaTree
 from ganger.plan.load import Delays, Job, Load
 from ganger.plan.queues.jobs import QueuedJobs
@@ -82,7 +82,7 @@ class SimulatedKueue:
     def hold(self, workload: KueueWorkload, labels: Mapping[str, Mapping[str, str]], since: int) -> None:
         """Count one that runs already, even above the quota. `labels` are of the nodes of each pod set."""
         self._lowest_priority = min(self._lowest_priority, workload.priority)
-        tree, usage = self._draft.tree, Counter[Pair]()
+        tree, usage = self._draft.tree, Counter[FlavorResource]()
         if (queue := route(tree, workload)[0]) is None:
             return
         flavors = {pods.name: dict[str, str]() for pods in workload.pod_sets}
@@ -91,10 +91,12 @@ class SimulatedKueue:
             amounts, has = {**pods.requests, "pods": 1}, labels.get(pods.name, {}).items()
             for group in queue.groups:
                 # Of the flavors that its nodes are of, the first that has room.
-                ranked: list[tuple[bool, bool, int, dict[Pair, int]]] = []
+                ranked: list[tuple[bool, bool, int, dict[FlavorResource, int]]] = []
                 for flavor in filter(None, map(tree.objects.flavors.get, group.flavors)):
                     more = {
-                        Pair(flavor.name, n): amounts[n] * pods.count for n in group.resources if n in amounts
+                        FlavorResource(flavor.name, n): amounts[n] * pods.count
+                        for n in group.resources
+                        if n in amounts
                     }
                     is_full = any(usage[pair] + n > tree.free(queue.node, pair) for pair, n in more.items())
                     ranked.append((not flavor.node_labels.items() <= has, is_full, len(ranked), more))
@@ -138,23 +140,27 @@ class SimulatedKueue:
         self._contest, self._stopped = QuotaContest(draft), []
         self._holders = draft.changed  # `_release` drops the others
         self._backlogs = {name: QueueBacklog(draft.tree, one) for name, one in objects.cluster_queues.items()}
-        self._roots = {name: draft.tree.path(one.node)[-1] for name, one in objects.cluster_queues.items()}
+        self._roots = {
+            name: draft.tree.path_to_root(one.node)[-1] for name, one in objects.cluster_queues.items()
+        }
         for workload in waiting:
             self._enqueue(workload)
         for key, workload in held.items():
-            draft.count(workload)
-            if not workload.evicted and eviction_due(objects, workload):
+            draft.add_usage(workload)
+            if not workload.evicted and due_eviction_reason(objects, workload):
                 self._leave(key, self._now + self._delays.evict_us)
 
     def _shrink(self, key: str, since: int, counts: Mapping[str, int]) -> None:
         holder = self._holders.get(key)
         if holder is None or holder.evicted or not (held := holder.reservation) or held.since_us != since:
             return
-        usage = Counter[Pair]()
+        usage = Counter[FlavorResource]()
         for pods in holder.pod_sets:
             amounts = {**pods.requests, "pods": 1}
             for resource, flavor in self._flavors[key].get(pods.name, {}).items():
-                usage[Pair(flavor, resource)] += amounts.get(resource, 0) * min(counts[pods.name], pods.count)
+                usage[FlavorResource(flavor, resource)] += amounts.get(resource, 0) * min(
+                    counts[pods.name], pods.count
+                )
         self._draft.release(holder)
         self._draft.reserve(holder, replace(held, usage=+usage))
         self._requeue_later(held.cluster_queue)
@@ -172,23 +178,23 @@ class SimulatedKueue:
         for backlog in self._backlogs.values():
             while (head := backlog.head(self._lowest_priority)) and head.key in self._finished:
                 self._finished.remove(head.key)
-                backlog.admit()  # this only takes it out of the queue
+                backlog.pop_admitted_head()  # this only takes it out of the queue
             if head:
-                bid = bid_of(self._draft, head, backlog.queue)
+                bid = compute_bid(self._draft, head, backlog.queue)
                 if self._goes_in_a_circle(bid):
-                    moved |= backlog.put_aside()
+                    moved |= backlog.set_head_aside()
                 else:
                     bids.append(bid)
-        for bid, granted, _ in self._contest.turns(bids) if bids else ():
+        for bid, granted, _ in self._contest.resolve_bids(bids) if bids else ():
             key, backlog = bid.need.workload.key, self._backlogs[bid.need.queue.name]
             if granted and bid.victims:
-                backlog.keep_head()
+                backlog.pin_head()
                 for victim in (holder.key for holder, _ in bid.victims if holder.staying):
                     self._preemptors.setdefault(victim, Counter())[key] += 1
                     self._leave(victim, self._now + self._delays.evict_us)
                     moved = True
             elif granted:
-                backlog.admit()
+                backlog.pop_admitted_head()
                 known = self._draft.objects.flavors
                 flavors = {
                     pod_set: [known[name] for name in dict.fromkeys(chosen.values())]
@@ -199,7 +205,7 @@ class SimulatedKueue:
                 self._at(due, self._start, self._holders[key], Order(key, flavors))
                 moved = True
             elif not bid.succeeds:
-                moved |= backlog.put_aside()
+                moved |= backlog.set_head_aside()
         while self._returning:
             self._enqueue(self._returning.pop())
         return moved
@@ -237,7 +243,7 @@ class SimulatedKueue:
         self._to_requeue.remove(root)
         for name, backlog in self._backlogs.items():
             if self._roots[name] == root:
-                backlog.wake()
+                backlog.requeue_all()
 
 
 # What a run sees of Kueue: jobs go in, and come out to be started or stopped. Jobs are known by number.

@@ -13,7 +13,7 @@ from ganger.domain.errors import FieldError
 from ganger.domain.kube.quantities import parse_quantity
 
 _TYPES: Final = {str: "a string", int: "a whole number", dict: "an object", list: "a list"}
-_NAME: Final = names.subdomain
+_NAME: Final = names.subdomain_errors
 _STOP: Final = ("None", "Hold", "HoldAndDrain")
 _EFFECT: Final = ("NoSchedule", "PreferNoSchedule", "NoExecute")
 _SEARCH: Final = ("MayStopSearch", "TryNextFlavor")
@@ -23,10 +23,10 @@ _FLAVOR: Final = {"name!": _NAME, "resources!": [_QUOTA]}
 _WEIGHT: Final = {"fairSharing": {"weight": object}}
 _QUOTAS: Final = {
     **_WEIGHT,
-    "resourceGroups": [{"coveredResources!": [names.qualified], "flavors!": [_FLAVOR]}],
+    "resourceGroups": [{"coveredResources!": [names.qualified_errors], "flavors!": [_FLAVOR]}],
 }
 _MATCH: Final = {
-    "key!": names.qualified,
+    "key!": names.qualified_errors,
     "operator!": ("In", "NotIn", "Exists", "DoesNotExist"),
     "values": [str],
 }
@@ -49,13 +49,13 @@ _SPECS: Final[Mapping[str, Mapping[str, Any]]] = {
     "LocalQueue": {**_WEIGHT, "clusterQueue!": _NAME, "stopPolicy": _STOP},
     "ResourceFlavor": {
         "nodeLabels": dict,
-        "nodeTaints": [{"key!": names.qualified, "value": str, "effect!": _EFFECT, "timeAdded": str}],
+        "nodeTaints": [{"key!": names.qualified_errors, "value": str, "effect!": _EFFECT, "timeAdded": str}],
         "tolerations": [{**_TOLERATION, "tolerationSeconds": int}],
         "topologyName": _NAME,
     },
     "Namespace": {"finalizers": [str]},
 }
-_METADATA: Final = {"name!": _NAME, "namespace": names.label, "labels": dict} | dict.fromkeys(
+_METADATA: Final = {"name!": _NAME, "namespace": names.dns_label_errors, "labels": dict} | dict.fromkeys(
     """annotations creationTimestamp deletionGracePeriodSeconds deletionTimestamp finalizers generateName
     generation managedFields ownerReferences resourceVersion selfLink uid""".split(),
     object,
@@ -116,14 +116,14 @@ def rule_faults(kind: str, spec: Mapping[str, Any]) -> Iterator[FieldError]:
         rule = "requires both whenCanBorrow and whenCanPreempt to be TryNextFlavor"
         yield faults.invalid("spec.flavorFungibility.preference", search["preference"], rule)
     selector = spec.get("namespaceSelector", {})
-    yield from names.labels("spec.namespaceSelector.matchLabels", selector.get("matchLabels"))
+    yield from names.labels_faults("spec.namespaceSelector.matchLabels", selector.get("matchLabels"))
     for index, each in enumerate(selector.get("matchExpressions", ())):
         if bool(each.get("values")) != (each["operator"] in ("In", "NotIn")):
             path = f"spec.namespaceSelector.matchExpressions[{index}].values"
             yield faults.invalid(
                 path, each.get("values", []), "must be set for In and NotIn, and for no other"
             )
-    yield from names.labels("spec.nodeLabels", spec.get("nodeLabels"))
+    yield from names.labels_faults("spec.nodeLabels", spec.get("nodeLabels"))
     if "topologyName" in spec and not spec.get("nodeLabels"):
         yield faults.required("spec.nodeLabels", "at least one nodeLabel is required when topology is set")
     for index, each in enumerate(spec.get("tolerations", ())):

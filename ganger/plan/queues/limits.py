@@ -5,8 +5,8 @@ from collections.abc import Iterator
 
 import msgspec
 
-from ganger.domain.kube.readable_amounts import readable
-from ganger.domain.quota.bids import bid_of
+from ganger.domain.kube.readable_amounts import format_amount
+from ganger.domain.quota.bids import compute_bid
 from ganger.domain.quota.draft import QuotaDraft
 from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
 from ganger.domain.quota.stops import queue_stops, route_stops
@@ -83,13 +83,13 @@ def _refusal(draft: QuotaDraft, workload: KueueWorkload) -> str | None:
     queue, stops = route(draft.tree, workload)
     if queue is None or stops:
         return _STOPS[stops[0].cause].format(**msgspec.structs.asdict(stops[0]))
-    if (bid := bid_of(draft, workload, queue)).succeeds:
+    if (bid := compute_bid(draft, workload, queue)).succeeds:
         return None
     if bid.choice.uncovered:
         return f"ClusterQueue {queue.name} has no quota for {', '.join(bid.choice.uncovered)}"
     for each in (one for grade in reversed(bid.choice.grades) for one in grade.resources):
         if each.request > each.most:
             flavor, resource = each.pair
-            most = readable(resource, each.most)
+            most = format_amount(resource, each.most)
             return f"ClusterQueue {queue.name} can give a job at most {most} {resource} of flavor {flavor}"
     return f"no flavor of ClusterQueue {queue.name} suits the job's node selector, tolerations or topology"

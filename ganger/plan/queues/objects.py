@@ -8,7 +8,7 @@ import msgspec
 
 from ganger.domain.quota.answers import QueueStop
 from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, QuotaObjects
-from ganger.domain.quota.stops import queue_of, queue_stops, route_stops
+from ganger.domain.quota.stops import cluster_queue_of, queue_stops, route_stops
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.queues.kueue import queues
@@ -59,6 +59,6 @@ def route(tree: QuotaTree, workload: KueueWorkload) -> tuple[ClusterQueue | None
         if queue and queue.namespace_selector is None:  # it selects no namespace, whichever the job has
             stops.append(QueueStop("namespaceNotSelected", "ClusterQueue", queue.name))
     else:
-        queue, stops = queue_of(objects, workload), list(route_stops(objects, workload))
+        queue, stops = cluster_queue_of(objects, workload), list(route_stops(objects, workload))
     stops += queue_stops(tree, queue) if queue else ()
     return queue, [stop for stop in stops if not stop.cannot_tell or stop.cause == "cycle"]

@@ -20,11 +20,11 @@ from ganger.domain.log.events import ALL_ADVICE, Advised, Event, GroupAttempted,
 from ganger.domain.log.hash_chain import chained_hash
 from ganger.domain.log.scheduler_version import has_earlier_rules, is_replayed_by_default
 from ganger.domain.log.upcasters import EVENT_READER, draft_event
-from ganger.domain.observing.redacting import ReadRedactor
+from ganger.domain.observing.read_redactor import ReadRedactor
 from ganger.domain.redaction.claims import derived_names, gpu_classes, selector_words
-from ganger.domain.redaction.pseudonyms import Collector, Pseudonyms, with_codes
-from ganger.domain.redaction.rebuilt_state import can_be_rebuilt, not_carried, rebuilt_state
-from ganger.domain.redaction.redaction import Redactor, numeric_keys, without_texts
+from ganger.domain.redaction.pseudonyms import PieceCollector, Pseudonyms, assign_pseudonyms
+from ganger.domain.redaction.rebuilt_state import can_be_rebuilt, rebuild_redacted_state, uncarried_payloads
+from ganger.domain.redaction.redaction import Redactor, numerically_compared_keys, redact_messages
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
@@ -76,23 +76,23 @@ def redact_log(
     if after <= saved.position:
         after, carried = saved.position, [stored.position for stored in log.carried_events()]
     last = log.head().position if until is None else until
-    collector = Collector()
+    collector = PieceCollector()
     numeric: dict[str, None] = {}
     selected: set[str] = set()
     for_gpus: set[str] = set()
     collecting = ReadRedactor(collector, numeric)
-    for payload in not_carried(saved):
-        collecting.payload(payload)
+    for payload in uncarried_payloads(saved):
+        collecting.redact_payload(payload)
     for stored in itertools.chain(log.carried_events(), log.read(saved.position, last)):
         payload = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(payload, SchedulerConfigured) and payload.added_plugins:
             raise _has_plugins(payload, stored.position)
-        collecting.payload(payload)
-        collector.text(decode_line(stored.line).actor)
-        numeric.update(numeric_keys(payload))
+        collecting.redact_payload(payload)
+        collector.pseudonymize(decode_line(stored.line).actor)
+        numeric.update(numerically_compared_keys(payload))
         selected.update(selector_words(payload))
         for_gpus.update(gpu_classes(payload))
-    codes = with_codes(codes, collector.pieces)
+    codes = assign_pseudonyms(codes, collector.pieces)
     redactor = ReadRedactor(Pseudonyms(codes), numeric, selected, for_gpus)
     writing = _RedactedLog(log, saved, redactor, after, frozenset(carried), last)
     with spool() as rows:
@@ -161,10 +161,10 @@ class _RedactedLog:
         self._carried: list[bytes] = []
         self._last = last
         self._begins = saved.position
-        self._state = rebuilt_state(saved, _carried_events(log), redactor.payload)
+        self._state = rebuild_redacted_state(saved, _carried_events(log), redactor.redact_payload)
         self._again = DecisionsAgain(self._state, log.events_of_type(ATTEMPT, until=last))
         logged = log.history(ALL_ADVICE, after=self._begins, until=last)
-        advice = ((each.position, redactor.advice(advice_in(each))) for each in logged)
+        advice = ((each.position, redactor.redact_advice(advice_in(each))) for each in logged)
         self._advice = AdviceAgain(self._state, advice)
         self._expected: deque[Payload] = deque()
         self._batch: int | None = None
@@ -176,7 +176,7 @@ class _RedactedLog:
         read."""
         for stored in self._log.carried_events():
             payload = EVENT_READER.decode_event(stored.type, stored.line).payload
-            self._chained(stored, decode_line(stored.line), self._redactor.payload(payload))
+            self._chained(stored, decode_line(stored.line), self._redactor.redact_payload(payload))
         self.head = LogHead(self._begins, self.head.hash, self._state.at)
         if 0 < self._begins == self._after:
             self.beginning = self._begin()
@@ -206,7 +206,7 @@ class _RedactedLog:
 
     def _rewritten(self, stored: StoredEvent, batch: int) -> Payload:
         payload = EVENT_READER.decode_event(stored.type, stored.line).payload
-        redacted = self._redactor.payload(payload)
+        redacted = self._redactor.redact_payload(payload)
         if isinstance(redacted, Advised):
             return self._advised_again(stored.position, redacted)
         if isinstance(payload, GroupAttempted):
@@ -220,9 +220,9 @@ class _RedactedLog:
             return redacted
         decided = self._expected.popleft() if self._expected else None
         if decided is not None and derived_names(decided):
-            self._redactor.adopt(payload, decided)
-            redacted = self._redactor.payload(payload)
-        if decided is not None and without_texts(decided) == redacted:
+            self._redactor.adopt_derived_names(payload, decided)
+            redacted = self._redactor.redact_payload(payload)
+        if decided is not None and redact_messages(decided) == redacted:
             return decided
         if not self._may_differ:
             raise self._differs(stored.position)
@@ -240,7 +240,7 @@ class _RedactedLog:
         again = self._advice.take(position)
         if not is_replayed_by_default(redacted.scheduler) or redacted.snapshot < self._begins:
             return redacted
-        if again is not None and without_texts(again) == redacted:
+        if again is not None and redact_messages(again) == redacted:
             return again
         if not has_earlier_rules(redacted.scheduler):
             raise self._differs(position)

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import SECOND
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.replay.exporting.log_window import carried_positions, start_of, start_of_batch
 from ganger.store.chain import LogHead
 from ganger.store.retention.pruning import count_events_up_to, delete_pruned_rows, move_log_start
@@ -84,4 +84,4 @@ def _retain(cluster: Cluster, retention_us: int, tell: Callable[[str], None], st
             continue
         pause_s = every_s
         if pruned.removed:
-            tell(f"pruned {so_many(pruned.removed, 'event')} up to position {pruned.base.position}")
+            tell(f"pruned {count_noun(pruned.removed, 'event')} up to position {pruned.base.position}")

@@ -11,7 +11,7 @@ from typing import assert_never
 
 from msgspec import UNSET
 
-from ganger.domain.admission.check_stored import StoredManifests
+from ganger.domain.admission.check_stored import StoredManifestChecker
 from ganger.domain.errors import CorruptLog, Refused
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.kube.times import LATEST
@@ -41,7 +41,7 @@ from ganger.domain.log.events import (
     subjects_of_event,
 )
 from ganger.domain.log.upcasters import EVENT_READER
-from ganger.domain.observing.checking import check_read_object
+from ganger.domain.observing.read_object_check import check_read_object
 from ganger.domain.state.objects import PodStage
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
@@ -103,7 +103,7 @@ class _Validation:
 
     def __init__(self, state: State, attempts: Iterable[StoredEvent]) -> None:
         self._state = state
-        self._manifests = StoredManifests()
+        self._manifests = StoredManifestChecker()
         self._early: dict[int, list[tuple[int, str]]] = {}
         """Positions and entities of attempts that other events came before, by the position of their
         snapshot."""

@@ -10,7 +10,10 @@ from ganger.domain.devices.resource_claims import ResourceClaimFacts
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM, RESOURCE_CLAIM
 from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant
 from ganger.domain.nodes.plugins.claims.dynamic_resources import UsedClaim, used_claims
-from ganger.domain.nodes.plugins.claims.extended_resources import extended_claim_manifest, made_claims
+from ganger.domain.nodes.plugins.claims.extended_resources import (
+    existing_extended_claims,
+    extended_claim_manifest,
+)
 from ganger.domain.state.claims.unsupported import NO_EXTENDED_RESOURCES, unsupported_claim_message
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
@@ -50,11 +53,14 @@ def targets_of(state: State, pod: Pod) -> Iterator[Target]:
     claimant = state.claimant(pod)
     for key in () if claimant.volumes is None else claimant.volumes.claim_keys(pod.key):
         yield PERSISTENT_VOLUME_CLAIM.name, key
-        yield from ((PERSISTENT_VOLUME.name, each.name) for each in state.volumes.volumes_naming(key))
+        yield from ((PERSISTENT_VOLUME.name, each.name) for each in state.volumes.volumes_with_claim_ref(key))
     names = filter(None, claimant.claim_names().values())
     yield from ((RESOURCE_CLAIM.name, f"{pod.namespace}/{name}") for name in names)
     if claimant.extended:
-        yield from ((RESOURCE_CLAIM.name, each.key) for each in made_claims(claimant, state.devices.claims))
+        yield from (
+            (RESOURCE_CLAIM.name, each.key)
+            for each in existing_extended_claims(claimant, state.devices.claims)
+        )
 
 
 def contested_devices(state: State) -> set[DeviceId]:
@@ -71,7 +77,9 @@ def contested_devices(state: State) -> set[DeviceId]:
 def cannot_carry_out(state: State, pod: Pod, contested: set[DeviceId]) -> str | None:
     """Why ganger cannot write the claims that were decided for `pod`; None if it can."""
     claimant = state.claimant(pod)
-    if claimant.extended and any(each.reserved_for for each in made_claims(claimant, state.devices.claims)):
+    if claimant.extended and any(
+        each.reserved_for for each in existing_extended_claims(claimant, state.devices.claims)
+    ):
         return NO_EXTENDED_RESOURCES
     if reason := unsupported_claim_message(state, pod):
         return reason

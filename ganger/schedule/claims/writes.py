@@ -11,7 +11,7 @@ from typing import Any, TypeAlias
 
 import msgspec
 
-from ganger.domain.devices.allocations import allocation_manifest, allocation_of
+from ganger.domain.devices.allocations import dump_allocation, parse_allocation
 from ganger.domain.devices.resource_claims import DELETE_PROTECTION, ClaimConsumer, ResourceClaimFacts
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.kinds import (
@@ -46,7 +46,7 @@ class WriteFailed(GangerError):
 def set_volume_aside(name: str, uid: str, claim: VolumeClaimFacts) -> Steps:
     volume = yield from _read(PERSISTENT_VOLUME, name, uid)
     facts = volume_facts(name, volume)
-    if facts.names(claim):
+    if facts.refers_to_claim(claim):
         return
     if facts.claim is not None:
         raise WriteFailed(f"PersistentVolume {name} was taken by another claim")
@@ -74,14 +74,14 @@ def reserve(wanted: ResourceClaimFacts, uid: str, users: Sequence[ClaimConsumer]
     missing = [msgspec.to_builtins(each) for each in users if each.uid not in known]
     change: dict[str, Any] = {"reservedFor": consumers + missing}
     if allocation := status.get("allocation"):
-        if _ids(allocation) != _ids(allocation_manifest(wanted.allocation)):
+        if _ids(allocation) != _ids(dump_allocation(wanted.allocation)):
             raise WriteFailed(f"ResourceClaim {wanted.key} has got other devices meanwhile")
         if not missing:
             return
     elif not is_new:
         raise WriteFailed(f"ResourceClaim {wanted.key} has lost its devices meanwhile")
     else:
-        allocation = allocation_manifest(wanted.allocation)
+        allocation = dump_allocation(wanted.allocation)
         classes = {}
         for name in sorted(
             {each["deviceClassName"] for each in _served_requests(claim, allocation).values()}
@@ -114,7 +114,7 @@ def take_back(key: str, uid: str, users: Collection[str]) -> Steps:
 
 
 def _ids(allocation: Json) -> list[tuple[str, str]]:
-    return [(each.request, str(each.device_id)) for each in allocation_of(allocation).devices]
+    return [(each.request, str(each.device_id)) for each in parse_allocation(allocation).devices]
 
 
 def _read(kind: Kind, key: str, uid: str | None = None) -> _Exchange:

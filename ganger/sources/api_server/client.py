@@ -23,7 +23,7 @@ from urllib.parse import urlencode
 import msgspec
 from urllib3 import BaseHTTPResponse
 
-from ganger.domain.kube.locations import shown
+from ganger.domain.kube.locations import mask_secrets
 from ganger.sources.api_server.credentials import Credentials
 from ganger.sources.api_server.errors import (
     BadKubeconfig,
@@ -93,7 +93,7 @@ class ApiClient:
         patience_s: float = READ_TIMEOUT_S,
         credentials: Credentials | None = None,
     ) -> None:
-        server, url = shown(access.cluster.server), parse_url(access.cluster.server)
+        server, url = mask_secrets(access.cluster.server), parse_url(access.cluster.server)
         if url is None:
             raise BadKubeconfig(f"context {access.name!r}: {server!r} is not the URL of a server")
         self.access = access

@@ -143,7 +143,7 @@ def unused_declarations(
     client: ApiClient, declarations: Sequence[JobKind], read: Iterable[Kind]
 ) -> list[str]:
     """Return a sentence for each declaration that is of no kind in `read`, but is like a served one."""
-    known = {kind.qualified for kind in read}
-    unused = [each for each in declarations if each.job_kind.qualified not in known]
+    known = {kind.qualified_name for kind in read}
+    unused = [each for each in declarations if each.job_kind.qualified_name not in known]
     served = served_kinds(client, None) if unused else ()
     return [text for each in unused for kind in served if (text := describe_kind_mismatch(each, kind))]

@@ -4,7 +4,7 @@ from http import HTTPStatus
 
 import msgspec
 
-from ganger.domain.observing.version_inference import minor_in
+from ganger.domain.observing.version_inference import parse_minor_version
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import RequestRefused
 
@@ -34,7 +34,7 @@ def minor_of_cluster(client: ApiClient) -> int:
         if error.code not in (HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND):
             raise
         return 0
-    return minor_in(f"1.{said.emulation_minor}") or minor_in(said.git_version)
+    return parse_minor_version(f"1.{said.emulation_minor}") or parse_minor_version(said.git_version)
 
 
 def uid_of_cluster(client: ApiClient) -> str:

@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.kube.kinds import NODE, POD, Kind, known_kind
+from ganger.domain.kube.kinds import NODE, POD, Kind, find_kind
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.log.events import KindListed
 from ganger.domain.observing.observer import Observation
@@ -88,7 +88,7 @@ def kinds_to_read(access: Access, declarations: Sequence[JobKind] = ()) -> list[
 
 def is_unknown_word(asked: str) -> bool:
     """Whether only the server can tell which kind a user's word means."""
-    return bool(asked) and known_kind(asked) is None and normalize_kind(asked) not in _WITH_READERS
+    return bool(asked) and find_kind(asked) is None and normalize_kind(asked) not in _WITH_READERS
 
 
 def spelt_out(access: Access, asked: str) -> str:
@@ -102,7 +102,7 @@ def spelt_out(access: Access, asked: str) -> str:
     if any(matches_kind_word(asked, kind.group, kind.name) for kind in served):
         return asked
     meant = (kind for kind in served if word in (kind.plural, *kind.short))
-    return next((kind.qualified.lower() for kind in meant), asked)
+    return next((kind.qualified_name.lower() for kind in meant), asked)
 
 
 @contextmanager

@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from ipaddress import ip_address, ip_network
 from urllib.parse import SplitResult
 
-from ganger.domain.kube.locations import shown
+from ganger.domain.kube.locations import mask_secrets
 from ganger.sources.api_server.errors import BadKubeconfig
 from ganger.sources.http_client.socks import SOCKS_SCHEMES
 from ganger.sources.http_client.urls import is_this_machine, parse_url
@@ -26,7 +26,7 @@ def proxy_for(server: SplitResult, given: str | None, environment: Mapping[str, 
     proxy = parse_url(url, ("http", "https", *SOCKS_SCHEMES))
     if proxy is None:
         raise BadKubeconfig(
-            f"the proxy {shown(url)!r} is not supported: give an http://, https:// or socks5:// URL"
+            f"the proxy {mask_secrets(url)!r} is not supported: give an http://, https:// or socks5:// URL"
         )
     return proxy
 

@@ -11,7 +11,7 @@ import msgspec
 from msgspec import Raw
 
 from ganger.domain.kube.kinds import POD
-from ganger.domain.observing.observer import UNREADABLE, Change, Observation
+from ganger.domain.observing.observer import PARSE_ERRORS, Change, Observation
 from ganger.domain.state.objects import DISRUPTION_TARGET
 from ganger.domain.workloads.trimming.trimmed_objects import (
     TrimmedCondition,
@@ -188,7 +188,7 @@ def pod_in(line: bytes) -> tuple[str, Observation] | None:
         conditions = str(pod.status.conditions or _NULL, "utf-8")
         has_verdicts = not pod.spec.node_name or DISRUPTION_TARGET in conditions
         pod.status.conditions = _decode_conditions(conditions) if has_verdicts else None
-    except UNREADABLE:
+    except PARSE_ERRORS:
         return None
     version, pod.metadata.resource_version = pod.metadata.resource_version, None  # the log does not keep it
     return None if version is None else (version, Observation(change, POD.group, POD.name, body, pod))

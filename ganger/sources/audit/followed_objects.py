@@ -20,8 +20,8 @@ import msgspec
 
 from ganger.domain.kube.kinds import EVENT, EVENT_OF_GROUP, KINDS
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.observing.event_slots import is_kept
-from ganger.domain.observing.observer import UNREADABLE, Observation
+from ganger.domain.observing.event_slots import is_worth_storing
+from ganger.domain.observing.observer import PARSE_ERRORS, Observation
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.workloads.gang_systems.registry import ADAPTERS
 from ganger.domain.workloads.read_kinds.events import SUCCESSES
@@ -176,12 +176,12 @@ class FollowedObjects:
         try:
             for where, seen in self._observed(place, request):
                 event = decode_as(seen.object, TrimmedEvent) if seen.kind == EVENT.name else None
-                if event is not None and not is_kept(event):
+                if event is not None and not is_worth_storing(event):
                     self._known.pop(where, None)  # no request shows when an Event expires
                     if event.reason not in SUCCESSES and event.reason != STARTED:
                         continue
                 yield where, seen
-        except UNREADABLE:
+        except PARSE_ERRORS:
             if request.answer != NONE:  # the observer says what is wrong with it
                 body = bytes(request.answer)
                 yield place, Observation("MODIFIED", place.api_group, self._resources[place[:2]], body)

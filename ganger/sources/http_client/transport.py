@@ -31,7 +31,7 @@ from urllib3.connection import HTTPConnection, HTTPSConnection
 from urllib3.exceptions import HTTPError
 from urllib3.util.ssltransport import SSLTransport
 
-from ganger.domain.kube.locations import shown
+from ganger.domain.kube.locations import mask_secrets
 from ganger.sources.http_client.bursts import Bursts
 from ganger.sources.http_client.socks import SOCKS_SCHEMES, connect_by_socks
 from ganger.sources.http_client.urls import basic_authorization, login_of, origin_of, parse_url
@@ -255,7 +255,7 @@ class Transport:
                 )
         except ProxyFailed as error:
             assert self._proxy is not None, "only a proxy fails so"
-            proxy = shown(self._proxy.geturl())
+            proxy = mask_secrets(self._proxy.geturl())
             raise NoWay(f"cannot be reached through the proxy {proxy}: {_reason(error)}") from error
         except NoAnswer as error:
             # A server may close an idle connection just when it is asked, and says so at once.
@@ -302,7 +302,9 @@ def _redirected(url: SplitResult, location: str, method: str, status: int) -> Sp
     else:
         return following
     # The path and the query are left out: those of a login page have secrets.
-    raise NoWay(f"redirects to {shown(origin_of(following))}, but {rule}: check its URL, or log in there")
+    raise NoWay(
+        f"redirects to {mask_secrets(origin_of(following))}, but {rule}: check its URL, or log in there"
+    )
 
 
 @contextmanager

@@ -15,7 +15,7 @@ import msgspec
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import KINDS, NODE, POD, Kind
 from ganger.domain.kube.times import LATEST, rfc3339
-from ganger.domain.kube.wording import named, number_of, so_many
+from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.observing.observer import Observation
 from ganger.domain.workloads.gang_systems.registry import adapter_for_kind
 from ganger.sources.audit.entries import NONE, AuditedRequest, requests_in
@@ -59,7 +59,7 @@ def opened_audit_log(entries: Iterable[bytes], name: str, own: Iterable[Kind] = 
             raise BadRequest(f"{name}: no change of a Node, Pod or PodGroup is in this audit log")
         if len(clusters) > 1:
             raise BadRequest(
-                f"{name} is of {len(clusters)} clusters: {named(sorted(clusters))}. Export one alone"
+                f"{name} is of {len(clusters)} clusters: {first_few(sorted(clusters))}. Export one alone"
             )
         objects = FollowedObjects(resources)
         observed = (
@@ -141,8 +141,8 @@ class Omissions:
         yield f"what existed before {rfc3339(self._first)} is known only where a later request shows it"
         unknown = sorted(name for name, described in self._nodes.items() if not described)
         if unknown:
-            nodes = f"{so_many(len(unknown), 'Node')} {number_of(len(unknown), 'is', 'are')}"
-            yield f"{nodes} named in this log but not described: {named(unknown)}"
+            nodes = f"{count_noun(len(unknown), 'Node')} {by_count(len(unknown), 'is', 'are')}"
+            yield f"{nodes} named in this log but not described: {first_few(unknown)}"
         if not any(self._nodes.values()):
             yield "no Node is described in this log: to check what fits, give a file with the Nodes, too"
         if not self._has_status:
@@ -171,7 +171,7 @@ class Omissions:
                 f" each is lost{found}"
             )
         if self._cut:
-            yield f"{so_many(self._cut, 'line')} of this log {number_of(self._cut, 'was', 'were')} cut"
+            yield f"{count_noun(self._cut, 'line')} of this log {by_count(self._cut, 'was', 'were')} cut"
 
 
 _PLURALS: Final = {

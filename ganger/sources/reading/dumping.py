@@ -10,8 +10,8 @@ import msgspec
 
 from ganger.domain.kube.kinds import NODE, POD, Kind
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.observing.event_slots import may_be_kept
-from ganger.domain.observing.observer import UNREADABLE, Observation
+from ganger.domain.observing.event_slots import may_be_worth_storing
+from ganger.domain.observing.observer import PARSE_ERRORS, Observation
 from ganger.domain.observing.resized_pods import SizedPod
 from ganger.domain.observing.version_inference import VersionedObject
 from ganger.domain.state.stored_manifests import INFER_GANG
@@ -68,7 +68,7 @@ def write_dump(
             try:
                 if (part := read_part(moment.seen, readers)) is not None:
                     texts[name] = msgspec.json.encode(part)
-            except UNREADABLE as error:
+            except PARSE_ERRORS as error:
                 lacks.append(f"{name} could not be read: {error}")
         saved += Counter({kind: len(texts)})
         for text in texts.values():
@@ -106,7 +106,7 @@ def read_part(seen: Observation, readers: Readers = READER_OF) -> dict[str, Any]
     declared = reader.declared if reader else DECLARED.get(name) or undeclared_job_kind(*name)
     body, kept = decode_exactly(text), _fields_read(*name, declared)
     if name in EVENTS and verdict_from_event(event := decode_as(text, TrimmedEvent)) is None:
-        if not may_be_kept(event):
+        if not may_be_worth_storing(event):
             return None
         kept = {**kept, "message": Value.TEXT, "note": Value.TEXT}
     if declared is not None and declared.narrow_status is not None and isinstance(body.get("status"), dict):

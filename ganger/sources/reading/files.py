@@ -431,7 +431,10 @@ def _listed(saved: Saved, name: str, tally: Tally, namespace: str, asked: str) -
             other = Kind(name=kind, group=group, versions=(), plural=f"{kind.lower()}s")
             tally.notes += filter(None, (describe_kind_mismatch(each, other) for each in tally.declarations))
         texts = {each: listed.text for each, listed in undeclared}
-        jobs = {*(each.kind for each in asked_for), *(each.job_kind.qualified for each in tally.declarations)}
+        jobs = {
+            *(each.kind for each in asked_for),
+            *(each.job_kind.qualified_name for each in tally.declarations),
+        }
         parts = select_job_parts(texts, read, asked, jobs)
         for each, listed in undeclared:
             take(listed, each.group, each.kind, f"{each.namespace}/{each.name}", is_job=each in parts)

@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import IO, Any, BinaryIO, cast
 
 from ganger.domain.errors import BadRequest, GangerError
-from ganger.domain.kube.wording import named, so_many
+from ganger.domain.kube.wording import count_noun, first_few
 from ganger.sources.saved import bundles
 from ganger.sources.saved.containers import BLOCK, Member, in_archive, in_folder, is_archive
 from ganger.sources.saved.limits import Allowance
@@ -157,7 +157,9 @@ class _Reading:
         saved = self._saved
         saved.files.sort(key=lambda file: file.path.split("/"))
         if self._archives:
-            inner = f"{self._name} has archives in it, which are not opened ({named(sorted(self._archives))})"
+            inner = (
+                f"{self._name} has archives in it, which are not opened ({first_few(sorted(self._archives))})"
+            )
             if not saved.files:
                 raise BadRequest(f"{inner}: give one of them")
             saved.notes.append(inner)
@@ -165,7 +167,9 @@ class _Reading:
             with saved.if_not_needed(file, self._asked) if self._only_scheduling else nullcontext():
                 self._cut(file)
         if self._others and self._only_scheduling:
-            saved.notes.append(f"{self._name}: passed over {so_many(self._others, 'file')} of other content")
+            saved.notes.append(
+                f"{self._name}: passed over {count_noun(self._others, 'file')} of other content"
+            )
         saved.lacks = list(dict.fromkeys(saved.lacks))
         return saved
 

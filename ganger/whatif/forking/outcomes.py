@@ -7,7 +7,7 @@ from msgspec import UNSET, UnsetType
 
 from ganger.advising.unjudged_reasons import unjudged_reasons_for
 from ganger.advising.unread_kinds import unread_kinds
-from ganger.domain.describing.advice import advice_on
+from ganger.domain.describing.advice import advice_on_entity
 from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import (
@@ -227,7 +227,7 @@ def _unexplained_refusals(state: State) -> Iterator[tuple[str, tuple[str, ...]]]
     for entity in state.queue.entities.values() if state.observed is not None else ():
         pods = [pod for pod in state.pending_of(entity) if pod.spec.volumes is not None]
         reasons = unjudged_reasons_for(state, pods, (pod.condition.message for pod in pods if pod.condition))
-        advice = advice_on(state, entity, state.at) if reasons and entity.gate is None else None
+        advice = advice_on_entity(state, entity, state.at) if reasons and entity.gate is None else None
         if advice is not None and advice.agreement != AGREES:
             yield from ((_entity(pod.group, pod.key), reasons) for pod in pods)
 

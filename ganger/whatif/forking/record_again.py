@@ -11,7 +11,7 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.domain.admission.groups import PROTECTION
+from ganger.domain.admission.groups import PROTECTION_FINALIZER
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP, Kind, kind_named
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import OBSERVER, canonical_json
@@ -439,7 +439,7 @@ def _as_requested(pod: msgspec.Raw, *, deleted: bool) -> msgspec.Raw:
 def _delete_when_empty(batch: Batch, kind: Kind, key: str) -> None:
     """Delete a group so that only its members keep it. The fork has nothing that removes other finalizers."""
     group = existing_manifest(batch, kind, key)
-    metadata = {**group["metadata"], "finalizers": [PROTECTION] if kind is POD_GROUP else []}
+    metadata = {**group["metadata"], "finalizers": [PROTECTION_FINALIZER] if kind is POD_GROUP else []}
     metadata.pop("deletionTimestamp", None)
     batch.overwrite(kind, key, {**group, "metadata": metadata})
     batch.delete(kind, key)

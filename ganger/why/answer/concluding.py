@@ -9,7 +9,7 @@ from ganger.advising.not_judged import QUOTA
 from ganger.domain.describing.figures import LogMoment, ObjectRef, VerdictKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Stage
-from ganger.domain.findings.phrase import joined
+from ganger.domain.findings.phrase import join_phrases
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.quota.answers import Admission
 from ganger.history.wait import Wait, wait_of
@@ -104,5 +104,8 @@ def _compare_with_cluster(case: Case, findings: Sequence[Finding], *, is_quota_j
         not_judged.append(QUOTA)
     main = over or doubt or next(iter(placing), findings[0])
     needs_lead = main.code == Code.SCHEDULING_ROOM or main.status is Effect.UNKNOWN
-    finds = (_PREFIX_BY_EFFECT.get(main.status, _NO_ROOM) if needs_lead else "", *joined(main.clauses, "; "))
+    finds = (
+        _PREFIX_BY_EFFECT.get(main.status, _NO_ROOM) if needs_lead else "",
+        *join_phrases(main.clauses, "; "),
+    )
     return Comparison(finds, agrees, tuple(dict.fromkeys(not_judged)), voids_proof=doubt is not None)

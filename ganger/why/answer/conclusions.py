@@ -19,8 +19,8 @@ from ganger.domain.describing.figures import (
     VerdictKind,
 )
 from ganger.domain.findings.finding import Finding, Outlook, Remedy
-from ganger.domain.findings.phrase import Audience, Phrase, joined
-from ganger.domain.findings.shown import JobCounts, ShownAdmission, shown_finding, shown_warnings
+from ganger.domain.findings.phrase import Audience, Phrase, join_phrases
+from ganger.domain.findings.shown import JobCounts, ShownAdmission, render_finding, render_warnings
 from ganger.domain.kube.wording import HIDDEN
 from ganger.domain.quota.answers import Admission
 from ganger.history.wait import Wait
@@ -135,8 +135,8 @@ def build_explanation(
         titles=concluded.titles or UNSET,
         started=concluded.started,
         outlook=concluded.outlook,
-        findings=tuple(shown_finding(each, audience) for each in concluded.findings),
-        warnings=shown_warnings((each[:2] for each in concluded.warnings), audience) or UNSET,
+        findings=tuple(render_finding(each, audience) for each in concluded.findings),
+        warnings=render_warnings((each[:2] for each in concluded.warnings), audience) or UNSET,
         would_help=helpful_changes(concluded.remedies, audience),
         would_help_cut_off=bool(concluded.not_tried),
         would_help_not_tried=concluded.not_tried or UNSET,
@@ -146,14 +146,14 @@ def build_explanation(
         before=None if concluded.before is None else build_explanation(concluded.before, audience),
         # Its status
         verdict=status.verdict,
-        summary=audience.text(status.summary),
-        note=audience.text(joined(notes, "; ")),
+        summary=audience.render(status.summary),
+        note=audience.render(join_phrases(notes, "; ")),
         cause=None if status.cause is None else status.cause.render_for(audience),
         hold=status.hold,
         quorum=status.quorum,
         since=status.since,
         scheduler=status.scheduler,
-        finding=audience.text(compared.finds),
+        finding=audience.render(compared.finds),
         agrees=compared.agrees,
         not_judged=compared.not_judged,
         # Its wait
@@ -207,10 +207,10 @@ def _redact_explanation(explanation: Explanation, audience: Audience) -> Explana
     """`explanation` with `Pod/(hidden)/(hidden)` for each subject that `audience` may not see."""
     line, evicted = explanation.line, explanation.evicted
     if line is not None:
-        ahead = (replace(each, entity=audience.subject(each.entity)) for each in line.ahead)
+        ahead = (replace(each, entity=audience.mask_subject(each.entity)) for each in line.ahead)
         line = replace(line, ahead=tuple(ahead))
     if evicted is not None:
-        by = audience.subject(evicted.by)
+        by = audience.mask_subject(evicted.by)
         evicted = replace(evicted, by=by, preemption=_redact_preemption(evicted.preemption, audience))
     bound = explanation.bound
     if explanation.object.kind == "Node":
@@ -227,12 +227,12 @@ def _redact_explanation(explanation: Explanation, audience: Audience) -> Explana
 
 
 def _redact_job(job: _Job, audience: Audience) -> _Job:
-    workload = job.workload and audience.subject(job.workload)
-    return replace(job, object=audience.subject(job.object), workload=workload)
+    workload = job.workload and audience.mask_subject(job.workload)
+    return replace(job, object=audience.mask_subject(job.object), workload=workload)
 
 
 def _redact_pod_keys(pods: tuple[str, ...], audience: Audience) -> tuple[str, ...]:
-    return tuple(audience.subject(f"Pod/{key}").removeprefix("Pod/") for key in pods)
+    return tuple(audience.mask_subject(f"Pod/{key}").removeprefix("Pod/") for key in pods)
 
 
 def _redact_preemption(preemption: Preemption | None, audience: Audience) -> Preemption | None:
@@ -251,4 +251,4 @@ def _redact_preemption(preemption: Preemption | None, audience: Audience) -> Pre
 def _redact_evicted_unit(unit: EvictedUnit, audience: Audience) -> EvictedUnit:
     if audience.sees(unit.unit):
         return unit
-    return replace(unit, unit=audience.subject(unit.unit), pods=(HIDDEN,) * len(unit.pods))
+    return replace(unit, unit=audience.mask_subject(unit.unit), pods=(HIDDEN,) * len(unit.pods))

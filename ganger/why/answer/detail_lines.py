@@ -17,7 +17,7 @@ from ganger.domain.describing.figures import (
     TreeNode,
 )
 from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.state.objects import POD_GROUP
 from ganger.why.answer.explanation import Explanation
 
@@ -37,11 +37,11 @@ def fitting_members_clause(quorum: Quorum) -> str:
     if quorum.placeable is None:
         return ""
     more = " more" if quorum.scheduled else ""
-    return f", {quorum.placeable}{more} {number_of(quorum.placeable, 'fits', 'fit')}"
+    return f", {quorum.placeable}{more} {by_count(quorum.placeable, 'fits', 'fit')}"
 
 
 def needed_members_text(tree: TreeNode) -> str:
-    return so_many(tree.min_count, "Pod" if tree.group.startswith(f"{POD_GROUP}/") else "group")
+    return count_noun(tree.min_count, "Pod" if tree.group.startswith(f"{POD_GROUP}/") else "group")
 
 
 def queue_position_text(line: QueuePlace) -> str:

@@ -9,7 +9,7 @@ from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.findings.finding import Effect, Outlook, Stage, Topic
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.findings.shown import ShownFinding, ShownQuote, ShownWarning
-from ganger.domain.kube.wording import LONGEST_TEXT, cut_message
+from ganger.domain.kube.wording import LONGEST_TEXT, shorten_message
 from ganger.domain.workloads.read_kinds.events import is_eviction
 from ganger.why.answer.explanation import Brief, Explanation, HelpfulChange
 
@@ -68,7 +68,7 @@ def _headline_clauses(answer: Brief, main: ShownFinding) -> tuple[str, ...]:
         return (*main.clauses, answer.note)
     is_placement = main.stage is Stage.SCHEDULING and main.status is not Effect.UNKNOWN
     if is_placement and answer.cause is not None and answer.cause.path:
-        group = Ref.of(answer.cause.path[-1])
+        group = Ref.parse(answer.cause.path[-1])
         if group.kind != "Pod" and group.subject != answer.object.subject:
             title = answer.title_of(group.subject, f"{group.kind} {group.name}")
             own = next((each for each in main.clauses if each in answer.cause.clauses), main.clauses[0])
@@ -198,7 +198,7 @@ def quotes_with_opinions(answer: Explanation) -> dict[ShownQuote, str]:
     """Return the messages of other components, each once, with ganger's opinion, which may be empty."""
     quoted = [(each.said, each.agrees, each.status) for each in findings_to_show(answer) if each.said]
     if (own := answer.scheduler) is not None and not answer.placed:
-        message = cut_message(own.message, LONGEST_TEXT)
+        message = shorten_message(own.message, LONGEST_TEXT)
         quote = ShownQuote(by=own.name, reason=own.reason, message=message, since=own.since)
         quoted.append((quote, answer.agrees, answer.findings[0].status if answer.findings else Effect.BLOCKS))
     first: dict[ShownQuote, str] = {}
@@ -228,7 +228,10 @@ def unquoted_warnings(
     for same in by_reason.values():
         newest, text = same[0], _normalize_message(same[0].message)
         if not any(text and (text in each or text.endswith(each)) for each in shown_texts):
-            first, more = Ref.of(newest.objects[0]), len({ref for each in same for ref in each.objects}) - 1
+            first, more = (
+                Ref.parse(newest.objects[0]),
+                len({ref for each in same for ref in each.objects}) - 1,
+            )
             warnings.append((f"{first.kind} {first.name}" + (f" and {more} more" if more else ""), newest))
             shown_texts.append(text or newest.reason)
     return warnings

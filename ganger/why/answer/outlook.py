@@ -10,18 +10,18 @@ from collections.abc import Iterator, Sequence
 from msgspec.structs import replace
 
 from ganger.advising.unread_objects import unread_nodes
-from ganger.domain.describing.contention import started
+from ganger.domain.describing.contention import pod_start_time
 from ganger.domain.findings.codes import BEHIND_CODES, Code
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import WAIT_FOR_JOBS, Effect, Finding, Remedy, Stage
-from ganger.domain.findings.harm import USE_POLICY
-from ganger.domain.findings.phrase import MOST_SHOWN, Phrase, Private, Ref, few_of
-from ganger.domain.kube.ages import duration, duration_rounded_up, for_so_long
+from ganger.domain.findings.harm import USE_GPU_POLICY
+from ganger.domain.findings.phrase import MAX_SHOWN, Phrase, Private, Ref, join_first_few
+from ganger.domain.kube.ages import duration_clause, format_duration, format_duration_ceil
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.domain.kube.readable_amounts import readable
+from ganger.domain.kube.readable_amounts import format_amount
 from ganger.domain.kube.times import SECOND
-from ganger.domain.kube.wording import number_of, ordinal, so_many
+from ganger.domain.kube.wording import by_count, count_noun, ordinal
 from ganger.domain.state.deadlines import latest_end
 from ganger.domain.state.objects import Pod
 from ganger.history.wait import Wait, wait_of
@@ -138,7 +138,7 @@ def _has_wait_remedy(findings: Sequence[Finding]) -> bool:
 def _mark_waiting_futile(main: Finding, findings: Sequence[Finding]) -> list[Finding]:
     """Return `findings` with `main` as the headline of a job for which waiting is in vain."""
     every = (replace(main, is_used_by_others=False), *findings[1:])
-    return [each.without_wait() for each in every]
+    return [each.without_wait_remedy() for each in every]
 
 
 # The queue position
@@ -151,14 +151,14 @@ def _with_queue_position(case: Case, main: Finding) -> Finding:
     if len(ahead) > (
         main.code in (*BEHIND_CODES, Code.SCHEDULING_HELD_FOR_ANOTHER)
     ):  # these name one job already
-        count = f"{so_many(len(ahead), 'job')} {number_of(len(ahead), 'is', 'are')} ahead of it: "
-        main = main.with_early_clauses([(count, *few_of((job,) for job in ahead))])
+        count = f"{count_noun(len(ahead), 'job')} {by_count(len(ahead), 'is', 'are')} ahead of it: "
+        main = main.with_early_clauses([(count, *join_first_few((job,) for job in ahead))])
     others = [each for each in main.remedies if each.kind != WAIT_FOR_JOBS]
     wait = next((each for each in main.remedies if each.kind == WAIT_FOR_JOBS), None)
     wait = _with_position_or_wait_time(case, wait or Remedy(kind=WAIT_FOR_JOBS, phrase=()), line)
     remedies = [_with_deadline_warning(case, wait), *others]
     if overtakers and (stop := _anti_overtaking_remedy(case, main)) is not None:
-        remedies = [stop, *(each for each in remedies if each.kind != USE_POLICY)]
+        remedies = [stop, *(each for each in remedies if each.kind != USE_GPU_POLICY)]
     cause = () if ahead and main.code == Code.QUEUE_BEHIND_ANOTHER else ("; ", *main.summary)
     return replace(
         main, summary=(_describe_queue_position(line, overtakers), *cause), remedies=tuple(remedies)
@@ -166,7 +166,7 @@ def _with_queue_position(case: Case, main: Finding) -> Finding:
 
 
 def _describe_queue_position(line: CompetingJobs | None, overtakers: str) -> str:
-    behind = f"behind {so_many(len(line.ahead), 'job')}" if line and line.ahead else ""
+    behind = f"behind {count_noun(len(line.ahead), 'job')}" if line and line.ahead else ""
     if overtakers:
         return f"it waits{behind and f' {behind}'}, and {overtakers} overtook it"
     if line is None or behind:
@@ -189,7 +189,7 @@ def _with_position_or_wait_time(case: Case, wait: Remedy, line: CompetingJobs | 
     ):
         return replace(wait, phrase=words)
     limit = (
-        f"; by the time limits, the room is free within {duration_rounded_up(max(end - case.now, SECOND))}"
+        f"; by the time limits, the room is free within {format_duration_ceil(max(end - case.now, SECOND))}"
     )
     return replace(wait, phrase=(*words, limit), free_by=end)
 
@@ -202,7 +202,7 @@ def _with_deadline_warning(case: Case, wait: Remedy) -> Remedy:
     if end <= case.now or (wait.free_by or end) < end:
         return wait
     return replace(
-        wait, phrase=(*wait.phrase, f"; but its own deadline passes in {duration(end - case.now)}")
+        wait, phrase=(*wait.phrase, f"; but its own deadline passes in {format_duration(end - case.now)}")
     )
 
 
@@ -231,7 +231,7 @@ def _describe_overtakers(case: Case, main: Finding) -> str:
         count = sum(entity is not None and each.priority <= entity.priority for each in wait.overtaken_by)
         count += wait.more_overtakers
         least = "at least " if wait.overtakers_cut_off else ""
-    return f"{least}{so_many(count, 'later job')}" if count else ""
+    return f"{least}{count_noun(count, 'later job')}" if count else ""
 
 
 def _anti_overtaking_remedy(case: Case, main: Finding) -> Remedy | None:
@@ -252,8 +252,10 @@ def _anti_overtaking_remedy(case: Case, main: Finding) -> Remedy | None:
     if (is_own and state.policy is not None) or not (is_own or schedulers == {DEFAULT_SCHEDULER}):
         return None
     how = "use --policy gpu" if is_own else "use ganger schedule --policy gpu"
-    words = (f"{how}, which reserves nodes for a job after {duration(GpuPolicy().hold_after_us or 0)}",)
-    return Remedy(kind=USE_POLICY, phrase=words, stops_overtaking=True)
+    words = (
+        f"{how}, which reserves nodes for a job after {format_duration(GpuPolicy().hold_after_us or 0)}",
+    )
+    return Remedy(kind=USE_GPU_POLICY, phrase=words, stops_overtaking=True)
 
 
 # The users
@@ -279,12 +281,14 @@ def _resource_users_clauses(case: Case, main: Finding, *, only_lasting: bool) ->
     largest = sorted(amounts, key=lambda job: (-amounts[job], job))
 
     def describe_user(job: Ref) -> Phrase:
-        age = "" if only_lasting else for_so_long(min(map(started, used[job])), case.now)
-        return job, Private(job, f" ({readable(resource, amounts[job])}{age})", "")
+        age = "" if only_lasting else duration_clause(min(map(pod_start_time, used[job])), case.now)
+        return job, Private(job, f" ({format_amount(resource, amounts[job])}{age})", "")
 
     if largest:
-        who = few_of(describe_user(job) if place < MOST_SHOWN else () for place, job in enumerate(largest))
-        end = number_of(len(largest), ", which does not end", ", which do not end") if only_lasting else ""
+        who = join_first_few(
+            describe_user(job) if place < MAX_SHOWN else () for place, job in enumerate(largest)
+        )
+        end = by_count(len(largest), ", which does not end", ", which do not end") if only_lasting else ""
         yield f"{resource} is used by ", *who, end
 
 

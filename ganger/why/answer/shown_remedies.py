@@ -8,9 +8,9 @@ from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.harm import Harm, harm_of
 from ganger.domain.findings.phrase import Audience, Ref, refs_in
-from ganger.domain.kube.ages import duration
+from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.kube.wording import gpu_figure, gpu_noun, so_many
+from ganger.domain.kube.wording import count_noun, format_gpus, gpu_noun
 from ganger.history.wait import MOST_LISTED
 from ganger.why.answer.explanation import HelpfulChange
 
@@ -26,7 +26,7 @@ def _to_helpful_change(remedy: Remedy, audience: Audience) -> HelpfulChange:
         remedy.proved or remedy.then_waits or not any(isinstance(each, DeleteObject) for each in remedy.edits)
     )
     return HelpfulChange(
-        change=audience.text(remedy.phrase),
+        change=audience.render(remedy.phrase),
         proved=remedy.proved,
         kind=remedy.kind,
         subjects=tuple(filter(audience.sees, remedy.subjects)),
@@ -34,12 +34,12 @@ def _to_helpful_change(remedy: Remedy, audience: Audience) -> HelpfulChange:
         after=remedy.after,
         evicts=tuple(key for key in remedy.evicts if audience.sees(f"Pod/{key}")),
         commands=remedy.commands if is_safe and all(map(audience.sees, named)) else (),
-        remains=audience.text(remedy.remains),
+        remains=audience.render(remedy.remains),
         loses=tuple(each for each in remedy.loses if audience.sees(each.subject)),
         gains=tuple(filter(audience.sees, remedy.gains)),
         others=_describe_side_effects(remedy, audience),
-        rivals=tuple(map(audience.subject, remedy.rivals[:MOST_LISTED])),
-        caveat=audience.text(remedy.caveat),
+        rivals=tuple(map(audience.mask_subject, remedy.rivals[:MOST_LISTED])),
+        caveat=audience.render(remedy.caveat),
         then_waits=remedy.then_waits,
         for_job=remedy.for_job or UNSET,
         free_by=UNSET if remedy.free_by is None else rfc3339(remedy.free_by),
@@ -52,18 +52,18 @@ def _describe_side_effects(remedy: Remedy, audience: Audience) -> str:
     words = []
     if loses := remedy.loses:
         pods, gpus = sum(each.pods for each in loses), sum(each.cards for each in loses)
-        words.append(f"stops {so_many(pods, 'Pod')}")
+        words.append(f"stops {count_noun(pods, 'Pod')}")
         if all(audience.sees(each.subject) for each in loses):
             seconds = sum(each.run_seconds for each in loses) // pods
             lost = (
-                f", and loses {duration(seconds * SECOND)} of work"
+                f", and loses {format_duration(seconds * SECOND)} of work"
                 if seconds >= 60 and not remedy.stops_no_work
                 else ""
             )
-            cards = f" {'on' if lost else 'with'} {gpu_figure(gpus)} {gpu_noun(gpus)}" if gpus else ""
+            cards = f" {'on' if lost else 'with'} {format_gpus(gpus)} {gpu_noun(gpus)}" if gpus else ""
             words[0] += lost + cards
     if gains := list(filter(audience.sees, remedy.gains)):
-        whom = f"{len(gains)} other jobs" if len(gains) > 1 else audience.text((Ref.of(gains[0]),))
+        whom = f"{len(gains)} other jobs" if len(gains) > 1 else audience.render((Ref.parse(gains[0]),))
         words.append(f"also starts {whom}")
     if harm_of(remedy) is Harm.LIFTS_POLICY:
         words.append("affects other jobs too")

@@ -8,12 +8,12 @@ from msgspec import structs
 from ganger.advising.not_judged import in_words
 from ganger.advising.unjudged_reasons import kind_of_reason
 from ganger.domain.describing.figures import CauseKind, Gate, LogMoment, VerdictKind
-from ganger.domain.describing.next_try import missing_below
+from ganger.domain.describing.next_try import describe_shortfall
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.trimming.verdicts import GATED
 from ganger.history.observed_preemptions import preemption_of_group, preemption_of_pod
@@ -67,7 +67,7 @@ def _with_other_stage_note(
         return status
     notes = () if case.record is None else status.notes
     if headline.stage is Stage.STARTUP and isinstance(case.record, Group):
-        notes = ((f"{so_many(sum(len(each.pods) for each in analysis.bound), 'member')} bound",),)
+        notes = ((f"{count_noun(sum(len(each.pods) for each in analysis.bound), 'member')} bound",),)
     return replace(status, notes=(*notes, headline.sentence))
 
 
@@ -115,7 +115,7 @@ def _not_admitted_status(
     if unit.reported.admitted:
         message = f"admitted, but {system.system} has not released its Pods yet"
     if unit.group is not None and quorum is not None and quorum.created:
-        quorum = structs.replace(quorum, missing=missing_below(unit.state, unit.group))
+        quorum = structs.replace(quorum, missing=describe_shortfall(unit.state, unit.group))
     elif quorum is not None:
         quorum = structs.replace(quorum, missing=())
     running = sum(len(each.pods) for each in unit.analysis.bound)
@@ -125,7 +125,7 @@ def _not_admitted_status(
         verdict=VerdictKind.PARTLY_SCHEDULED if running else VerdictKind.GATED,
         summary=(message,),
         notes=(
-            (f"{so_many(running, 'member')} running",) if running else (),
+            (f"{count_noun(running, 'member')} running",) if running else (),
             *(given_up.clauses if given_up else [(f"it waits for {system.system}",)]),
         ),
         cause=_not_admitted_cause(unit, findings),
@@ -214,10 +214,10 @@ def _same_name_group_notes(unit: SchedulingUnit) -> Iterator[Phrase]:
     """Yield a note for each other system that has a group with the same name."""
     if unit.state.observed is None or not isinstance(unit.record, Group):
         return
-    from ganger.domain.observing.gangs.memberships import also_called
+    from ganger.domain.observing.gangs.memberships import suffixed_gang_key
     from ganger.domain.workloads.gang_systems.registry import ADAPTERS
 
     for adapter in ADAPTERS:
-        key = also_called(unit.record.key, adapter.system)
+        key = suffixed_gang_key(unit.record.key, adapter.system)
         if key in unit.state.groups or key in unit.state.composites:
             yield (f"{adapter.system} has a group of this name, too: podgroup/{key.rpartition('/')[2]}",)

@@ -2,10 +2,10 @@
 first, and what it waits for."""
 
 from ganger.domain.describing.figures import Holder, Overtaker
-from ganger.domain.kube.ages import duration
+from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.domain.kube.times import SECOND, parse_rfc3339, without_zeros
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.times import SECOND, parse_rfc3339, strip_zero_micros
+from ganger.domain.kube.wording import count_noun
 from ganger.why.answer.explanation import Explanation
 
 _MAX_USERS_SHOWN = 3
@@ -15,28 +15,28 @@ def format_time_since(explanation: Explanation, since: str | None, *, exact: boo
     """Return `for 9d7h`, or if `exact`, `since 2026-01-14T06:43:08Z (9d7h)`; nothing if that is not known."""
     age = _format_age(explanation, since)
     if exact and since:
-        return f"since {without_zeros(since)}" + (age and f" ({age})")
+        return f"since {strip_zero_micros(since)}" + (age and f" ({age})")
     return age and f"for {age}"
 
 
 def format_past_time(explanation: Explanation, time: str, *, exact: bool) -> str:
     """Return `9d7h ago`, or if `exact`, `at 2026-01-14T06:43:08Z`."""
     if exact:
-        return f"at {without_zeros(time)}"
+        return f"at {strip_zero_micros(time)}"
     return f"{_format_age(explanation, time) or '0s'} ago"
 
 
 def _format_age(explanation: Explanation, time: str | None) -> str:
     """Return the time from `time` to the moment of the answer; nothing if it is less than a second."""
     passed = parse_rfc3339(explanation.at.time) - parse_rfc3339(time) if time else 0
-    return duration(passed) if passed >= SECOND else ""
+    return format_duration(passed) if passed >= SECOND else ""
 
 
 def describe_wait(explanation: Explanation, *, exact: bool = True) -> str:
     """`since 2026-01-14T06:43:08Z (9d7h), 85 attempts`; empty if it does not wait, or no time is known."""
     if explanation.waiting_since is None or not parse_rfc3339(explanation.at.time):
         return ""
-    tried = so_many(explanation.attempts, "attempt") if explanation.attempts else ""
+    tried = count_noun(explanation.attempts, "attempt") if explanation.attempts else ""
     return ", ".join(
         filter(None, (format_time_since(explanation, explanation.waiting_since, exact=exact), tried))
     )
@@ -88,9 +88,9 @@ def describe_retry_triggers(events: tuple[str, ...]) -> str:
 
 def _describe_resource_user(explanation: Explanation, holder: Holder, *, exact: bool) -> str:
     quantity = f"{readable_quantity(holder.resource, holder.amount)} {holder.resource}"
-    amount = f"{quantity} on {so_many(holder.nodes, 'node')}"
+    amount = f"{quantity} on {count_noun(holder.nodes, 'node')}"
     since = (
-        f"since {without_zeros(holder.since)}"
+        f"since {strip_zero_micros(holder.since)}"
         if exact
         else format_time_since(explanation, holder.since, exact=False)
     )
@@ -101,7 +101,7 @@ def _describe_resource_user(explanation: Explanation, holder: Holder, *, exact: 
 
 
 def _describe_overtaker(explanation: Explanation, each: Overtaker, *, exact: bool) -> str:
-    pods = so_many(each.pods, "Pod")
+    pods = count_noun(each.pods, "Pod")
     started = format_past_time(explanation, each.started, exact=exact).removeprefix("at ")
     return (
         f"{_format_job_name(each, explanation.object.namespace)} "

@@ -10,7 +10,7 @@ from ganger.advising.scheduler_verdicts import (
     messages_about,
 )
 from ganger.advising.unread_objects import unread_nodes, was_read
-from ganger.domain.describing.figures import title
+from ganger.domain.describing.figures import format_subject
 from ganger.domain.state.queue import Lane
 from ganger.why.case.past_cluster import PastCluster
 from ganger.why.case.pending_pods import PendingPods
@@ -104,7 +104,7 @@ class DryRunCycle:
             )
             if entity and lacks_group and self.reported.refusal and not was_read(cluster, state, entity.name):
                 return UnknownReason(
-                    f"{title(entity.name)} was not read. Save the groups, too", (UNREAD_GROUP,)
+                    f"{format_subject(entity.name)} was not read. Save the groups, too", (UNREAD_GROUP,)
                 )
             return None
         if (nodes := unread_nodes(cluster, state)) is not None and nodes.all_of_them:

@@ -5,10 +5,10 @@ from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
 from typing import Any, Final
 
-from ganger.domain.findings.commands import kubectl, kubectl_on, kubectl_patch
+from ganger.domain.findings.commands import kubectl, kubectl_on_object, kubectl_patch
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.taints import follows_condition, taint_of
+from ganger.domain.kube.taints import is_condition_taint, parse_taint
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.why.case.case import Case
@@ -32,7 +32,7 @@ def kubectl_commands_for(case: Case, edits: Sequence[Edit]) -> tuple[str, ...]:
 def _commands_for_edit(case: Case, edit: Edit) -> Iterator[str]:
     if not isinstance(edit, ChangeObject | DeleteObject):
         raise _NoCommandError
-    ref = Ref.of(f"{edit.kind}/{edit.key}")
+    ref = Ref.parse(f"{edit.kind}/{edit.key}")
     if edit.kind == "Node" and isinstance(edit, ChangeObject) and edit.key in case.state.node_records:
         yield from _node_commands(
             ref, *_manifest_before_and_after(case, case.state.node_records[edit.key].manifest, edit)
@@ -42,7 +42,7 @@ def _commands_for_edit(case: Case, edit: Edit) -> Iterator[str]:
     if not isinstance(record, Pod | Group) or (isinstance(record, Group) and record.foreign):
         raise _NoCommandError
     if isinstance(edit, DeleteObject):
-        yield kubectl_on("delete", ref, group="" if isinstance(record, Pod) else _SCHEDULING)
+        yield kubectl_on_object("delete", ref, group="" if isinstance(record, Pod) else _SCHEDULING)
         return
     old, new = _manifest_before_and_after(case, record.manifest, edit)
     if old["metadata"] != new["metadata"]:
@@ -78,12 +78,12 @@ def _node_commands(ref: Ref, old: Manifest, new: Manifest) -> Iterator[str]:
         is_cordon = taint["key"] == CORDON.key
         if taint in (new["spec"].get("taints") or ()) or (is_cordon and old["spec"].get("unschedulable")):
             continue
-        if follows_condition(taint_of(taint)):  # it comes back until its cause is repaired
+        if is_condition_taint(parse_taint(taint)):  # it comes back until its cause is repaired
             raise _NoCommandError
-        yield kubectl_on("taint", ref, f"{taint['key']}:{taint['effect']}-")
+        yield kubectl_on_object("taint", ref, f"{taint['key']}:{taint['effect']}-")
     had, has = (each["metadata"].get("labels") or {} for each in (old, new))
     if labels := [f"{key}={has[key]}" if key in has else f"{key}-" for key in _differing_keys(had, has)]:
-        yield kubectl_on("label", ref, *labels, "--overwrite")
+        yield kubectl_on_object("label", ref, *labels, "--overwrite")
 
 
 def _add_tolerations_command(pod: Ref, old: Sequence[Manifest], new: Sequence[Manifest]) -> str:
@@ -91,4 +91,4 @@ def _add_tolerations_command(pod: Ref, old: Sequence[Manifest], new: Sequence[Ma
     if not old:
         return kubectl_patch(pod, {"spec": {"tolerations": new}})
     steps = [{"op": "add", "path": "/spec/tolerations/-", "value": each} for each in new if each not in old]
-    return kubectl_on("patch", pod, "--type=json", "-p", json.dumps(steps, separators=(",", ":")))
+    return kubectl_on_object("patch", pod, "--type=json", "-p", json.dumps(steps, separators=(",", ":")))

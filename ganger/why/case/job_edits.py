@@ -9,7 +9,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from ganger.advising.scheduler_verdicts import is_labelled, system_of
-from ganger.domain.findings.commands import kubectl_delete, kubectl_replace, kubectl_set
+from ganger.domain.findings.commands import kubectl_delete, kubectl_replace_fields, kubectl_set_field
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
@@ -91,13 +91,13 @@ def fewer_pods_remedy(case: Case, *, by: int) -> Remedy | None:
         whose = f"{role.name} in " if len(roles) > 1 else ""
         names = ["minReplicas", name] if (fields.get("minReplicas") or 0) > size else [name]
         group = top.reader.declared.kind.group
-        patches = tuple(kubectl_set(top.ref, (*parent, each), size, group=group) for each in names)
+        patches = tuple(kubectl_set_field(top.ref, (*parent, each), size, group=group) for each in names)
         changes: dict[FieldPath, int | str] = {(*parent, each): size for each in names}
         changes |= {(*each.path, "metadata", "labels", GANG_MINIMUM): str(total - by) for each in labelled}
         also, step = "", follow_up_step_clause(case, is_template=False)
         if labelled:  # in one request: a queue could admit the smaller job at once, which fixes its template
             also = f", and its label min-available to {total - by}"
-            patches = (kubectl_replace(top.ref, changes, group=group),)
+            patches = (kubectl_replace_fields(top.ref, changes, group=group),)
             if not _can_edit_template_labels(top):
                 step = follow_up_step_clause(case, is_template=True)
                 patches = patches if not step or top.reader.in_the_way else ()
@@ -142,7 +142,7 @@ def lower_at_source_remedy(case: Case, remedy: Remedy) -> Remedy | None:
     if whole is not None and system is not None and group.parent is None and group.kind == POD_GROUP:
         size, api = int(remedy.after or 0), min(system.kinds)[0]
         return replace(
-            remedy, phrase=words, commands=(kubectl_set(whole, ("spec", "minMember"), size, group=api),)
+            remedy, phrase=words, commands=(kubectl_set_field(whole, ("spec", "minMember"), size, group=api),)
         )
     return replace(remedy, phrase=words)
 
@@ -245,7 +245,7 @@ def lower_job_minimum_remedy(case: Case, remedy: Remedy) -> Remedy | None:
     None if the job has no such field.
     """
     top = _top_level_part(case) or next(
-        iter(dataclasses.replace(case, ref=Ref.of(remedy.subjects[0])).job.parts), None
+        iter(dataclasses.replace(case, ref=Ref.parse(remedy.subjects[0])).job.parts), None
     )
     if top is None or top.declared is None or top.facts is None or not top.facts.minimum_at:
         return None
@@ -259,7 +259,7 @@ def lower_job_minimum_remedy(case: Case, remedy: Remedy) -> Remedy | None:
             ChangeObject(top.declared.name, top.ref.key, partial(_set_field, path[:-1], name, size)),
         ),
         subjects=(top.ref.subject,),
-        commands=(kubectl_set(top.ref, path, size, group=top.declared.kind.group),),
+        commands=(kubectl_set_field(top.ref, path, size, group=top.declared.kind.group),),
     )
 
 

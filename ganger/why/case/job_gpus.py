@@ -7,9 +7,9 @@ from weakref import proxy
 
 from ganger.domain.errors import GangerError
 from ganger.domain.findings.finding import Loss
-from ganger.domain.gpus.cards import Gpus, as_number, rounded_up
-from ganger.domain.gpus.counts import NO_GPUS, GpuCounts, PodGpus, total_of
-from ganger.domain.gpus.fractions import fraction_in, may_have_fraction
+from ganger.domain.gpus.cards import Gpus, ceil_to_cards, to_card_count
+from ganger.domain.gpus.counts import NO_GPUS, GpuCounts, PodGpus, total_gpus
+from ganger.domain.gpus.fractions import may_have_fraction, parse_gpu_fraction
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
@@ -37,7 +37,10 @@ def gpus_per_pod(case: Case, pods: Sequence[Pod]) -> Iterator[PodCountAndGpus]:
             yield 1, found
     manifests = case.manifests_at([pod.manifest for pod in unsure]) if unsure else {}
     for pod in unsure:
-        yield 1, counts.of_pod(pod, fraction_in(manifests[pod.manifest]["metadata"].get("annotations")))
+        yield (
+            1,
+            counts.of_pod(pod, parse_gpu_fraction(manifests[pod.manifest]["metadata"].get("annotations"))),
+        )
 
 
 def gpus_of_template(case: Case, number: int, template: Mapping[str, Any]) -> PodCountAndGpus:
@@ -48,7 +51,7 @@ def gpus_of_template(case: Case, number: int, template: Mapping[str, Any]) -> Po
 
 
 def total_gpus_of_pods(case: Case, pods: Sequence[Pod]) -> Gpus:
-    return total_of(gpus_per_pod(case, pods))
+    return total_gpus(gpus_per_pod(case, pods))
 
 
 def loss_if_stopped(case: Case, subject: str, pods: Sequence[Pod]) -> Loss:
@@ -59,7 +62,7 @@ def loss_if_stopped(case: Case, subject: str, pods: Sequence[Pod]) -> Loss:
     return Loss(
         subject=subject,
         pods=len(pods),
-        gpus=rounded_up(gpus),
-        exact_gpus=as_number(gpus),
+        gpus=ceil_to_cards(gpus),
+        exact_gpus=to_card_count(gpus),
         run_seconds=run_us // SECOND,
     )

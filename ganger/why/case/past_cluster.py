@@ -9,9 +9,9 @@ from msgspec.structs import replace
 from ganger.advising.unread_objects import was_read
 from ganger.domain.describing.figures import LogMoment
 from ganger.domain.errors import NotFound
-from ganger.domain.kube.kinds import NODE, Kind, not_found
+from ganger.domain.kube.kinds import NODE, Kind, not_found_error
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.kube.wording import number_of, pods_named
+from ganger.domain.kube.wording import by_count, format_pod_names
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import GroupAttempted, PodEvicted
 from ganger.domain.log.scheduler_version import RULES, parse_rules_revision
@@ -241,7 +241,7 @@ class PastCluster:
 
     def _not_found_error(self, kind: Kind, key: str) -> NotFound:
         name = key.rpartition("/")[2]
-        text = str(not_found(kind, name))
+        text = str(not_found_error(kind, name))
         if is_forbidden(self.state, kind) and key.rpartition("/")[0] not in readable_namespaces(self.state):
             text = f'cannot tell whether {kind.name} "{name}" exists: {kind.plural} could not be read'
         if self.state.observed is None:
@@ -256,8 +256,8 @@ class PastCluster:
         if kind.name == POD_GROUP:
             waiting = [self.state.pods[pod] for pod in self.state.members_of(key).pending]
             if waiting:
-                verbs = number_of(len(waiting), "refers to it and waits", "refer to it and wait")
-                yield f"{pods_named(waiting)} {verbs}"
+                verbs = by_count(len(waiting), "refers to it and waits", "refer to it and wait")
+                yield f"{format_pod_names(waiting)} {verbs}"
         if elsewhere := namespaces_with(self.state, kind, key.rpartition("/")[2]):
             yield found_in(elsewhere)
 

@@ -234,11 +234,11 @@ class _JobPlanner:
         required: list[TopologyRequirement] = []
         for role in () if self._state.observed is None or self._placings else roles:
             from ganger.domain.observing.gangs.gang_members import (
-                is_ours,
+                is_ganger_scheduler,
             )  # a simulated cluster loads no adapter
 
             metadata, spec = ((role.template or {}).get(part) or {} for part in ("metadata", "spec"))
-            if is_ours(spec.get("schedulerName"), self._state.schedules):
+            if is_ganger_scheduler(spec.get("schedulerName"), self._state.schedules):
                 annotations, labels = metadata.get("annotations") or {}, metadata.get("labels") or {}
                 required += pod_topology_requirements(annotations, labels, spec.get("nodeSelector") or {})
         return resolve_gang_topology(required, self._declared_topology(roles))

@@ -14,7 +14,7 @@ from ganger.advising.scheduler_verdicts import (
 )
 from ganger.advising.unjudged_reasons import left_to_extender, unjudged_reasons_for
 from ganger.domain.describing.figures import CauseKind, Gate
-from ganger.domain.describing.setbacks import end_of_pause, end_of_pause_in_event, refusal_of_binding
+from ganger.domain.describing.setbacks import parse_binding_refusal, parse_event_pause_end, parse_pause_end
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.kube.messages import AVOIDED_NODES_MESSAGE, HELD_ROOM_MESSAGE, NEEDED_MEMBER
 from ganger.domain.kube.times import parse_rfc3339
@@ -78,10 +78,10 @@ class SchedulerReports:
         """The end of the pause of its preemption, from a condition or else from an Event."""
         if not self.messages:
             return None
-        if until := end_of_pause("\n".join(self.messages)):
+        if until := parse_pause_end("\n".join(self.messages)):
             return until
         events = (each for pod in self.unit.pods for each in events_about(self.state, pod.namespace, pod.uid))
-        until = max((end_of_pause_in_event(each.message) or "" for each in events), default="")
+        until = max((parse_event_pause_end(each.message) or "" for each in events), default="")
         with suppress(ValueError):  # no Event has a time
             return until if parse_rfc3339(until) > self.unit.now else None
         return None
@@ -89,7 +89,7 @@ class SchedulerReports:
     @property
     def withholds_preemption(self) -> bool:
         """Whether `ganger schedule` has paused its preemption, or could not bind it after a preemption."""
-        cannot_bind = self.mentions_refused_binding or any(map(refusal_of_binding, self.messages))
+        cannot_bind = self.mentions_refused_binding or any(map(parse_binding_refusal, self.messages))
         return cannot_bind or self.preemption_paused_until is not None
 
     @property

@@ -59,7 +59,7 @@ def current_warnings(case: Case) -> list[ObjectWarning]:
 
 
 def _controller_warnings(case: Case) -> Iterator[ObjectWarning]:
-    from ganger.domain.observing.gangs.memberships import also_called
+    from ganger.domain.observing.gangs.memberships import suffixed_gang_key
 
     job = case.job
     last_created = max((pod.created_us for pod in job.pods), default=0)
@@ -77,7 +77,7 @@ def _controller_warnings(case: Case) -> Iterator[ObjectWarning]:
     placed = max([last_created, *(pod.started_us or 0 for pod in job.pods)])
     of_pods = {pod.uid for pod in job.pods}  # a gang without an object has the uid of one of its Pods
     for group in (each for each in _all_groups_of_job(case) if each.uid not in of_pods):
-        key = group.key.removesuffix(also_called("", "Kueue"))
+        key = group.key.removesuffix(suffixed_gang_key("", "Kueue"))
         workload = object_of(case.state, KUEUE_WORKLOAD, key) if group.foreign else None
         if workload is None or workload["metadata"]["uid"] != group.uid:
             kind = "PodGroup" if group.foreign else group.kind
@@ -85,7 +85,7 @@ def _controller_warnings(case: Case) -> Iterator[ObjectWarning]:
                 Ref(kind, group.namespace, group.name), case.kube_events_about(group.uid), since=placed
             )
             continue
-        ref, conditions = Ref.of(f"Workload/{key}"), _parse_conditions(workload, "kueue")
+        ref, conditions = Ref.parse(f"Workload/{key}"), _parse_conditions(workload, "kueue")
         admitted = [said.since for name, value, said in conditions if (name, value) == ("Admitted", "True")]
         yield from _event_warnings(ref, case.kube_events_about(group.uid), since=max(admitted, default=0))
         # Before its admission, a Workload has no Pods that could be ready.
@@ -102,7 +102,7 @@ def _all_groups_of_job(case: Case) -> list[Group]:
 
 
 def _pod_warnings(case: Case, pod: Pod) -> Iterator[ObjectWarning]:
-    ref, status, by = Ref.of(pod.subject), stored_trouble_status(case.state, pod), pod.spec.scheduler
+    ref, status, by = Ref.parse(pod.subject), stored_trouble_status(case.state, pod), pod.spec.scheduler
     is_settled = pod.phase == "Succeeded" or (pod.phase == "Running" and status is None)
     yield from _event_warnings(
         ref, case.kube_events_about(pod.uid), since=pod.started_us or 0, now=case.now if is_settled else None

@@ -5,12 +5,12 @@ from itertools import compress
 from typing import TYPE_CHECKING, Any, NamedTuple
 
 from ganger.domain.describing.contention import entity_waits_since
-from ganger.domain.describing.queue_listing import order_at
+from ganger.domain.describing.queue_listing import queue_sort_key
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.readable_amounts import scarce_first
-from ganger.domain.nodes.eligibility import eligibility
+from ganger.domain.kube.readable_amounts import gpus_first_key
+from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.refused import Demand
@@ -76,7 +76,7 @@ def scheduling_order_key(case: Case, waiting: Entity | Pod) -> tuple[Any, ...]:
             else (-waiting.spec.priority,)
         )
     if state.policy is not None:
-        return case.cached_for_all_jobs(lambda _: order_at(state, case.now), order_at)(waiting)
+        return case.cached_for_all_jobs(lambda _: queue_sort_key(state, case.now), queue_sort_key)(waiting)
     return -waiting.priority, entity_waits_since(state, waiting), waiting.arrival
 
 
@@ -86,12 +86,12 @@ def _competitors_for_nodes(case: Case, resource: str | None) -> CompetingJobs | 
     if entity is None:
         return competitors_in_gang_queue(case) if state.read_objects else None
     usage, empty, pods = (
-        state.nodes.for_cycle(),
+        state.nodes.usage_for_cycle(),
         FreeRoom(state, is_empty=True),
         list(state.pending_of(entity)),
     )
     asking = next((pod for pod in pods if resource and pod.spec.shape.requested(resource)), pods[0])
-    allowed, competes_cache = eligibility(usage, asking.spec.shape).allowed, dict[Demand, bool]()
+    allowed, competes_cache = node_eligibility(usage, asking.spec.shape).allowed, dict[Demand, bool]()
     own_nodes = FreeRoom(state, is_empty=True)
     own_nodes.exclude_nodes(compress(usage.names, ~allowed))
 
@@ -100,7 +100,7 @@ def _competitors_for_nodes(case: Case, resource: str | None) -> CompetingJobs | 
             shapes = (shape for shape, _ in demand.counts if not resource or shape.requested(resource))
             if state.devices.classes:  # no count covers devices
                 competes_cache[demand] = any(
-                    (eligibility(usage, shape).allowed & allowed).any() for shape in shapes
+                    (node_eligibility(usage, shape).allowed & allowed).any() for shape in shapes
                 )
             else:
                 shares_nodes = any(
@@ -127,7 +127,7 @@ def scarcest_resource(queued: "QueuedWorkload") -> str | None:
     """Return the resource that the Workload lacks, or else the scarcest one that it asks for."""
     graded = [each for grade in queued.admission.grades for each in grade.resources]
     scarcest = min(
-        graded, key=lambda each: (each.request <= each.free, scarce_first(each.pair.resource)), default=None
+        graded, key=lambda each: (each.request <= each.free, gpus_first_key(each.pair.resource)), default=None
     )
     return None if scarcest is None else scarcest.pair.resource
 
@@ -135,8 +135,8 @@ def scarcest_resource(queued: "QueuedWorkload") -> str | None:
 def _competitors_in_kueue(queued: "QueuedWorkload") -> CompetingJobs | None:
     """Return the competitors in the ClusterQueue; None with fair sharing, whose order needs past usage."""
     from ganger.domain.quota.objects import KueueWorkload, total_request
-    from ganger.domain.quota.order import place_of
-    from ganger.domain.quota.stops import queue_of, workload_stops
+    from ganger.domain.quota.order import queue_sort_key
+    from ganger.domain.quota.stops import cluster_queue_of, workload_stops
 
     objects, queue, resource = queued.objects, queued.queue, scarcest_resource(queued)
     if queue is None or resource is None or queue.admission_mode != "NoAdmissionFairSharing":
@@ -154,13 +154,18 @@ def _competitors_in_kueue(queued: "QueuedWorkload") -> CompetingJobs | None:
 
     def waiting_competitors() -> Iterator[KueueWorkload]:
         for each in objects.workloads.values():
-            if each.reservation or each.finished or each.key in own or queue_of(objects, each) is not queue:
+            if (
+                each.reservation
+                or each.finished
+                or each.key in own
+                or cluster_queue_of(objects, each) is not queue
+            ):
                 continue
             if not any(workload_stops(objects, each)) and competes_for_quota(each):
                 yield each
 
-    place, others = place_of(queued.workload), sorted(waiting_competitors(), key=place_of)
-    ahead = [*queued.admission.blocked_by, *(each.key for each in others if place_of(each) < place)]
+    place, others = queue_sort_key(queued.workload), sorted(waiting_competitors(), key=queue_sort_key)
+    ahead = [*queued.admission.blocked_by, *(each.key for each in others if queue_sort_key(each) < place)]
     return CompetingJobs.without_duplicates(
         map(queued.job_of, ahead), (queued.job_of(each.key) for each in others)
     )
@@ -178,12 +183,13 @@ def competitors_in_gang_queue(case: Case, *, without_pods: bool = False) -> Comp
     tree, gang = read
     waiting = [
         each
-        for each in sorted(tree.below(gang.queue), key=lambda each: (-each.priority, each.since))
+        for each in sorted(tree.gangs_under(gang.queue), key=lambda each: (-each.priority, each.since))
         if each.uid != gang.uid and each.is_waiting and not (without_pods and each.pending)
         if tree.cluster is None
         or all(amount <= tree.cluster.get(name, 0) for name, amount in each.minimum.items())
     ]
-    ahead = {each.uid for each in tree.ahead_of(gang, gang.queue)}
+    ahead = {each.uid for each in tree.gangs_ahead_of(gang, gang.queue)}
     return CompetingJobs.without_duplicates(
-        (Ref.of(each.job) for each in waiting if each.uid in ahead), (Ref.of(each.job) for each in waiting)
+        (Ref.parse(each.job) for each in waiting if each.uid in ahead),
+        (Ref.parse(each.job) for each in waiting),
     )

@@ -12,10 +12,10 @@ from msgspec.structs import replace
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Finding, Remedy, Stage
-from ganger.domain.findings.phrase import Ref, few_of
+from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.quantities import parse_quantity
-from ganger.domain.kube.wording import number_of
+from ganger.domain.kube.wording import by_count
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.owners import Maker
@@ -45,15 +45,15 @@ def with_outdated_pods_remedy(case: Case, findings: Sequence[Finding]) -> Sequen
     if not outdated:
         return findings
     pods = list(outdated)
-    names = few_of((each,) for each in pods)
-    differ = number_of(len(pods), "differs from its template", "differ from their template")
+    names = join_first_few((each,) for each in pods)
+    differ = by_count(len(pods), "differs from its template", "differ from their template")
     delete = kubectl("delete", "pod", *(each.name for each in pods), namespace=case.ref.namespace)
     remedy = Remedy(
         kind="delete",
         phrase=(
             "delete ",
             *names,
-            f", which {differ}; {number_of(len(pods), 'it is', 'they are')} created anew",
+            f", which {differ}; {by_count(len(pods), 'it is', 'they are')} created anew",
         ),
         edits=()
         if is_placed
@@ -92,7 +92,7 @@ def _outdated_pods(
         if not difference and revision and owner.facts.revision not in ("", revision):
             difference = f"the current revision is {owner.facts.revision}, not {revision}"
         if difference:
-            yield Ref.of(pod.subject), difference
+            yield Ref.parse(pod.subject), difference
 
 
 def _placement_differences(wanted: Section, actual: Section) -> Iterator[str]:

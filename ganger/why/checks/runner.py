@@ -12,9 +12,9 @@ from ganger.advising.unread_kinds import how_to_get
 from ganger.advising.unread_objects import NO_PODS, has_read_pods
 from ganger.domain.findings.codes import NOT_READ, Code
 from ganger.domain.findings.finding import Effect, Finding, Stage, Topic
-from ganger.domain.findings.headline import headline_first
-from ganger.domain.findings.phrase import Audience, Ref, joined
-from ganger.domain.findings.shown import shown_finding
+from ganger.domain.findings.headline import sort_headline_first
+from ganger.domain.findings.phrase import Audience, Ref, join_phrases
+from ganger.domain.findings.shown import render_finding
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.wording import plural
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_WORKLOAD
@@ -55,13 +55,13 @@ def findings_of(case: Case) -> list[Finding]:
         doubts = (
             each for each in findings if (each.stage, each.status) == (Stage.CONTROLLER, Effect.UNKNOWN)
         )
-        return [*doubts, _pods_not_read_finding(case), *headline_first([*ahead, *unread])]
+        return [*doubts, _pods_not_read_finding(case), *sort_headline_first([*ahead, *unread])]
     is_explained = any(each.is_blocking or each.not_judged or each.doubts_start for each in findings)
     if not is_explained and not has_started(case, findings):
         findings.insert(0, _no_cause_finding(case))
     if passes_gang_queue(case):  # the check of the queue has settled what that of the nodes must leave open
         findings = [each for each in findings if each.not_judged != (QUOTA,)]
-    return headline_first([*findings, *unread])
+    return sort_headline_first([*findings, *unread])
 
 
 def _without_useless_placement(findings: Sequence[Finding]) -> Sequence[Finding]:
@@ -139,7 +139,7 @@ def _unread_kinds_findings(case: Case, stage: Stage, checks: Iterable[Check]) ->
     )
     if unread:
         kinds = ", ".join(plural(kind.name) for kind in unread)
-        has_some = any(case.state.read_objects.get(kind.qualified) for kind in unread)
+        has_some = any(case.state.read_objects.get(kind.qualified_name) for kind in unread)
         yield Finding(
             code=stage + NOT_READ,
             status=Effect.UNKNOWN,
@@ -229,8 +229,8 @@ def _is_shareable(case: Case, finding: Finding) -> bool:
         return False
     pods = {pod.name for pod in job.pods}
     clauses = (tuple(part for part in each if part not in pods) for each in finding.clauses)
-    phrases = (finding.summary, *clauses, joined((each,) for each in finding.objects))
-    words = set(re.findall(r"[\w-]+(?:\.[\w-]+)*", " ".join(map(Audience().text, phrases))))
+    phrases = (finding.summary, *clauses, join_phrases((each,) for each in finding.objects))
+    words = set(re.findall(r"[\w-]+(?:\.[\w-]+)*", " ".join(map(Audience().render, phrases))))
     return words.isdisjoint((case.ref.name, *pods, *(each.name for each in job.groups)))
 
 
@@ -240,10 +240,10 @@ def headline_text_for(cluster: Cluster, subject: str, now: int) -> str:
     Whoever can read its namespace reads this, so it names no object of another one. It copies no State and
     searches for no remedy. Only for the thread that writes to `cluster`.
     """
-    ref = Ref.of(subject)
+    ref = Ref.parse(subject)
     headline = next(
         (each for each in findings_of(Case(cluster, cluster.state, now, ref)) if each.is_blocking), None
     )
     if headline is None:
         return ""
-    return shown_finding(headline, Audience.tenant(ref.namespace)).text
+    return render_finding(headline, Audience.for_tenant(ref.namespace)).text

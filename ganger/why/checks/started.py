@@ -12,7 +12,7 @@ from ganger.domain import job_life as life
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.shown import JobCounts
-from ganger.domain.job_life import fewest_pods, pods_lacking
+from ganger.domain.job_life import count_missing_pods, min_pods_of_tree
 from ganger.domain.kube.resources import is_sidecar
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.reader import OperatorProgress
@@ -99,14 +99,14 @@ def is_sidecar_of(case: Case, pod: Pod, container: ContainerReport) -> bool:
 
 
 def enough_pods_run(case: Case) -> bool:
-    return case.cached(life_stage_of_pods) is life.Stage.RUNNING
+    return case.cached(life_stage_of_pods) is life.JobState.RUNNING
 
 
 def enough_pods_are_bound(case: Case) -> bool:
-    return case.cached(life_stage_of_pods) >= life.Stage.STARTING
+    return case.cached(life_stage_of_pods) >= life.JobState.STARTING
 
 
-def life_stage_of_pods(case: Case) -> life.Stage:
+def life_stage_of_pods(case: Case) -> life.JobState:
     """Return how far the job's needed Pods have come. A terminating Pod does not count if it is replaced."""
     job = case.job
     is_replaced = bool(job.parts) and job.needed is not None
@@ -115,8 +115,10 @@ def life_stage_of_pods(case: Case) -> life.Stage:
         pod for pod in bound if is_pod_running(case, pod) and not (is_replaced and pod.deletion is not None)
     ]
     if job.needed is not None:
-        return life.stage_of(job.needed, len(bound), len(running)) if job.needed else life.Stage.RUNNING
-    of_all = life.stage_of(len(job.pending) + len(bound), len(bound), len(running))
+        return (
+            life.job_state_of(job.needed, len(bound), len(running)) if job.needed else life.JobState.RUNNING
+        )
+    of_all = life.job_state_of(len(job.pending) + len(bound), len(bound), len(running))
     if not _all_pending_pods_in_groups(case):
         return of_all
     of_gangs = min(_life_stage_of_gang(case, group, bound, running) for group in job.groups)
@@ -134,13 +136,15 @@ def _is_sized_by_gang_minimum(case: Case) -> bool:
     return job.needed is None and has_minimums and _all_pending_pods_in_groups(case)
 
 
-def _life_stage_of_gang(case: Case, group: Group, bound: Sequence[Pod], running: Sequence[Pod]) -> life.Stage:
+def _life_stage_of_gang(
+    case: Case, group: Group, bound: Sequence[Pod], running: Sequence[Pod]
+) -> life.JobState:
     """Return how far a gang has come. Members that have succeeded count."""
     tree = case.state.forest.tree(group)
-    needs = fewest_pods(tree)
+    needs = min_pods_of_tree(tree)
     done = [pod for pod in case.job.pods if pod.phase == "Succeeded"]
     sizes = (Counter(pod.group for pod in (*pods, *done)) for pods in (bound, running))
-    return life.stage_of(needs, *(needs - pods_lacking(tree, each.__getitem__) for each in sizes))
+    return life.job_state_of(needs, *(needs - count_missing_pods(tree, each.__getitem__) for each in sizes))
 
 
 def is_obviously_running(case: Case) -> bool:

@@ -12,15 +12,15 @@ from ganger.domain.kube.taints import (
     PREFER_NO_SCHEDULE,
     Taint,
     Toleration,
-    follows_condition,
-    may_be_tolerated,
+    format_taint,
+    is_condition_taint,
+    is_safe_to_tolerate,
+    is_taint_tolerated,
+    parse_taint,
     reports_fault,
-    taint_of,
-    tolerated,
-    written,
 )
-from ganger.domain.kube.wording import named, number_of
-from ganger.domain.nodes.eligibility import could_have
+from ganger.domain.kube.wording import by_count, first_few
+from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON, NodeUnschedulable
 from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
 from ganger.domain.state.objects import Pod
@@ -73,7 +73,9 @@ def search_fewest_nodes(
 def _suitable_nodes(context: SearchContext, names: Iterable[str]) -> Iterator[str]:
     """The nodes that a waiting Pod could use without their taints and cordons."""
     closing, facts = (NodeUnschedulable.name, TaintToleration.name), context.state.nodes.facts
-    return (name for name in names if any(could_have(facts(name), each, closing) for each in context.shapes))
+    return (
+        name for name in names if any(fits_if_empty(facts(name), each, closing) for each in context.shapes)
+    )
 
 
 def _nodes_completing_domain(context: SearchContext, names: set[str]) -> list[str]:
@@ -90,7 +92,7 @@ def _nodes_completing_domain(context: SearchContext, names: set[str]) -> list[st
 def uncordon_remedy(names: Sequence[str]) -> Remedy:
     return Remedy(
         kind="uncordon",
-        phrase=(f"uncordon {f'{len(names)} nodes' if len(names) > 1 else 'node'} {named(names)}",),
+        phrase=(f"uncordon {f'{len(names)} nodes' if len(names) > 1 else 'node'} {first_few(names)}",),
         edits=tuple(ChangeObject("Node", name, remove_cordon) for name in names),
         subjects=tuple(f"Node/{name}" for name in names),
         before="unschedulable",
@@ -124,7 +126,9 @@ def _is_fault_taint(taint: Taint) -> bool:
 def can_reopen(node: NodeFacts, tolerations: Sequence[Toleration]) -> bool:
     """Return True if `tolerations` cover the taints that `node` still has after `reopen_nodes_remedy`."""
     staying = (taint for taint in node.taints if taint.key != CORDON.key and not _is_fault_taint(taint))
-    return all(taint.effect == PREFER_NO_SCHEDULE or tolerated(taint, tolerations) for taint in staying)
+    return all(
+        taint.effect == PREFER_NO_SCHEDULE or is_taint_tolerated(taint, tolerations) for taint in staying
+    )
 
 
 def reopen_nodes_remedy(nodes: Sequence[NodeFacts]) -> Remedy:
@@ -140,28 +144,28 @@ def reopen_nodes_remedy(nodes: Sequence[NodeFacts]) -> Remedy:
 def _repair_remedy(nodes: Sequence[NodeFacts]) -> Remedy:
     names = [node.name for node in nodes]
     faults = dict.fromkeys(taint for node in nodes for taint in node.taints if _is_fault_taint(taint))
-    taints = f"{number_of(len(faults), 'taint', 'taints')} {named(map(written, faults))}"
-    rest = f" ({taints})" if all(map(follows_condition, faults)) else f", then remove the {taints}"
+    taints = f"{by_count(len(faults), 'taint', 'taints')} {first_few(map(format_taint, faults))}"
+    rest = f" ({taints})" if all(map(is_condition_taint, faults)) else f", then remove the {taints}"
     return Remedy(
         kind="untaint",
-        phrase=(f"repair {number_of(len(names), 'node', 'nodes')} {named(names)}{rest}",),
+        phrase=(f"repair {by_count(len(names), 'node', 'nodes')} {first_few(names)}{rest}",),
         edits=tuple(
             ChangeObject("Node", name, lambda node: _remove_taints(node, _is_fault_taint)) for name in names
         ),
         subjects=tuple(f"Node/{name}" for name in names),
-        before=", ".join(map(written, faults)),
+        before=", ".join(map(format_taint, faults)),
     )
 
 
 def remove_problem_taints(node: Manifest) -> None:
     """Remove the taints that a new node of the same pool would not have."""
-    _remove_taints(node, lambda taint: not may_be_tolerated(taint))
+    _remove_taints(node, lambda taint: not is_safe_to_tolerate(taint))
 
 
 def _remove_taints(node: Manifest, matches: Callable[[Taint], bool]) -> None:
     spec = node.get("spec") or {}
     if spec.get("taints"):
-        spec["taints"] = [taint for taint in spec["taints"] if not matches(taint_of(taint))]
+        spec["taints"] = [taint for taint in spec["taints"] if not matches(parse_taint(taint))]
 
 
 def search_tolerations(context: SearchContext, prover: Prover) -> Iterator[Remedy]:
@@ -180,19 +184,19 @@ def _untolerated_taints(context: SearchContext) -> list[tuple[Taint, ...]]:
     """
     is_suitable: dict[tuple[Taint, ...], bool] = {}
     for (of_nodes, _), names in context.nodes_by_taints.items():
-        sound = (each for each in of_nodes if each.effect != PREFER_NO_SCHEDULE and may_be_tolerated(each))
+        sound = (each for each in of_nodes if each.effect != PREFER_NO_SCHEDULE and is_safe_to_tolerate(each))
         if taints := tuple(each for each in sound if _repels_waiting_pod(context, each)):
             is_suitable[taints] = is_suitable.get(taints, False) or any(_suitable_nodes(context, names))
     return sorted(is_suitable, key=lambda taints: (not is_suitable[taints], len(taints)))
 
 
 def _repels_waiting_pod(context: SearchContext, taint: Taint) -> bool:
-    return any(not tolerated(taint, shape.tolerations) for shape in context.shapes)
+    return any(not is_taint_tolerated(taint, shape.tolerations) for shape in context.shapes)
 
 
 def _toleration_remedy(context: SearchContext, taints: Sequence[Taint]) -> Remedy:
     def untolerated(pod: Pod) -> list[Taint]:
-        return [taint for taint in taints if not tolerated(taint, pod.spec.shape.tolerations)]
+        return [taint for taint in taints if not is_taint_tolerated(taint, pod.spec.shape.tolerations)]
 
     def add_tolerations(missing: Sequence[Taint], made: Manifest) -> None:
         for taint in missing:
@@ -200,8 +204,8 @@ def _toleration_remedy(context: SearchContext, taints: Sequence[Taint]) -> Remed
 
     pods = list(filter(untolerated, context.waiting))
     edits = tuple(ChangeObject("Pod", pod.key, partial(add_tolerations, untolerated(pod))) for pod in pods)
-    every = ", ".join(map(written, taints))
-    words = f"add {number_of(len(taints), 'a toleration', 'tolerations')} for {every} to"
+    every = ", ".join(map(format_taint, taints))
+    words = f"add {by_count(len(taints), 'a toleration', 'tolerations')} for {every} to"
     return with_target_pods(Remedy(kind="tolerate", phrase=(words,), edits=edits, after=every), pods)
 
 

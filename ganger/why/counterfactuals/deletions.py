@@ -9,7 +9,7 @@ import msgspec
 
 from ganger.domain.findings.edits import DeleteObject, Edit
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.phrase import Ref, few_of
+from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.kube.resources import PODS
 from ganger.domain.state.deadlines import deadline_sort_key
 from ganger.domain.state.objects import Pod
@@ -239,12 +239,12 @@ def _delete_jobs_remedy(context: SearchContext, units: Sequence[_RunningJob]) ->
             edits += (
                 DeleteObject(group.kind, group.key) for group in reversed(context.groups_of_entity(root))
             )
-    return deletion_remedy([Ref.of(unit.subject) for unit in units], edits)
+    return deletion_remedy([Ref.parse(unit.subject) for unit in units], edits)
 
 
 def deletion_remedy(others: Sequence[Ref], edits: Iterable[Edit]) -> Remedy:
     """The remedy to delete `others`: Pods, groups or jobs."""
-    phrase = ("delete ", *few_of((ref,) for ref in others))
+    phrase = ("delete ", *join_first_few((ref,) for ref in others))
     return Remedy(
         kind="delete", phrase=phrase, edits=tuple(edits), subjects=tuple(ref.subject for ref in others)
     )

@@ -5,7 +5,7 @@ from itertools import count, islice
 
 from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.kube.wording import named, number_of, pods_named, so_many
+from ganger.domain.kube.wording import by_count, count_noun, first_few, format_pod_names
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
 from ganger.domain.state.state import State
@@ -40,8 +40,8 @@ def _remove_gates_remedy(context: SearchContext) -> Remedy | None:
     if not gated:
         return None
     gates = list(dict.fromkeys(gate for pod in gated for gate in pod.spec.gates))
-    which = number_of(len(gates), "gate", "gates")
-    words = f"remove the scheduling {which} {named(gates)} from"
+    which = by_count(len(gates), "gate", "gates")
+    words = f"remove the scheduling {which} {first_few(gates)} from"
     edits = tuple(ChangeObject("Pod", pod.key, _remove_gates) for pod in gated)
     return with_target_pods(
         Remedy(kind="removeGates", phrase=(words,), edits=edits, before=", ".join(gates)), gated
@@ -115,7 +115,7 @@ def _same_scheduler_remedy(context: SearchContext) -> Remedy | None:
 
     return Remedy(
         kind="agree",
-        phrase=(f"recreate {pods_named(foreign)} with schedulerName {scheduler}",),
+        phrase=(f"recreate {format_pod_names(foreign)} with schedulerName {scheduler}",),
         edits=(context.recreate_pods_edit(foreign, set_scheduler),),
         subjects=tuple(pod.subject for pod in foreign),
     )
@@ -150,11 +150,13 @@ def _creation_remedy(manifests: Sequence[Manifest]) -> Remedy:
     """The change that creates Pods, and groups for some of them."""
     pods = [manifest for manifest in manifests if manifest["kind"] == "Pod"]
     groups = [manifest for manifest in manifests if manifest["kind"] != "Pod"]
-    what = [so_many(len(each), f"more {kind}") for each, kind in ((groups, POD_GROUP), (pods, "Pod")) if each]
+    what = [
+        count_noun(len(each), f"more {kind}") for each, kind in ((groups, POD_GROUP), (pods, "Pod")) if each
+    ]
     whose = list(dict.fromkeys(_describe_group_of(manifest) for manifest in pods))
     return Remedy(
         kind="create",
-        phrase=(f"create {' with '.join(what)} for {named(whose)}",),
+        phrase=(f"create {' with '.join(what)} for {first_few(whose)}",),
         edits=tuple(map(PutObject, manifests)),
         subjects=tuple(map(subject_of, manifests)),
         before="0",

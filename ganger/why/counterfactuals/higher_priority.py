@@ -6,7 +6,7 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.figures import title
+from ganger.domain.describing.figures import format_subject
 from ganger.domain.findings.edits import Manifest, PutObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.state.objects import PREEMPT_LOWER
@@ -104,7 +104,7 @@ def _priority_remedy(context: SearchContext, classes: Sequence[_PriorityClass], 
     )
     if context.entity.is_pod:
         return with_target_pods(remedy, context.waiting)
-    whole = f" {title(context.entity.name)} and all its members, and create them again"
+    whole = f" {format_subject(context.entity.name)} and all its members, and create them again"
     return replace(remedy, phrase=(words, whole), pods=tuple(pod.key for pod in context.waiting))
 
 

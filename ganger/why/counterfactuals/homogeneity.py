@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator
 
 from ganger.domain.findings.edits import DeleteObject, Manifest, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.kube.wording import named, number_of, pods_named
+from ganger.domain.kube.wording import by_count, first_few, format_pod_names
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import LastOutcome
 from ganger.why.counterfactuals.node_labels import label_nodes_remedy
@@ -44,10 +44,11 @@ def _recreate_pods_remedy(context: SearchContext, root: Group, pods: list[Pod]) 
     parts = []
     if waiting:
         parts.append(
-            f"recreate {pods_named(waiting)} with {_describe_new_values(context, root, waiting, scheduler)}"
+            f"recreate {format_pod_names(waiting)} with "
+            f"{_describe_new_values(context, root, waiting, scheduler)}"
         )
     if running:
-        parts.append(f"delete {pods_named(running)}, which {number_of(len(running), 'runs', 'run')}")
+        parts.append(f"delete {format_pod_names(running)}, which {by_count(len(running), 'runs', 'run')}")
 
     def match_root(pod: Manifest) -> None:
         _set_priority_class(pod, _priority_class_of(context, root))
@@ -107,7 +108,7 @@ def _recreate_groups_remedies(context: SearchContext, root: Group, odd: list[Gro
     )
     if recreated is None:
         return
-    names = named(f"{group.kind} {group.key}" for group in odd)
+    names = first_few(f"{group.kind} {group.key}" for group in odd)
     what = "the whole tree" if not leaves else "its Pods" if len(odd) == 1 else "their Pods"
     yield Remedy(
         kind="agree",
@@ -142,10 +143,10 @@ def _same_domain_remedies(context: SearchContext) -> Iterator[Remedy]:
         nodes = sorted({str(pod.node) for pod in apart if pod.node in context.state.node_records})
         if home is not None and nodes:
             yield label_nodes_remedy({group.topology_key: home}, nodes)
-        run, domain = number_of(len(apart), "runs", "run"), kind_of_domain(group.topology_key)
+        run, domain = by_count(len(apart), "runs", "run"), kind_of_domain(group.topology_key)
         yield Remedy(
             kind="delete",
-            phrase=(f"delete {pods_named(apart)}, which {run} in another {domain} than the rest",),
+            phrase=(f"delete {format_pod_names(apart)}, which {run} in another {domain} than the rest",),
             edits=tuple(DeleteObject("Pod", pod.key) for pod in apart),
             subjects=tuple(pod.subject for pod in apart),
         )

@@ -6,7 +6,7 @@ from itertools import islice
 from typing import NamedTuple
 
 from ganger.domain.devices.device_objects import DeviceObjects
-from ganger.domain.devices.resource_claims import ClaimedDevices, DeviceRequest
+from ganger.domain.devices.resource_claims import ClaimedDevices, RequestFacts
 from ganger.domain.findings.edits import DeleteObject, Edit, Manifest, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.kinds import RESOURCE_CLAIM, RESOURCE_CLAIM_TEMPLATE
@@ -14,13 +14,13 @@ from ganger.domain.kube.taints import (
     NO_EXECUTE,
     NO_SCHEDULE,
     Taint,
-    may_be_tolerated,
+    format_taint,
+    is_safe_to_tolerate,
+    is_taint_tolerated,
+    parse_taint,
     reports_fault,
-    taint_of,
-    tolerated,
-    written,
 )
-from ganger.domain.kube.wording import named, pods_named, so_many
+from ganger.domain.kube.wording import count_noun, first_few, format_pod_names
 from ganger.why.counterfactuals.cordons import add_toleration
 from ganger.why.counterfactuals.search_context import SearchContext, unchanged
 from ganger.why.counterfactuals.trials import Prover
@@ -39,13 +39,13 @@ class _EqualClaims(NamedTuple):
     users_text: str
 
     @property
-    def requests(self) -> list[DeviceRequest]:
+    def requests(self) -> list[RequestFacts]:
         return [request for alternatives in self.spec.requests for request in alternatives]
 
     def recreate_remedy(self, kind: str, how: str, rewrite: Rewrite) -> Remedy:
         return Remedy(
             kind=kind,
-            phrase=(f"recreate {named(map(' '.join, self.objects))} {how}{self.users_text}",),
+            phrase=(f"recreate {first_few(map(' '.join, self.objects))} {how}{self.users_text}",),
             edits=(RecreateObjects((), self.objects, rewrite), *self.users),
             subjects=tuple(map("/".join, self.objects)),
         )
@@ -101,12 +101,12 @@ def _recreate_template_users(
             recreated,
         ), f", then recreate {context.entity.kind} {context.entity.key} with all its members"
     if pods := [pod for pod in context.waiting if any(one.template in templates for one in pod.spec.entries)]:
-        return (context.recreate_pods_edit(pods, unchanged),), f", then recreate {pods_named(pods)}"
+        return (context.recreate_pods_edit(pods, unchanged),), f", then recreate {format_pod_names(pods)}"
     return (), ""
 
 
 def _lower_count_remedy(claims: _EqualClaims, request: str, count: int, by: int) -> Remedy:
-    how = f"with {so_many(count - by, 'device')} instead of {count} in request {request}"
+    how = f"with {count_noun(count - by, 'device')} instead of {count} in request {request}"
     return claims.recreate_remedy(
         "lowerRequest", how, _request_rewrite(request, lambda one: one.update(count=count - by))
     )
@@ -114,8 +114,10 @@ def _lower_count_remedy(claims: _EqualClaims, request: str, count: int, by: int)
 
 def _looser_claim_remedies(claims: _EqualClaims, taints: list[Taint]) -> Iterator[Remedy]:
     for request in claims.requests:
-        for taint in [one for one in taints if not tolerated(one, request.tolerations)][:_MAX_TAINTS]:
-            how = f"with a toleration of the taint {written(taint)} in request {request.name}"
+        for taint in [one for one in taints if not is_taint_tolerated(one, request.tolerations)][
+            :_MAX_TAINTS
+        ]:
+            how = f"with a toleration of the taint {format_taint(taint)} in request {request.name}"
             yield claims.recreate_remedy(
                 "tolerate", how, _request_rewrite(request.name, partial(add_toleration, taint))
             )
@@ -125,7 +127,7 @@ def _looser_claim_remedies(claims: _EqualClaims, taints: list[Taint]) -> Iterato
                 "dropConstraint", how, _request_rewrite(request.name, partial(_remove_selector, text))
             )
     if claims.spec.constraints:
-        how = f"without constraints on {named(one.attribute for one in claims.spec.constraints)}"
+        how = f"without constraints on {first_few(one.attribute for one in claims.spec.constraints)}"
         yield claims.recreate_remedy(
             "dropConstraint", how, lambda claim: _devices_spec(claim).pop("constraints", None)
         )
@@ -134,10 +136,10 @@ def _looser_claim_remedies(claims: _EqualClaims, taints: list[Taint]) -> Iterato
 def _tolerable_device_taints(objects: DeviceObjects) -> list[Taint]:
     """Return the taints of drivers and of rules that repel requests, and report no fault."""
     devices = (device for one in objects.pools.slices.values() for device in one.devices)
-    taints = {taint_of(taint) for device in devices for taint in device.get("taints") or ()}
+    taints = {parse_taint(taint) for device in devices for taint in device.get("taints") or ()}
     taints.update(rule.taint for rule in objects.taint_rules.values())
     repelling = (taint for taint in taints if taint.effect in (NO_SCHEDULE, NO_EXECUTE))
-    return sorted(filter(may_be_tolerated, repelling), key=written)
+    return sorted(filter(is_safe_to_tolerate, repelling), key=format_taint)
 
 
 def _remove_selector(text: str, request: Manifest) -> None:
@@ -180,7 +182,7 @@ def _delete_rules_remedy(context: SearchContext, names: Sequence[str]) -> Remedy
     first = "repair the devices, then " if any(reports_fault(rules[name].taint) for name in names) else ""
     return Remedy(
         kind="untaintDevices",
-        phrase=(f"{first}delete {named(f'DeviceTaintRule {name}' for name in names)}",),
+        phrase=(f"{first}delete {first_few(f'DeviceTaintRule {name}' for name in names)}",),
         edits=tuple(DeleteObject("DeviceTaintRule", name) for name in names),
         subjects=tuple(f"DeviceTaintRule/{name}" for name in names),
     )

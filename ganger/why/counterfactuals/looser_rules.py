@@ -8,8 +8,8 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.edits import Edit, Manifest
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.kube.label_difference import label_difference
-from ganger.domain.kube.node_selectors import Requirement, equality, selector_text, term_of
+from ganger.domain.kube.label_difference import find_label_difference
+from ganger.domain.kube.node_selectors import Requirement, equals_requirement, parse_term, selector_text
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.state.objects import Group
@@ -147,13 +147,13 @@ def search_selector_fix(context: SearchContext, prover: Prover) -> Iterator[Reme
     shapes = set()
     for shape in context.shapes:
         if (shape.node_selector or shape.required) and (
-            found := label_difference(shape, map(nodes.facts, nodes.names()))
+            found := find_label_difference(shape, map(nodes.facts, nodes.names()))
         ):
-            changes |= {one: found.meant(one) for one in found.lacked}
+            changes |= {one: found.correct_typo(one) for one in found.lacked}
             shapes.add(shape)
             if not found.met and None in changes.values():
                 return
-    if not changes or any(equality(*each) in changes for each in context.imposed):
+    if not changes or any(equals_requirement(*each) in changes for each in context.imposed):
         return
     old, new = selector_text(tuple(changes)), selector_text(tuple(filter(None, changes.values())))
     remedy = Remedy(kind="dropConstraint", phrase=(f"remove {old} from",), before=old)
@@ -171,11 +171,11 @@ def _replace_requirements(changes: Mapping[Requirement, Requirement | None], pod
 
     spec = pod["spec"]
     if selector := spec.get("nodeSelector"):
-        kept = apply_changes(equality(key, value) for key, value in selector.items())
+        kept = apply_changes(equals_requirement(key, value) for key, value in selector.items())
         spec["nodeSelector"] = {one.key: one.values[0] for one in kept}
     affinity = (spec.get("affinity") or {}).get("nodeAffinity") or {}
     for term in (affinity.get(REQUIRED) or {}).get("nodeSelectorTerms") or ():
-        was, kept = term_of(term).labels, apply_changes(term_of(term).labels)
+        was, kept = parse_term(term).labels, apply_changes(parse_term(term).labels)
         term["matchExpressions"] = [
             {"key": one.key, "operator": one.operator, "values": [*one.values]} for one in kept
         ]

@@ -2,10 +2,10 @@
 
 from collections.abc import Iterator
 
-from ganger.domain.admission.configuration.write import configuration_of
+from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.findings.edits import Configure
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.kube.wording import pods_named
+from ganger.domain.kube.wording import format_pod_names
 from ganger.domain.state.objects import COMPOSITE
 from ganger.why.counterfactuals.search_context import SearchContext, unchanged
 from ganger.why.counterfactuals.trials import Prover
@@ -18,7 +18,7 @@ def search_lean_siblings(context: SearchContext, prover: Prover) -> Iterator[Rem
     config = context.state.config
     if context.entity.kind != COMPOSITE or config.siblings == "lean":
         return
-    document = configuration_of(config)
+    document = dump_configuration(config)
     document["ganger"] = {**document["ganger"], "siblings": "lean"}
     candidate = Remedy(
         kind="configure",
@@ -41,7 +41,7 @@ def search_member_order(context: SearchContext, prover: Prover) -> Iterator[Reme
         pods = [pod for pod in context.waiting if pod.spec.shape == shape]
         candidate = Remedy(
             kind="reorder",
-            phrase=(f"recreate {pods_named(pods)}, to be tried after the others",),
+            phrase=(f"recreate {format_pod_names(pods)}, to be tried after the others",),
             edits=(context.recreate_pods_edit(pods, unchanged),),
             subjects=tuple(pod.subject for pod in pods),
         )

@@ -13,10 +13,10 @@ from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.readable_amounts import readable, round_quota, scarce_first
-from ganger.domain.kube.resources import PODS, quantity_of
-from ganger.domain.kube.wording import named, plural, so_many
-from ganger.domain.nodes.eligibility import could_have
+from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key, round_quota
+from ganger.domain.kube.resources import PODS, to_quantity
+from ganger.domain.kube.wording import count_noun, first_few, plural
+from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.nodes.topology_counts import HOSTNAME
 from ganger.domain.scheduling.gpu.expected_ends import is_expected_to_end
 from ganger.domain.state.asks import count_missing_pods
@@ -156,7 +156,7 @@ def _may_use_node_like(context: SearchContext, model: str) -> bool:
         }
         if key not in node.labels or taken - {node.labels[key]}:
             return False
-    return any(could_have(node, shape) for shape in context.shapes)
+    return any(fits_if_empty(node, shape) for shape in context.shapes)
 
 
 def _needs_new_node_kind(context: SearchContext) -> bool:
@@ -191,7 +191,7 @@ def _is_large_enough(context: SearchContext, facts: NodeFacts, shape: PodShape) 
     devices = NodeDrivers(context, facts.name).device_count
 
     def offered(resource: str) -> int:
-        as_devices = devices if context.state.devices.class_for(resource) else 0
+        as_devices = devices if context.state.devices.class_for_resource(resource) else 0
         return int(facts.allocatable.get(resource, 0)) or as_devices
 
     return all(offered(resource) >= amount for resource, amount in asked.items())
@@ -229,7 +229,7 @@ def _left_by_daemon_sets(context: SearchContext, model: str) -> dict[str, str]:
     for pod in (each for each in pods if is_on_every_node(context.workload_of(each))):
         taken.update({PODS: 1} | {name: int(amount) for name, amount in pod.spec.shape.requests})
     has = context.state.nodes.facts(model).allocatable
-    return {name: quantity_of(name, max(int(has[name]) - taken[name], 0)) for name in taken if name in has}
+    return {name: to_quantity(name, max(int(has[name]) - taken[name], 0)) for name in taken if name in has}
 
 
 def _domain_key(context: SearchContext) -> str:
@@ -257,16 +257,16 @@ def _describe_new_nodes(context: SearchContext, numbers: Mapping[str, int]) -> s
         return f"{_format_node_count(number)} like {model} to {kind_of_domain(key)} {domains[0]}"
     racks = f"{len(domains)} {plural(kind_of_domain(key))}"
     if len(set(numbers.values())) == 1:
-        return f"{_format_node_count(number)} to each of {racks}, such as {named(domains)}"
+        return f"{_format_node_count(number)} to each of {racks}, such as {first_few(domains)}"
     shares = (f"{number} to {domain}" for number, domain in zip(numbers.values(), domains, strict=True))
-    return f"{sum(numbers.values())} nodes to {racks}: {named(shares)}"
+    return f"{sum(numbers.values())} nodes to {racks}: {first_few(shares)}"
 
 
 def _zone_and_devices_clause(context: SearchContext, model: str) -> str:
     """Describe what a node has for the claims of the waiting Pods: ` (zone a, 8 devices)`."""
     zone, drivers = context.state.nodes.facts(model).labels.get(ZONE), NodeDrivers(context, model)
     parts = [f"zone {zone}"] if zone and context.claims.any_volumes else []
-    parts += [so_many(drivers.device_count, "device")] if drivers.device_count else []
+    parts += [count_noun(drivers.device_count, "device")] if drivers.device_count else []
     return f" ({', '.join(parts)})" if parts else ""
 
 
@@ -301,9 +301,11 @@ def _search_new_node_kind(
     every = [each for each in every if labels.items() <= each.labels.items()] or every
     sizes = [Counter({name: int(amount) for name, amount in each.allocatable.items()}) for each in every]
     size = min(sizes, key=lambda each: _size_sort_key(requests, each), default=Counter({PODS: most}))
-    lacking = {name: round_quota(name, requests[name]) for name in sorted(requests - size, key=scarce_first)}
-    amounts = {name: quantity_of(name, amount) for name, amount in {**size, **lacking}.items()}
-    words = ", ".join(f"{readable(name, amount)} {name}" for name, amount in lacking.items())
+    lacking = {
+        name: round_quota(name, requests[name]) for name in sorted(requests - size, key=gpus_first_key)
+    }
+    amounts = {name: to_quantity(name, amount) for name, amount in {**size, **lacking}.items()}
+    words = ", ".join(f"{format_amount(name, amount)} {name}" for name, amount in lacking.items())
     words = f" with {words}" if words else ""
     words += f" labelled {', '.join(f'{key}={value}' for key, value in labels.items())}" if labels else ""
 
@@ -333,7 +335,7 @@ def _search_new_node_kind(
 
 def _size_sort_key(asked: Counter[str], size: Counter[str]) -> tuple[int, list[int]]:
     """The sort key of node sizes: few resources are lacking, and it has much of the scarcest ones."""
-    return len(asked - size), [-size[name] for name in sorted(asked, key=scarce_first)]
+    return len(asked - size), [-size[name] for name in sorted(asked, key=gpus_first_key)]
 
 
 class NodeDrivers:
@@ -344,9 +346,9 @@ class NodeDrivers:
 
     def __init__(self, context: SearchContext, model: str) -> None:
         state, claims = context.state, context.claims
-        pools = state.devices.pools.near(model) if claims.any_devices else []
+        pools = state.devices.pools.candidates_for_node(model) if claims.any_devices else []
         self._model = model
-        self._slices = [one for pool in pools if pool.is_only_for(model) for one in pool.slices]
+        self._slices = [one for pool in pools if pool.is_local_to(model) for one in pool.slices]
         self._csi_node = state.volumes.csi_nodes.get(model) if claims.any_volumes else None
         self.device_count = sum(len(one.devices) for one in self._slices)
 
@@ -364,8 +366,8 @@ class NodeDrivers:
 
 def driver_copy_edits(state: State, model: str, node: str) -> Iterator[ChangeObject]:
     """Yield edits that copy the ResourceSlices and CSINode of `model` to `node`, whichever Pods wait."""
-    for pool in state.devices.pools.near(model):
-        for one in pool.slices if pool.is_only_for(model) else ():
+    for pool in state.devices.pools.candidates_for_node(model):
+        for one in pool.slices if pool.is_local_to(model) else ():
             yield ChangeObject("ResourceSlice", one.name, partial(_move_slice, node))
     if model in state.volumes.csi_nodes:
         yield ChangeObject("CSINode", model, partial(_move_csi_node, node))

@@ -6,7 +6,7 @@ from functools import partial
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.wording import named, number_of
+from ganger.domain.kube.wording import by_count, first_few
 from ganger.why.counterfactuals.cordons import search_fewest_nodes
 from ganger.why.counterfactuals.search_context import SearchContext
 from ganger.why.counterfactuals.trials import Prover
@@ -90,7 +90,7 @@ def label_nodes_remedy(labels: Mapping[str, str], names: Sequence[str]) -> Remed
 
     return Remedy(
         kind="labelNodes",
-        phrase=(f"label {number_of(len(names), 'node', 'nodes')} {named(names)} {written}",),
+        phrase=(f"label {by_count(len(names), 'node', 'nodes')} {first_few(names)} {written}",),
         edits=tuple(ChangeObject("Node", name, add_labels) for name in names),
         subjects=tuple(f"Node/{name}" for name in names),
         after=written,

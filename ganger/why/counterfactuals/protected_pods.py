@@ -7,7 +7,7 @@ cluster still works. So a remedy leaves alone whatever either of them may need.
 from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
-from ganger.domain.kube.pod_affinity import Namespaces, PodTerms, near, spread_over
+from ganger.domain.kube.pod_affinity import Namespaces, PodTerms, counts_for_spread, term_selects_peer
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.registry import READERS, kind_names
@@ -84,13 +84,13 @@ def _has_affinity_link(pod: Pod, other: Pod, namespaces: Namespaces) -> bool:
     """Whether `pod` wants `other` near, or has a rule for its peers: one that selects both of them."""
     both, terms = (pod.spec.peer, other.spec.peer), pod.spec.peer.terms or PodTerms()
     liked = (*terms.affinity, *(each.term for each in terms.preferred if each.weight > 0))
-    if any(near(term, other.spec.peer, namespaces) for term in liked):
+    if any(term_selects_peer(term, other.spec.peer, namespaces) for term in liked):
         return True
     if pod.namespace != other.namespace:
         return False
     apart = (*terms.anti_affinity, *(each.term for each in terms.preferred))
-    return any(all(near(term, each, namespaces) for each in both) for term in apart) or any(
-        all(spread_over(rule, pod.namespace, each) for each in both) for rule in pod.spec.shape.spread
+    return any(all(term_selects_peer(term, each, namespaces) for each in both) for term in apart) or any(
+        all(counts_for_spread(rule, pod.namespace, each) for each in both) for rule in pod.spec.shape.spread
     )
 
 

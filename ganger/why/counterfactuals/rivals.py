@@ -17,7 +17,7 @@ from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.resources import PODS
-from ganger.domain.nodes.eligibility import could_have, eligibility
+from ganger.domain.nodes.eligibility import fits_if_empty, node_eligibility
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.pods_that_fit import pods_that_fit
 from ganger.domain.scheduling.capacity_bound import CapacityBound
@@ -83,7 +83,7 @@ class Rivalry:
         self._needed = len(self._pods)
         if root is not None and root.kind == POD_GROUP:
             self._needed = max(root.min_count - len(state.members_of(root.key).bound), 1)
-        self._usage = state.nodes.for_cycle(state.profile_for(self._pods))
+        self._usage = state.nodes.usage_for_cycle(state.profile_for(self._pods))
         self._capacity = CapacityBound(state)
 
     @cached_property
@@ -140,7 +140,7 @@ class Rivalry:
     @cached_property
     def _allowed_nodes(self) -> Mask:
         """The nodes that one of the job's Pods may use."""
-        return reduce(np.logical_or, (eligibility(self._usage, shape).allowed for shape in self._shapes))
+        return reduce(np.logical_or, (node_eligibility(self._usage, shape).allowed for shape in self._shapes))
 
     def _domain_of(self, node: NodeFacts) -> str | None:
         """Return the node's topology domain: "" without a constraint, None if the job cannot use it."""
@@ -160,7 +160,9 @@ class Rivalry:
         """By topology domain and shape, the nodes that have room for one of the job's Pods."""
         usage, rows = self._usage, dict[str, dict[PodShape, list[int]]]()
         for shape in self._shapes if len(usage) else ():
-            has_room = usage.capacity(shape, slice(None), 1) * eligibility(usage, shape).allowed
+            has_room = (
+                usage.count_fitting_pods(shape, slice(None), 1) * node_eligibility(usage, shape).allowed
+            )
             for row in np.flatnonzero(has_room).tolist():
                 if (domain := self._domain_of(usage.columns.facts[row])) is not None:
                     rows.setdefault(domain, {}).setdefault(shape, []).append(row)
@@ -236,7 +238,7 @@ class Rivalry:
 
 def _pods_fitting_on(node: NodeFacts, shape: PodShape) -> int:
     """Count the Pods of `shape` that fit on `node` if it is empty."""
-    if not could_have(node, shape):
+    if not fits_if_empty(node, shape):
         return 0
     requests = ((PODS, 1), *shape.requests)
     return pods_that_fit((int(node.allocatable.get(name, 0)), int(amount)) for name, amount in requests)

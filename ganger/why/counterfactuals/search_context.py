@@ -10,10 +10,10 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.edits import Manifest, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.phrase import joined
+from ganger.domain.findings.phrase import join_phrases
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.taints import Taint
-from ganger.domain.kube.wording import number_of, pods_named
+from ganger.domain.kube.wording import by_count, format_pod_names
 from ganger.domain.scheduling.gpu.followers import with_stand_ins
 from ganger.domain.state.asks import count_missing_pods
 from ganger.domain.state.objects import Group, Pod
@@ -161,7 +161,7 @@ def combine_remedies(*remedies: Remedy) -> Remedy:
     has_commands = all(part.commands for part in parts)
     return Remedy(
         kind="+".join(part.kind for part in parts),
-        phrase=joined((part.phrase for part in parts), ", and "),
+        phrase=join_phrases((part.phrase for part in parts), ", and "),
         edits=tuple(edit for part in parts for edit in part.edits),
         subjects=tuple(subject for part in parts for subject in part.subjects),
         commands=tuple(each for part in parts for each in part.commands) if has_commands else (),
@@ -174,10 +174,10 @@ def combine_remedies(*remedies: Remedy) -> Remedy:
 def with_target_pods(remedy: Remedy, pods: Sequence[Pod]) -> Remedy:
     """Return `remedy` for `pods`, with their names added to its phrase: `remove the nodeSelector from`."""
     is_recreated = any(isinstance(each, RecreateObjects) for each in remedy.edits)
-    again = f", and create {number_of(len(pods), 'it', 'them')} again" if is_recreated else ""
+    again = f", and create {by_count(len(pods), 'it', 'them')} again" if is_recreated else ""
     return replace(
         remedy,
-        phrase=(*remedy.phrase, f" {pods_named(pods)}{again}"),
+        phrase=(*remedy.phrase, f" {format_pod_names(pods)}{again}"),
         subjects=remedy.subjects or tuple(pod.subject for pod in pods),
         pods=tuple(pod.key for pod in pods),
     )

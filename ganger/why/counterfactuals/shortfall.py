@@ -11,8 +11,8 @@ from itertools import accumulate
 import numpy as np
 
 from ganger.domain.kube.resources import PODS
-from ganger.domain.nodes.eligibility import eligibility
-from ganger.domain.nodes.node_columns import LARGEST, Mask, Whole
+from ganger.domain.nodes.eligibility import node_eligibility
+from ganger.domain.nodes.node_columns import MAX_INT64_AMOUNT, AmountArray, Mask
 from ganger.domain.nodes.pods_that_fit import pods_that_fit, pods_that_fit_each
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
@@ -26,19 +26,19 @@ class RoomShortfall:
     """
 
     def __init__(self, state: State, pods: Sequence[Pod], needed: int, topology_key: str | None) -> None:
-        usage = state.nodes.for_cycle()
+        usage = state.nodes.usage_for_cycle()
         shapes = Counter(pod.spec.shape for pod in pods)
         ((shape, count),) = shapes.most_common(1)
         self._names, self._row, column = usage.columns.names, usage.columns.row, usage.columns.column
         self.resources = usage.columns.resources
-        requests = ((name, min(int(amount), LARGEST)) for name, amount in shape.requests)
+        requests = ((name, min(int(amount), MAX_INT64_AMOUNT)) for name, amount in shape.requests)
         self._asked = {PODS: 1} | {name: amount for name, amount in requests if amount and name in column}
         asked_by_any = [PODS, *(name for each in shapes for name, _ in each.requests if name in column)]
         self._free = {name: np.maximum(usage.free(column[name]), 0) for name in asked_by_any}
         self._whole = {name: usage.allocatable[column[name]] for name in asked_by_any}
         self._is_mixed = len(shapes) > 1
         self._room, self._room_if_empty = self._room_per_node(self._free), self._room_per_node(self._whole)
-        self._allowed = self._preferred = eligibility(usage, shape).allowed
+        self._allowed = self._preferred = node_eligibility(usage, shape).allowed
         self._needed, self._needed_of_shape = needed, needed - (len(pods) - count)
         self._domains = [
             each.labels.get(topology_key) if topology_key else "" for each in usage.columns.facts
@@ -110,7 +110,7 @@ class RoomShortfall:
 
     def nearest_nodes(self) -> Iterator[str]:
         """All nodes: first those that the Pods may use, and of these the nearest to room for one more Pod."""
-        percent: Whole = np.zeros(len(self._names), dtype=np.int64)
+        percent: AmountArray = np.zeros(len(self._names), dtype=np.int64)
         for name, asked in self._asked.items():
             left = np.minimum(self._free[name] - self._room * asked, asked)
             percent = np.maximum(percent, ((asked - left) * 100 // asked).astype(np.int64))
@@ -124,11 +124,11 @@ class RoomShortfall:
             return [name for name in self._free if name != PODS or not self._free[name][row]]
         return [name for name, asked in self._asked.items() if int(self._free[name][row]) < most * asked]
 
-    def _room_per_node(self, amounts: Mapping[str, Whole]) -> Whole:
+    def _room_per_node(self, amounts: Mapping[str, AmountArray]) -> AmountArray:
         resources = ((amounts[name], asked) for name, asked in self._asked.items())
         return pods_that_fit_each(resources, np.full(len(self._names), 2**31))
 
-    def _sum_by_domain(self, room: Whole) -> Counter[str | None]:
+    def _sum_by_domain(self, room: AmountArray) -> Counter[str | None]:
         sums: Counter[str | None] = Counter()
         for row in np.flatnonzero(self._allowed).tolist():
             sums[self._domains[row]] += int(room[row])

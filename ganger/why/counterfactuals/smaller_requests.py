@@ -9,7 +9,7 @@ from collections.abc import Iterator, Sequence
 from copy import deepcopy
 from functools import partial
 
-from ganger.domain.creation.containers import amount_of, containers_of, stated
+from ganger.domain.creation.containers import containers_of, stated_resources, to_base_units
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.kube.resources import (
@@ -18,7 +18,7 @@ from ganger.domain.kube.resources import (
     MEMORY,
     effective_requests,
     is_sidecar,
-    quantity_of,
+    to_quantity,
 )
 from ganger.domain.state.objects import Pod
 from ganger.why.counterfactuals.search_context import SearchContext, unchanged, with_target_pods
@@ -80,7 +80,7 @@ def _requests_by_container(spec: Manifest, resource: str) -> dict[str, int]:
 
 
 def _requested_amount(owner: Manifest, resource: str) -> int:
-    return amount_of(resource, stated(owner, "requests").get(resource, "0"))
+    return to_base_units(resource, stated_resources(owner, "requests").get(resource, "0"))
 
 
 def _lower_request_remedy(
@@ -101,8 +101,8 @@ def _lower_request_remedy(
         edits=(
             context.recreate_pods_edit(pods, lambda pod: _cap_pod_requests(pod["spec"], resource, ceiling)),
         ),
-        before=f"{quantity_of(resource, largest)} {resource}",
-        after=f"{quantity_of(resource, ceiling)} {resource}",
+        before=f"{to_quantity(resource, largest)} {resource}",
+        after=f"{to_quantity(resource, ceiling)} {resource}",
     )
     return with_target_pods(remedy, pods)
 
@@ -114,7 +114,7 @@ def _describe_changes(spec: Manifest, resource: str, ceiling: int) -> Iterator[s
     is_plain = len(list(containers_of(spec))) == 1 and not _requested_amount(spec, resource)
     for place, old in _requests_by_container(spec, resource).items():
         if (new := after.get(place, 0)) != old:
-            amounts = f"from {quantity_of(resource, old)} to {quantity_of(resource, new)}"
+            amounts = f"from {to_quantity(resource, old)} to {to_quantity(resource, new)}"
             yield amounts if is_plain else f"of {place} {amounts}"
 
 
@@ -138,9 +138,9 @@ def _capped_total(spec: Manifest, resource: str, ceiling: int) -> int:
 
 def _cap_request(owner: Manifest, resource: str, ceiling: int) -> None:
     if _requested_amount(owner, resource) > ceiling:
-        owner["resources"]["requests"][resource] = quantity_of(resource, ceiling)
-        if resource in stated(owner, "limits") and not _allows_overcommit(resource):
-            owner["resources"]["limits"][resource] = quantity_of(resource, ceiling)
+        owner["resources"]["requests"][resource] = to_quantity(resource, ceiling)
+        if resource in stated_resources(owner, "limits") and not _allows_overcommit(resource):
+            owner["resources"]["limits"][resource] = to_quantity(resource, ceiling)
 
 
 def _allows_overcommit(resource: str) -> bool:

@@ -46,7 +46,11 @@ class WaitingClaims:
         devices = self._state.devices.copy()
         devices.usage, devices.taint_rules = DeviceUsage(), {}
         unused = ClaimCluster(self._state.volumes, devices)
-        cycles = (VolumeBinding().begin(unused), VolumeZone().begin(unused), DynamicResources().begin(unused))
+        cycles = (
+            VolumeBinding().begin_cycle(unused),
+            VolumeZone().begin_cycle(unused),
+            DynamicResources().begin_cycle(unused),
+        )
         return list(dict.fromkeys(_demands_of(pod, cycles) for pod in self._claimants))[:_MAX_DEMANDS]
 
     def are_used_by(self, pods: Sequence[Pod]) -> bool:
@@ -60,7 +64,7 @@ class WaitingClaims:
         """The keys of the ReadWriteOncePod claims of the waiting Pods."""
         claims = self._state.volumes.claims
         keys = (key for pod in self._claimants if pod.volumes for key in pod.volumes.claim_keys(pod.key))
-        return {key for key in keys if key in claims and claims[key].is_for_one_pod}
+        return {key for key in keys if key in claims and claims[key].is_read_write_once_pod}
 
     def _devices_of(self, pod: Pod) -> Iterator[DeviceId]:
         claimant = self._state.claimant(pod)

@@ -11,7 +11,7 @@ from ganger.advising.scheduler_verdicts import messages_about, refusal_of
 from ganger.advising.second_scheduler import ATTEMPT_TOLD_WITHIN_US, SecondScheduler
 from ganger.advising.unjudged_reasons import unjudged_reasons_for
 from ganger.domain.describing.advice import advice_on_binding
-from ganger.domain.describing.event_summaries import finding_in
+from ganger.domain.describing.event_summaries import describe_advice
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import ALL_ADVICE, DIFFERING_ADVICE, DIFFERS, Advised, PodDeleted
@@ -148,7 +148,7 @@ def _confirmed_disagreement(cluster: Cluster, advice: Advised) -> SchedulerDisag
         outcome=advice.outcome,
         scheduler=words[0],
         said=words[1],
-        finding=finding_in(advice),
+        finding=describe_advice(advice),
         manifests=manifests,
         note=note,
     )

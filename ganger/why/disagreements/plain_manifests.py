@@ -8,7 +8,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, TypeAlias
 
 from ganger.domain.admission.api_types.storage import PersistentVolumeSource
-from ganger.domain.admission.claims.volumes import sources_in
+from ganger.domain.admission.claims.volumes import volume_sources_of
 from ganger.domain.kube import kinds
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
@@ -95,8 +95,10 @@ def volume_manifests(state: State, pods: Sequence[Pod], nodes: Collection[str]) 
         return
     unbound = {claim.request.storage_class for claim in claims if not claim.is_bound}
     volumes = [claim.volume for claim in claims if claim.volume is not None]
-    volumes += [volume.name for claim in claims for volume in objects.volumes_naming(claim.key)]
-    volumes += [volume.name for volume in objects.volumes_naming(None) if volume.storage_class in unbound]
+    volumes += [volume.name for claim in claims for volume in objects.volumes_with_claim_ref(claim.key)]
+    volumes += [
+        volume.name for volume in objects.volumes_with_claim_ref(None) if volume.storage_class in unbound
+    ]
     attachments = [name for node in nodes for name in objects.attachments_on(node)]
     volumes += [objects.attachments[name].volume for name in attachments]
     capacities = (key for key, each in objects.capacities.items() if each.storage_class in unbound)
@@ -161,7 +163,7 @@ def _add_required_fields(kind: kinds.Kind, spec: Manifest) -> None:
     if kind is kinds.CSI_NODE:
         for driver in spec.get("drivers", ()):
             driver.setdefault("nodeID", "example")
-    if kind is kinds.PERSISTENT_VOLUME and not sources_in(
+    if kind is kinds.PERSISTENT_VOLUME and not volume_sources_of(
         PersistentVolumeSource.read(spec), PersistentVolumeSource
     ):
         spec["hostPath"] = {"path": "/example"}

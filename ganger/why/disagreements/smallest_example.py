@@ -15,11 +15,11 @@ from collections.abc import Callable, Collection, Sequence
 from itertools import count
 from typing import Final
 
-from ganger.domain.describing.advice import advice_again
+from ganger.domain.describing.advice import recompute_advice
 from ganger.domain.errors import Refused
 from ganger.domain.kube.kinds import NAMESPACE
 from ganger.domain.log.events import Advised, Event
-from ganger.domain.nodes.topology_counts import topology_counts
+from ganger.domain.nodes.topology_counts import relevant_topology_counts
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
 from ganger.domain.state.objects import Pod, PodStage
 from ganger.domain.state.reducer import fold
@@ -103,7 +103,7 @@ class _Example:
             batch.apply(manifest, namespace=None)
             self._admitted += 1
         fold(state, (Event(position, advice.at, each) for position, each in enumerate(batch.payloads, 1)))
-        found = advice_again(state, advice)
+        found = recompute_advice(state, advice)
         return found is not None and (found.agreement, found.message) == (advice.agreement, advice.message)
 
     def manifests(self, included: Collection[str]) -> list[Manifest]:
@@ -140,7 +140,7 @@ class _Example:
 
 def _pods_counted_by_rules(state: State, waiting: Sequence[Pod], bound: Sequence[Pod]) -> set[str]:
     """The keys of those of `bound` that affinity or spread rules count for one of `waiting`."""
-    usage = state.nodes.for_cycle(state.profile_for(waiting))
+    usage = state.nodes.usage_for_cycle(state.profile_for(waiting))
     shapes = {shape for _, shape in pods_with_shapes(state, waiting)}
-    rules = [counts for shape in shapes if (counts := topology_counts(usage, shape)) is not None]
+    rules = [counts for shape in shapes if (counts := relevant_topology_counts(usage, shape)) is not None]
     return {pod.key for counts in rules for pod in bound if counts.is_affected_by(state.peer_of(pod))}

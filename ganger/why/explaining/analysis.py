@@ -28,7 +28,7 @@ from ganger.domain.describing.figures import (
     TreeNode,
     VerdictKind,
 )
-from ganger.domain.findings.phrase import Audience, Phrase, joined
+from ganger.domain.findings.phrase import Audience, Phrase, join_phrases
 
 
 class RootCause(msgspec.Struct, frozen=True, kw_only=True):
@@ -49,14 +49,14 @@ class RootCause(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def phrase(self) -> Phrase:
-        return joined(self.clauses, "; ")
+        return join_phrases(self.clauses, "; ")
 
     def render_for(self, audience: Audience) -> Cause:
         return Cause(
             kind=self.kind,
             path=self.path,
-            text=audience.text(self.phrase),
-            clauses=tuple(map(audience.text, self.clauses)),
+            text=audience.render(self.phrase),
+            clauses=tuple(map(audience.render, self.clauses)),
             objects=tuple(filter(audience.sees, self.objects)),
             pods=self.pods,
             resource=self.resource,
@@ -72,7 +72,7 @@ class RefusedShape(NamedTuple):
     obstacles: tuple[Phrase, ...]
 
     def render_for(self, audience: Audience) -> Shape:
-        return msgspec.structs.replace(self.shape, obstacles=tuple(map(audience.text, self.obstacles)))
+        return msgspec.structs.replace(self.shape, obstacles=tuple(map(audience.render, self.obstacles)))
 
 
 class Analysis(msgspec.Struct, frozen=True, kw_only=True):

@@ -5,11 +5,11 @@ from collections.abc import Sequence
 from msgspec.structs import replace
 
 from ganger.domain.describing.figures import CauseKind
-from ganger.domain.describing.next_try import missing_below, uncounted
+from ganger.domain.describing.next_try import describe_shortfall, describe_uncounted_pods
 from ganger.domain.findings.phrase import Phrase, phrase
 from ganger.domain.kube.messages import NEEDED_MEMBER
-from ganger.domain.kube.readable_amounts import readable
-from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.kube.readable_amounts import format_amount
+from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.log.events import GroupFinding, ShapeFinding
 from ganger.domain.scheduling.gpu.rack import affinity_topology_key
 from ganger.domain.state.group_forest import Chain, Tree
@@ -55,7 +55,7 @@ def cause_of_gating(question: Question, group: Group) -> RootCause | None:
         return None
     last = path[-1]
     gated = last.kind == POD_GROUP and bool(question.state.members_of(last.key).gated)
-    why = uncounted(question.state, last) if last.kind == POD_GROUP else ()
+    why = describe_uncounted_pods(question.state, last) if last.kind == POD_GROUP else ()
     said = (describe_gated_group(question, last), *why)
     return RootCause(
         kind=CauseKind.GATES if gated else CauseKind.MINIMUM,
@@ -274,12 +274,12 @@ def _explain_room_shortage(
     if max(places, default=0) != 1 or sum(places) != last.scheduled or last.scheduled >= last.minimum:
         return None
     amount = int(dict(shape.requests)[nodes.scarcest_resource])
-    asked = readable(nodes.scarcest_resource, amount)
+    asked = format_amount(nodes.scarcest_resource, amount)
     if nodes.largest_allocatable(nodes.scarcest_resource) >= 2 * amount:
         needed = f"it needs room for {last.minimum} Pods with {asked} {nodes.scarcest_resource} each"
         text = f"{needed}, there is room for {last.scheduled}"
     else:
-        have = f"{last.scheduled} {number_of(last.scheduled, 'has', 'have')} that"
+        have = f"{last.scheduled} {by_count(last.scheduled, 'has', 'have')} that"
         text = f"it needs {last.minimum} nodes with {asked} {nodes.scarcest_resource} free, {have}"
     return WhyNoneFits(
         CauseKind.RESOURCES,
@@ -324,11 +324,11 @@ def _describe_fit_count(last: GroupFinding, pod: str) -> Phrase:
         return pod, " belongs to the minimum, since no other member can replace it, and does not fit"
     if not last.scheduled:
         return f"it needs {last.minimum} Pods, " if last.minimum > 1 else "", pod, " does not fit"
-    verb = number_of(last.scheduled, "fits", "fit")
+    verb = by_count(last.scheduled, "fits", "fit")
     if last.scheduled >= last.minimum == 1 and last.policy == "gang":
-        return f"{last.scheduled} of its {so_many(last.created, 'Pod')} {verb}, ", pod, " does not"
+        return f"{last.scheduled} of its {count_noun(last.created, 'Pod')} {verb}, ", pod, " does not"
     if last.scheduled >= last.minimum:
-        return f"it has the {so_many(last.minimum, 'Pod')} it needs, ", pod, " does not fit"
+        return f"it has the {count_noun(last.minimum, 'Pod')} it needs, ", pod, " does not fit"
     return f"{last.scheduled} of the {last.minimum} Pods it needs {verb}, ", pod, " does not"
 
 
@@ -345,7 +345,7 @@ def _explain_untried(state: State, last: GroupFinding) -> tuple[str | Phrase, ..
         return (last.text,)
     text = f"only {within_reach} of the {last.minimum} Pods it needs can be tried"
     group = state.groups.get(key)
-    return (text, *(() if group is None else uncounted(state, group)))
+    return (text, *(() if group is None else describe_uncounted_pods(state, group)))
 
 
 def describe_gated_group(question: Question, group: Group) -> str:
@@ -354,7 +354,7 @@ def describe_gated_group(question: Question, group: Group) -> str:
     gated = state.members_of(group.key).gated if group.kind == POD_GROUP else {}
     if gated:
         return f"{len(gated)} Pod{'s have' if len(gated) > 1 else ' has'} scheduling gates"
-    lacking = missing_below(state, group)
+    lacking = describe_shortfall(state, group)
     if lacking:
         return f"lacks {', '.join(lacking)}"
     return "has its quorum, waits for other groups"

@@ -10,10 +10,10 @@ from typing import Any
 
 from ganger.domain.describing.figures import Capacity, LogMoment, ObjectRef, OnNode, VerdictKind
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.resources import PODS, quantity_of
-from ganger.domain.kube.taints import written
+from ganger.domain.kube.resources import PODS, to_quantity
+from ganger.domain.kube.taints import format_taint
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
-from ganger.domain.kube.wording import named, number_of, so_many
+from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.state.objects import NodeRecord, StoredObject
 from ganger.domain.state.state import State
 from ganger.why.explaining.analysis import Analysis
@@ -102,11 +102,11 @@ def _explain_node(question: Question, record: NodeRecord) -> Analysis:
         (pod for pod in state.pods.values() if pod.node == record.key and not pod.terminal),
         key=lambda pod: pod.arrival,
     )
-    note = f"{so_many(len(pods), 'Pod')} {number_of(len(pods), 'is', 'are')} on it"
+    note = f"{count_noun(len(pods), 'Pod')} {by_count(len(pods), 'is', 'are')} on it"
     if facts.unschedulable:
         note += "; it is cordoned (spec.unschedulable)"
     if facts.taints:
-        note += f"; its taints are {', '.join(map(written, facts.taints))}"
+        note += f"; its taints are {', '.join(map(format_taint, facts.taints))}"
     return Analysis(
         object=ref_of("Node", record.key, record.uid),
         at=question.at,
@@ -127,9 +127,9 @@ def _node_capacities(state: State, facts: NodeFacts) -> tuple[Capacity, ...]:
         capacity.append(
             Capacity(
                 name=resource,
-                allocatable=quantity_of(resource, has),
-                used=quantity_of(resource, taken),
-                free=quantity_of(resource, max(has - taken, 0)),
+                allocatable=to_quantity(resource, has),
+                used=to_quantity(resource, taken),
+                free=to_quantity(resource, max(has - taken, 0)),
             )
         )
     return tuple(capacity)
@@ -157,4 +157,4 @@ def _volume_claim_note(state: State, key: str) -> str:
         *state.claims.cluster.users.get(key, ()),
         *state.claims.pending_pods_of(f"PersistentVolumeClaim/{key}"),
     }
-    return f"{note}; used by Pod {named(sorted(pods))}" if pods else note
+    return f"{note}; used by Pod {first_few(sorted(pods))}" if pods else note

@@ -5,11 +5,11 @@ from collections.abc import Iterable
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.event_summaries import given_up
+from ganger.domain.describing.event_summaries import fitted_and_untried_pods
 from ganger.domain.describing.figures import OnNode
-from ganger.domain.describing.next_try import next_step_of
+from ganger.domain.describing.next_try import describe_next_attempt
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
-from ganger.domain.kube.wording import number_of, pods_named, so_many
+from ganger.domain.kube.wording import by_count, count_noun, format_pod_names
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import Entity, LastOutcome
 from ganger.domain.state.state import State
@@ -82,7 +82,7 @@ def _describe_empty_group(state: State, group: Group) -> str:
     leaves = state.leaves_of(group.kind, group.key)
     foreign = sum(len(state.members_of(leaf).foreign) for leaf in leaves)
     if foreign:
-        return f"its {so_many(foreign, 'Pod')} {number_of(foreign, 'uses', 'use')} another scheduler"
+        return f"its {count_noun(foreign, 'Pod')} {by_count(foreign, 'uses', 'use')} another scheduler"
     if group.kind == POD_GROUP:
         return "it has no Pods"
     return "its groups have no Pods" if leaves else "it has no PodGroups"
@@ -90,7 +90,7 @@ def _describe_empty_group(state: State, group: Group) -> str:
 
 def _explain_waiting_group(question: Question, analysis: Analysis, group: Group, entity: Entity) -> Analysis:
     state = question.state
-    stands = question.next_step or next_step_of(state, entity, question.now)
+    stands = question.next_step or describe_next_attempt(state, entity, question.now)
     if analysis.bound:
         on_nodes = sum(len(each.pods) for each in analysis.bound)
         leaves = state.leaves_of(group.kind, group.key)
@@ -105,7 +105,7 @@ def _explain_waiting_group(question: Question, analysis: Analysis, group: Group,
     finding = group_finding_of(question.attempt, group.subject)
     if entity.gate is not None or question.attempt is None or finding is None:
         return analysis
-    fitted, untried = given_up(finding)
+    fitted, untried = fitted_and_untried_pods(finding)
     analysis = replace(
         analysis,
         refused=refused_shapes(state, question.attempt.findings.shapes, question.now),
@@ -148,7 +148,7 @@ def _terminating_note(state: State, group: Group) -> str:
     leaving = [pod for pod in state.bound_below(group.kind, group.key) if pod.deletion is not None]
     if not leaving:
         return ""
-    return f"; {pods_named(leaving)} {number_of(len(leaving), 'is', 'are')} being deleted"
+    return f"; {format_pod_names(leaving)} {by_count(len(leaving), 'is', 'are')} being deleted"
 
 
 def _deletion_note(group: Group) -> str:

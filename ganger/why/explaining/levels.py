@@ -21,18 +21,18 @@ from ganger.domain.describing.figures import (
     ScoredNode,
     VerdictKind,
 )
-from ganger.domain.describing.turns import TriedPod
+from ganger.domain.describing.tried_pods import TriedPod
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import Profile
-from ganger.domain.kube.resources import quantity_of
-from ganger.domain.kube.wording import compressed
+from ganger.domain.kube.resources import to_quantity
+from ganger.domain.kube.wording import compress_names
 from ganger.domain.log.decision_events import PreemptionAnswer
 from ganger.domain.log.scheduler_version import has_earlier_rules
-from ganger.domain.nodes.filter import Evaluation, evaluate
+from ganger.domain.nodes.filter import Evaluation, run_filters
 from ganger.domain.nodes.node_columns import Mask
 from ganger.domain.nodes.plugins import gpu_packing
 from ganger.domain.nodes.plugins.registry import CLAIM_SCORES, SCORES
-from ganger.domain.nodes.score import Scores, score, weight_of
+from ganger.domain.nodes.score import Scores, score_nodes, weight_of
 from ganger.domain.scheduling.policies import policy_of
 from ganger.domain.scheduling.policy import NodeWithVictims as Node
 from ganger.domain.scheduling.preemption import units_by_node
@@ -172,15 +172,15 @@ def _is_placed(analysis: Analysis, turn: TriedPod) -> bool:
 def node_overview(turn: TriedPod, *, every_node: bool) -> NodeOverview:
     """The nodes as they were for a Pod; with `every_node`, also each node by itself."""
     usage, shape = turn.usage, turn.shape
-    evaluation = evaluate(usage, shape)
+    evaluation = run_filters(usage, shape)
     rows = np.flatnonzero(evaluation.feasible)
-    scored = _scored_nodes(turn, score(usage, shape, rows)) if len(rows) else {}
+    scored = _scored_nodes(turn, score_nodes(usage, shape, rows)) if len(rows) else {}
     chosen = scored.get(turn.node or "")
     others = [each for each in scored.values() if each is not chosen]
     said = _FilterResults(turn, evaluation)
     return NodeOverview(
         pod=turn.pod.name,
-        requests={name: quantity_of(name, amount) for name, amount in shape.stated_requests},
+        requests={name: to_quantity(name, amount) for name, amount in shape.stated_requests},
         where=turn.where,
         total_nodes=len(usage),
         chosen=chosen,
@@ -246,7 +246,7 @@ class _FilterResults:
                 NodeVerdict(
                     node=name,
                     verdict=self._verdict(row),
-                    free={each: quantity_of(each, free[row]) for each, free in self._free.items()},
+                    free={each: to_quantity(each, free[row]) for each, free in self._free.items()},
                     scores=None if points is None else points.scores,
                     total=None if points is None else points.total,
                 )
@@ -255,7 +255,7 @@ class _FilterResults:
 
     def _summarize_nodes(self, rows: Sequence[int]) -> AlikeNodes:
         return AlikeNodes(
-            nodes=compressed(self._names[row] for row in rows),
+            nodes=compress_names(self._names[row] for row in rows),
             count=len(rows),
             verdict=self._verdict(rows[0]),
             free=tuple(
@@ -269,7 +269,7 @@ class _FilterResults:
         )
 
     def _format_free_bound(self, choose: Callable[[list[int]], int], name: str, rows: Sequence[int]) -> str:
-        return quantity_of(name, choose([self._free[name][row] for row in rows]))
+        return to_quantity(name, choose([self._free[name][row] for row in rows]))
 
     def _verdict(self, row: int) -> tuple[Ruling, ...]:
         helps = not self._hopeless[row]
@@ -331,7 +331,7 @@ def _with_preemption_details(again: RepeatedAttempt, preemption: Preemption) -> 
             order=order,
             priority=unit.priority,
             pods=names_without_namespace(pod.key for pod in unit.pods),
-            nodes=compressed(sorted({str(pod.node) for pod in unit.pods})),
+            nodes=compress_names(sorted({str(pod.node) for pod in unit.pods})),
             fate=_unit_fate(unit, victims, cleared),
             breaks_budget=unit.name in broken,
         )

@@ -10,15 +10,15 @@ from ganger.domain.describing.avoided_nodes import IS_AVOIDED, avoided_nodes
 from ganger.domain.describing.figures import Explained
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.readable_amounts import scarce_first
-from ganger.domain.kube.resources import PODS, quantity_of, shortage
+from ganger.domain.kube.readable_amounts import gpus_first_key
+from ganger.domain.kube.resources import PODS, insufficient_text, to_quantity
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.domain.nodes.filter import Evaluation, evaluate
+from ganger.domain.nodes.filter import Evaluation, run_filters
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.place import place
+from ganger.domain.nodes.place import place_pods
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
-from ganger.domain.nodes.topology_counts import topology_counts
+from ganger.domain.nodes.topology_counts import relevant_topology_counts
 from ganger.domain.scheduling.gpu.reservations import active_reservations, reservations_for_others
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
 from ganger.domain.scheduling.pod_rules import pods_with_shapes
@@ -136,7 +136,7 @@ def _room_by_domain(state: State, needed: NeededPods, usage: NodeUsage) -> dict[
     key = None if needed.group is None else needed.group.topology_key
     if key is None:
         return dict(_place_and_measure(usage, counts, shape))
-    domains = (usage.within(key, number) for number in range(len(usage.columns.domains(key))))
+    domains = (usage.for_domain(key, number) for number in range(len(usage.columns.domains(key))))
     found = {name: room for domain in domains for name, room in _place_and_measure(domain, counts, shape)}
     return found | {
         name: RoomOnNode(NodeFit.RULED_OUT, reason=why)
@@ -149,13 +149,14 @@ def _place_and_measure(
 ) -> Iterator[tuple[str, RoomOnNode]]:
     """Place `counts` Pods in `usage`, then yield each node's name with its room for `shape`."""
     # A Pod which is placed has its claims. Then the filters cannot judge a further Pod.
-    unplaced = None if shape.claimant is None else evaluate(usage, shape)
-    placed = Counter(row for each, count in counts.items() for row in place(usage, each, count))
-    evaluation, total = unplaced or evaluate(usage, shape), sum(counts.values())
-    more = (usage.capacity(shape, slice(None), limit=counts[shape]) * evaluation.feasible).tolist()
+    unplaced = None if shape.claimant is None else run_filters(usage, shape)
+    placed = Counter(row for each, count in counts.items() for row in place_pods(usage, each, count))
+    evaluation, total = unplaced or run_filters(usage, shape), sum(counts.values())
+    more = (usage.count_fitting_pods(shape, slice(None), limit=counts[shape]) * evaluation.feasible).tolist()
     if unplaced is not None:
         more = [0 if placed[row] else min(each, 1) for row, each in enumerate(more)]
-    has_rules = topology_counts(usage, shape) is not None  # then the filters speak for one more Pod only
+    # Then the filters speak for one more Pod only.
+    has_rules = relevant_topology_counts(usage, shape) is not None
     for row, node in enumerate(usage.columns.facts):
         takes = min(placed[row] + (min(more[row], 1) if has_rules else more[row]), total)
         if takes:
@@ -175,15 +176,15 @@ def _explain_refused_node(evaluation: Evaluation, row: int, node: NodeFacts, sha
         if nodes[row]
     }
     lacks = sorted(
-        (name for name in (*dict(shape.requests), PODS) if shortage(name) in filter_by_reason),
-        key=scarce_first,
+        (name for name in (*dict(shape.requests), PODS) if insufficient_text(name) in filter_by_reason),
+        key=gpus_first_key,
     )
     if lacks:
         finding = NodeFit.TOO_SMALL if evaluation.unresolvable[row] else NodeFit.FULL
-        return RoomOnNode(finding, reason=", ".join(map(shortage, lacks)), lacks=tuple(lacks))
+        return RoomOnNode(finding, reason=", ".join(map(insufficient_text, lacks)), lacks=tuple(lacks))
     reason, name = next(iter(filter_by_reason.items()))
     plugin = filter_named(name)
-    obstacle = plugin.obstacle(node, shape) if isinstance(plugin, NodeFilter) else None
+    obstacle = plugin.blocking_trait(node, shape) if isinstance(plugin, NodeFilter) else None
     return RoomOnNode(NodeFit.RULED_OUT, reason=str(obstacle or reason))
 
 
@@ -229,7 +230,7 @@ def build_node_map(state: State, explanation: Explained) -> NodeMap:
         group=None if needed.group is None else needed.group.subject,
         pod=needed.pod.subject,
         resource=resource,
-        asked=quantity_of(resource, _requested_amount(needed.pod, resource)),
+        asked=to_quantity(resource, _requested_amount(needed.pod, resource)),
         needed=len(needed.pods),
         fit=best if key else sum(each.placed for each in room.values()),
         other_pods=needed.others,
@@ -273,7 +274,7 @@ def _deciding_resource(pods: Iterable[Pod], room: Iterable[RoomOnNode]) -> str:
         key=lambda name: (
             -lacking[NodeFit.FULL, name],
             -lacking[NodeFit.TOO_SMALL, name],
-            scarce_first(name),
+            gpus_first_key(name),
         ),
         default=PODS,
     )
@@ -302,8 +303,8 @@ def _mapped_nodes(
             takes=each.takes,
             running=running[name],
             nominated=nominated[name],
-            free=quantity_of(resource, _free_amount(state, name, resource)),
-            allocatable=quantity_of(resource, _allocatable(state, name, resource)),
+            free=to_quantity(resource, _free_amount(state, name, resource)),
+            allocatable=to_quantity(resource, _allocatable(state, name, resource)),
             reason=each.reason,
             holders=users.get(name, ()),
             held_for=held_for.get(name, UNSET),

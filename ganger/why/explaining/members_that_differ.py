@@ -6,7 +6,7 @@ Kubernetes' texts have the two values, but no names.
 from collections.abc import Sequence
 
 from ganger.domain.describing.figures import CauseKind
-from ganger.domain.kube.wording import number_of, pods_named
+from ganger.domain.kube.wording import by_count, format_pod_names
 from ganger.domain.scheduling.group_to_try import sorted_pending_pods
 from ganger.domain.scheduling.homogeneity import (
     MAX_TREE_LEVELS,
@@ -104,7 +104,7 @@ def _differing_groups_cause(state: State, root: Group) -> RootCause | None:
         text = f"{first.kind} {first.name} {whose}{root.preemption_policy}"
     if len(odd) > 1:
         more = len(odd) - 1
-        text += f"; {more} more {number_of(more, 'group differs', 'groups differ')} from it"
+        text += f"; {more} more {by_count(more, 'group differs', 'groups differ')} from it"
     return RootCause(kind=CauseKind.MEMBERS, path=_path_from_root(state, first), clauses=((text,),))
 
 
@@ -122,7 +122,7 @@ def _differing_pods_cause(state: State, root: Group, members: Sequence[Pod]) -> 
         what = f"preemption policy {this.preemption_policy}, {root.kind} {root.name} has "
         what += root.preemption_policy
     runs = "" if first.node is None else f" on {first.node}" if len(alike) == 1 else " on nodes"
-    who = f"{pods_named(alike)}{runs} {'has' if len(alike) == 1 else 'have'}"
+    who = f"{format_pod_names(alike)}{runs} {'has' if len(alike) == 1 else 'have'}"
     leaf = state.groups[str(first.group)]
     return RootCause(
         kind=CauseKind.MEMBERS,
@@ -140,9 +140,9 @@ def _split_domains_cause(state: State, group: Group, broken: TreeRule) -> RootCa
     lost = places.pop(None, [])
     if broken is TreeRule.NO_DOMAIN and lost:
         first = next(pod for pod in bound_members_in_order(state, state.forest.tree(group)) if pod in lost)
-        text = f"{pods_named([first])} runs on {first.node}, which has no label {group.topology_key}"
+        text = f"{format_pod_names([first])} runs on {first.node}, which has no label {group.topology_key}"
     elif broken is TreeRule.SEVERAL_DOMAINS and len(places) > 1:
-        apart = ", ".join(f"{pods_named(pods)} in {domain}" for domain, pods in places.items())
+        apart = ", ".join(f"{format_pod_names(pods)} in {domain}" for domain, pods in places.items())
         text = f"all members must run in one {kind_of_domain(group.topology_key)}, but there are {apart}"
     else:
         return None

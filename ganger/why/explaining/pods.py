@@ -2,10 +2,10 @@
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.event_summaries import shape_outcomes
+from ganger.domain.describing.event_summaries import describe_member_outcome
 from ganger.domain.describing.figures import OnNode, VerdictKind
-from ganger.domain.describing.next_try import next_step_of
-from ganger.domain.kube.messages import GATED_MESSAGE, successfully_assigned
+from ganger.domain.describing.next_try import describe_next_attempt
+from ganger.domain.kube.messages import GATED_MESSAGE, pod_assigned_text
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
 from ganger.domain.state.conditions import SCHEDULER_ERROR
 from ganger.domain.state.objects import Pod, PodStage
@@ -79,7 +79,7 @@ def _explain_bound_pod(question: Question, analysis: Analysis, pod: Pod) -> Anal
     return replace(
         analysis,
         verdict=VerdictKind.SCHEDULED,
-        summary="" if binding is None else successfully_assigned(pod.key, node),
+        summary="" if binding is None else pod_assigned_text(pod.key, node),
         note=f"{note}{_binding_clause(question)}{_deletion_note(pod)}",
         attempt=None if attempt is None else attempt_part(attempt),
         bound=(OnNode(node=node, pods=names_without_namespace([pod.key])),),
@@ -155,11 +155,11 @@ def _scheduler_message(pod: Pod, entity: Entity) -> str:
 
 
 def _pending_note(question: Question, pod: Pod, entity: Entity, verdict: VerdictKind) -> str:
-    stands = question.next_step or next_step_of(question.state, entity, question.now)
+    stands = question.next_step or describe_next_attempt(question.state, entity, question.now)
     if entity.is_pod or entity.gate is not None:
         return stands
     if verdict is VerdictKind.PENDING and entity.attempts:
         return f"it was created after the last attempt of its group; {stands}"
     if verdict in _REJECTED and question.attempt is not None:
-        return f"{shape_outcomes(question.attempt.findings, pod.key)}; {stands}"
+        return f"{describe_member_outcome(question.attempt.findings, pod.key)}; {stands}"
     return stands

@@ -9,15 +9,15 @@ from msgspec.structs import replace
 
 from ganger.domain.describing.figures import Eviction, Gate, LogMoment, ObjectRef, Quorum, VerdictKind
 from ganger.domain.describing.next_try import (
-    awaited_victims,
-    line_of,
-    missing,
-    missing_below,
+    describe_awaited_victims,
+    describe_missing_parts,
+    describe_shortfall,
     next_try_us,
-    woken_by,
+    queue_position,
+    retry_event_types,
 )
 from ganger.domain.kube.times import rfc3339, rfc3339_micro
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import PodEvicted
 from ganger.domain.state.group_forest import Tree
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
@@ -91,12 +91,12 @@ def quorum_part(question: Question, group: Group) -> Quorum:
     lacking: tuple[str, ...] = ()
     placeable = None
     if entity is not None:
-        lacking = missing(state, entity, group)
+        lacking = describe_missing_parts(state, entity, group)
         found = group_finding_of(question.attempt, group.subject)
         if found is not None and found.status == "Unschedulable":
             placeable = found.placed
     elif not created and not _has_ended_pods(state, group):
-        lacking = missing_below(state, group)
+        lacking = describe_shortfall(state, group)
     return Quorum(
         policy=group.policy,
         min_count=group.min_count,
@@ -175,10 +175,10 @@ def with_queue_state(question: Question, analysis: Analysis, entity: Entity) -> 
         lane=state.queue.lane_of(entity, now).value,
         attempts=entity.attempts,
         next_try=None if due is None else rfc3339_micro(due),
-        woken_by=woken_by(state, entity),
+        woken_by=retry_event_types(state, entity),
         hold=None if gate is None else Gate(plugin=gate.plugin, text=gate.text),
         cause=cause_of_claim_gate(state, entity),
-        line=line_of(state, entity, now),
+        line=queue_position(state, entity, now),
         attempt=None if question.attempt is None else attempt_part(question.attempt),
     )
 
@@ -191,7 +191,7 @@ def with_refusal_details(question: Question, analysis: Analysis, entity: Entity)
     shown = check_feasibility(question.state, entity, question.now)
     return replace(
         analysis,
-        awaited=awaited_victims(question.state, attempt.findings.victims),
+        awaited=describe_awaited_victims(question.state, attempt.findings.victims),
         preemption=preemption_part(attempt),
         proof=shown.proof,
         proof_by=shown.by,
@@ -226,7 +226,7 @@ def assumed_below(state: State, group: Group) -> list[Pod]:
 
 
 def describe_running_members(on_nodes: int, assumed: Sequence[Pod]) -> str:
-    running = f"{so_many(on_nodes - len(assumed), 'member')} running"
+    running = f"{count_noun(on_nodes - len(assumed), 'member')} running"
     return f"{running}, {len(assumed)} decided but not bound" if assumed else running
 
 

@@ -6,8 +6,8 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from ganger.domain.describing.figures import Attempt, Figures, Preemption, Reason, Shape
-from ganger.domain.kube.readable_amounts import scarce_first
-from ganger.domain.kube.resources import quantity_of
+from ganger.domain.kube.readable_amounts import gpus_first_key
+from ganger.domain.kube.resources import to_quantity
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.decision_events import PreemptionAnswer
 from ganger.domain.log.events import GroupAttempted, GroupFinding, NodeReason, ResourceFinding, ShapeFinding
@@ -66,7 +66,7 @@ def refused_shapes(state: State, shapes: Iterable[ShapeFinding], now: int) -> tu
 def _shape_part(state: State, shape: ShapeFinding, now: int) -> Shape:
     return Shape(
         pods=names_without_namespace(shape.pods),
-        requests={name: quantity_of(name, amount) for name, amount in shape.requests},
+        requests={name: to_quantity(name, amount) for name, amount in shape.requests},
         message=shape.message,
         total_nodes=shape.total,
         nodes=tuple(map(_reason_part, shape.nodes)),
@@ -106,7 +106,7 @@ def _resource_figures(state: State, shape: ShapeFinding, now: int) -> tuple[Figu
 
 
 def _scarcity_key(found: ResourceFinding) -> tuple[int, str]:
-    return scarce_first(found.name)
+    return gpus_first_key(found.name)
 
 
 def _figures_of(found: ResourceFinding, nodes: NodeSuitability | None) -> Figures:
@@ -116,10 +116,10 @@ def _figures_of(found: ResourceFinding, nodes: NodeSuitability | None) -> Figure
         free = nodes.usable_free_amounts(found)
     return Figures(
         name=found.name,
-        asked=quantity_of(found.name, found.asked),
-        free_on_best_node=quantity_of(found.name, free.on_best_node),
-        free_in_cluster=quantity_of(found.name, free.in_cluster),
-        free_elsewhere=quantity_of(found.name, free.elsewhere) if free.elsewhere else UNSET,
+        asked=to_quantity(found.name, found.asked),
+        free_on_best_node=to_quantity(found.name, free.on_best_node),
+        free_in_cluster=to_quantity(found.name, free.in_cluster),
+        free_elsewhere=to_quantity(found.name, free.elsewhere) if free.elsewhere else UNSET,
     )
 
 

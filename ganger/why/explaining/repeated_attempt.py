@@ -7,10 +7,10 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
 from ganger.domain.describing.figures import TreeNode, VerdictKind
-from ganger.domain.describing.turns import TriedPod, turns_placed, turns_refused
+from ganger.domain.describing.tried_pods import TriedPod, replay_placed_pods, replay_refused_tree
 from ganger.domain.log.events import GroupAttempted, Payload, ShapeFinding
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.place import place
+from ganger.domain.nodes.place import place_pods
 from ganger.domain.scheduling.cycle import decide, shape_findings, with_scheduler_version
 from ganger.domain.scheduling.diagnosis import Diagnosis, diagnose_unschedulable
 from ganger.domain.scheduling.group_to_try import pods_to_try
@@ -62,7 +62,7 @@ class RepeatedAttempt(NamedTuple):
             return iter((self._try_single_pod(),))
         outcome, usage = self._outcome(), self._node_usage()
         placed = outcome.succeeded and outcome.placed
-        return turns_placed(outcome, usage) if placed else turns_refused(outcome, usage, None)
+        return replay_placed_pods(outcome, usage) if placed else replay_refused_tree(outcome, usage, None)
 
     def unfit_shapes(self) -> tuple[ShapeFinding, ...]:
         """The members of a tree that do not fit on any node, including those of groups that were given up."""
@@ -88,7 +88,7 @@ class RepeatedAttempt(NamedTuple):
         usage = self._node_usage()
         row = nominated_row(usage, pod, shape)
         if row is None:
-            rows = place(usage, shape, 1)
+            rows = place_pods(usage, shape, 1)
             row = rows[0] if rows else None
             for each in rows:
                 usage.forget(each, shape)

@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 
 from ganger.domain.describing.figures import Placement
-from ganger.domain.kube.kinds import known_kind
-from ganger.domain.kube.readable_amounts import readable_pair
-from ganger.domain.kube.resources import quantity_of, shortage
+from ganger.domain.kube.kinds import find_kind
+from ganger.domain.kube.readable_amounts import format_amount_pair
+from ganger.domain.kube.resources import insufficient_text, to_quantity
 from ganger.domain.kube.wording import plural
 from ganger.domain.log.events import GroupFinding, PlacementFinding, ShapeFinding
 from ganger.domain.state.objects import POD_GROUP
@@ -25,8 +25,8 @@ def placements_part(finding: GroupFinding) -> tuple[Placement, ...]:
             scheduled=each.scheduled,
             reason=each.reason,
             resource=each.resource or None,
-            asked=quantity_of(each.resource, each.asked) if each.resource else None,
-            free=quantity_of(each.resource, each.free) if each.resource else None,
+            asked=to_quantity(each.resource, each.asked) if each.resource else None,
+            free=to_quantity(each.resource, each.free) if each.resource else None,
         )
         for each in finding.placements
     )
@@ -69,14 +69,14 @@ def describe_tried_domain(state: State, shape: ShapeFinding) -> str:
 def kind_of_domain(key: str) -> str:
     """The word for one domain of a label: `rack` for `example.com/rack`. A `pod` of racks is no Pod."""
     word = key.rpartition("/")[2]
-    return f"{word} domain" if known_kind(word) else word
+    return f"{word} domain" if find_kind(word) else word
 
 
 def _describe_lack(each: PlacementFinding) -> str:
     if not each.resource:
         return each.reason
     if int(each.free) < int(each.asked):
-        return shortage(each.resource)
+        return insufficient_text(each.resource)
     return f"with enough {each.resource} in sum, but not node by node"
 
 
@@ -84,7 +84,7 @@ def _best_domain_clause(alike: Sequence[PlacementFinding]) -> str:
     best = min(alike, key=_nearness_sort_key)
     if not best.resource:
         return ""
-    free, asked = readable_pair(best.resource, best.free, best.asked)
+    free, asked = format_amount_pair(best.resource, best.free, best.asked)
     return f" (best: {best.domain}, {free} free, {asked} needed)"
 
 

@@ -7,8 +7,8 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
-from ganger.domain.findings.phrase import Ref, few_of
-from ganger.domain.kube.ages import duration
+from ganger.domain.findings.phrase import Ref, join_first_few
+from ganger.domain.kube.ages import format_duration
 from ganger.domain.workloads.jobs.reader import JobReader
 from ganger.why.case.case import Case
 from ganger.why.checks.awaited.blocking_jobs import stalled_jobs_among
@@ -97,7 +97,7 @@ def _waiting_advice(case: Case, main: Finding) -> Iterator[Remedy]:
     if owners := _lock_owners(case, main):
         stalled = stalled_jobs_among(case, [ref for (ref,) in owners])
         if going := [each for each in owners if each[0] not in stalled]:
-            yield Remedy(kind="wait", phrase=("wait until the lock is released by ", *few_of(going)))
+            yield Remedy(kind="wait", phrase=("wait until the lock is released by ", *join_first_few(going)))
         for each in stalled.values():
             if each.inquiry is not None:
                 yield replace(each.inquiry, phrase=("have the holder of the lock corrected: ", *each.clause))
@@ -105,7 +105,9 @@ def _waiting_advice(case: Case, main: Finding) -> Iterator[Remedy]:
         refusal = (
             "; a webhook or policy may refuse its update of the Pods" if main.stage is Stage.QUEUE else ""
         )
-        yield stage_log_remedy(case, main, after=f": ganger sees no progress for {duration(waited)}{refusal}")
+        yield stage_log_remedy(
+            case, main, after=f": ganger sees no progress for {format_duration(waited)}{refusal}"
+        )
 
 
 def _lock_owners(case: Case, finding: Finding) -> list[tuple[Ref]]:
@@ -115,7 +117,7 @@ def _lock_owners(case: Case, finding: Finding) -> list[tuple[Ref]]:
         return []
     reader, words = top.reader, set(finding.said.message.split())
     return [
-        (Ref.of(f"{top.ref.kind}/{key}"),)
+        (Ref.parse(f"{top.ref.kind}/{key}"),)
         for key, other in sorted(case.state.read_objects.get(reader.declared.name, {}).items())
         if key != top.ref.key and words.intersection(_locks_of(reader, other.manifest))
     ]

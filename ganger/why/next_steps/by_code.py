@@ -10,7 +10,7 @@ from msgspec.structs import replace
 
 from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl_on
+from ganger.domain.findings.commands import kubectl_on_object
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.workloads.read_scope import ASK_A_SERVER, forbidden_resources
@@ -133,4 +133,4 @@ def _describe_commands(case: Case, finding: Finding) -> tuple[str, ...]:
     if finding.stage is Stage.CREATION and case.job.parts:
         return kubectl_describe_remedy(case.job.parts[0]).commands
     own = {pod.subject for pod in case.job.pods}
-    return tuple(kubectl_on("describe", each) for each in finding.objects[:1] if each.subject in own)
+    return tuple(kubectl_on_object("describe", each) for each in finding.objects[:1] if each.subject in own)

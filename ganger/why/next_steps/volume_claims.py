@@ -8,12 +8,12 @@ from collections.abc import Iterator, Mapping
 from difflib import get_close_matches
 from typing import Any
 
-from ganger.domain.findings.commands import kubectl_on, kubectl_set
+from ganger.domain.findings.commands import kubectl_on_object, kubectl_set_field
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME_CLAIM, STORAGE_CLASS, Kind
 from ganger.domain.kube.storage_classes import CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATIONS, is_default_class
-from ganger.domain.kube.wording import named
+from ganger.domain.kube.wording import first_few
 from ganger.domain.state.unread_claims import never_read_kinds
 from ganger.domain.volumes.facts import VolumeClaimFacts
 from ganger.domain.volumes.supply import available_volumes
@@ -30,8 +30,8 @@ def steps_for_claims(case: Case) -> list[Remedy]:
 
 
 def _steps_for_claim(case: Case, claim: VolumeClaimFacts) -> Iterator[Remedy]:
-    objects, ref = case.state.volumes, Ref.of(f"{PERSISTENT_VOLUME_CLAIM.name}/{claim.key}")
-    of_class, look = objects.class_of(claim), kubectl_on("describe", ref)
+    objects, ref = case.state.volumes, Ref.parse(f"{PERSISTENT_VOLUME_CLAIM.name}/{claim.key}")
+    of_class, look = objects.class_of(claim), kubectl_on_object("describe", ref)
     if claim.deleting:
         yield _volume_step("use another claim, or create ", ref, " again when it is gone", command=look)
     elif claim.phase == "Lost" or (claim.volume and objects.volume_of(claim) is None):
@@ -46,7 +46,7 @@ def _steps_for_claim(case: Case, claim: VolumeClaimFacts) -> Iterator[Remedy]:
         return
     elif of_class is None:
         yield from _steps_for_missing_class(case, claim, ref)
-    elif not of_class.provisions:
+    elif not of_class.has_provisioner:
         yield _create_volume_step(claim, ref)
     elif not of_class.waits_for_consumer:
         yield _volume_step(
@@ -56,12 +56,12 @@ def _steps_for_claim(case: Case, claim: VolumeClaimFacts) -> Iterator[Remedy]:
 
 def _steps_for_missing_class(case: Case, claim: VolumeClaimFacts, ref: Ref) -> Iterator[Remedy]:
     classes = case.state.volumes.classes
-    usable = sorted(name for name, each in classes.items() if each.provisions)
+    usable = sorted(name for name, each in classes.items() if each.has_provisioner)
     is_unread = case.state.observed is not None and bool(never_read_kinds(case.state, STORAGE_CLASS))
     if wanted := claim.request.storage_class:
         if is_unread:
             return  # the class may well exist
-        others = named(get_close_matches(wanted, classes, 1) or usable)
+        others = first_few(get_close_matches(wanted, classes, 1) or usable)
         instead = (", or create ", ref, f" again with a class that exists ({others})") if others else ()
         yield _volume_step(f"create StorageClass {wanted}", *instead)
         return
@@ -87,10 +87,12 @@ def _steps_to_set_class(case: Case, ref: Ref, usable: list[str]) -> Iterator[Rem
     defaults = [name for name in every if is_default_class(_read_manifest(case, STORAGE_CLASS, name))]
     name = next((each for each in usable if each in defaults), usable[0])
     which = f"StorageClass {name}" if len(usable) == 1 else f"a StorageClass such as {name}"
-    yield _volume_step(f"set {which} in ", ref, command=kubectl_set(ref, ("spec", "storageClassName"), name))
+    yield _volume_step(
+        f"set {which} in ", ref, command=kubectl_set_field(ref, ("spec", "storageClassName"), name)
+    )
     if not defaults:
         mark = f"{DEFAULT_CLASS_ANNOTATIONS[0]}=true"
-        command = kubectl_on("annotate", Ref(STORAGE_CLASS.name, "", name), mark, "--overwrite")
+        command = kubectl_on_object("annotate", Ref(STORAGE_CLASS.name, "", name), mark, "--overwrite")
         yield _volume_step(f"make {which} the default, for all claims that name no class", command=command)
 
 

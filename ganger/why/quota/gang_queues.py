@@ -4,12 +4,12 @@ from collections.abc import Callable, Iterator
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.readable_amounts import scarce_first
-from ganger.domain.kube.resources import CPU, quantity_of
+from ganger.domain.kube.readable_amounts import gpus_first_key
+from ganger.domain.kube.resources import CPU, to_quantity
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, QueuedGang, summed
+from ganger.domain.quota.gang_queues import ByResource, GangQueue, GangQueues, QueuedGang, sum_by_resource
 from ganger.domain.quota.kai import GPU
-from ganger.domain.quota.volcano import ceiling
+from ganger.domain.quota.volcano import queue_ceiling
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.makers import ManifestsAt
 from ganger.domain.workloads.queues.gang_queues import GangQueueReader
@@ -28,7 +28,7 @@ from ganger.why.quota.listing import (
 
 def volcano_queues(state: State, manifests_at: ManifestsAt) -> QueuesOfSystem:
     """List Volcano's Queues. Quota is `spec.deserved`; limit, what capability and guarantees leave."""
-    return _list_queues(VOLCANO_QUEUES, state, manifests_at, ceiling)
+    return _list_queues(VOLCANO_QUEUES, state, manifests_at, queue_ceiling)
 
 
 def kai_queues(state: State, manifests_at: ManifestsAt) -> QueuesOfSystem:
@@ -43,7 +43,7 @@ def kai_queues(state: State, manifests_at: ManifestsAt) -> QueuesOfSystem:
 
 
 def _with_fair_share(queue: QuotaQueue, share: ByResource) -> QuotaQueue:
-    text = {name: quantity_of(_unit_resource(name), amount) for name, amount in share.items()}
+    text = {name: to_quantity(_unit_resource(name), amount) for name, amount in share.items()}
     figures = (replace(each, fair_share=text.get(each.resource)) for each in queue.figures)
     return replace(queue, figures=tuple(figures))
 
@@ -69,7 +69,7 @@ def _list_queues(
 
 
 def _build_quota_queue(system: str, tree: GangQueues, queue: GangQueue, limit: ByResource) -> QuotaQueue:
-    own, chain = tree.own(queue.name), tree.chain(queue.name)
+    own, chain = tree.gangs_in(queue.name), tree.path_to_root(queue.name)
     parent = queue.parent if queue.parent in tree.queues and chain[-1].parent not in tree.queues else None
     notes = [f"its state is {queue.state}"] if queue.state != "Open" else []
     if queue.parent != parent:
@@ -92,9 +92,12 @@ def _build_quota_queue(system: str, tree: GangQueues, queue: GangQueue, limit: B
 
 def _resource_figures(tree: GangQueues, queue: GangQueue, limit: ByResource) -> Iterator[QuotaFigures]:
     """Yield a queue's figures by resource. None is `lent`: neither system records whose quota is used."""
-    gangs = tree.below(queue.name)
-    allocated, waiting = summed(each.allocated for each in gangs), summed(map(_waiting_amounts, gangs))
-    for name in sorted({*queue.quota, *limit, *allocated, *waiting}, key=scarce_first):
+    gangs = tree.gangs_under(queue.name)
+    allocated, waiting = (
+        sum_by_resource(each.allocated for each in gangs),
+        sum_by_resource(map(_waiting_amounts, gangs)),
+    )
+    for name in sorted({*queue.quota, *limit, *allocated, *waiting}, key=gpus_first_key):
         quota, used = queue.quota.get(name), max(allocated.get(name, 0), queue.reported.get(name, 0))
         figures = quota_figures(
             _unit_resource(name),
@@ -114,7 +117,7 @@ def _waiting_amounts(gang: QueuedGang) -> ByResource:
 
 
 def _build_quota_job(gang: QueuedGang, amounts: ByResource) -> QuotaJob:
-    names = sorted(amounts, key=scarce_first)
+    names = sorted(amounts, key=gpus_first_key)
     return QuotaJob(
         job=gang.job,
         amounts=tuple(

@@ -5,12 +5,12 @@ from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
-from ganger.domain.kube.readable_amounts import scarce_first
+from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.resources import PODS
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.quota.answers import QueueStop
-from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaNode
+from ganger.domain.quota.objects import ClusterQueue, FlavorResource, KueueWorkload, QuotaNode
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.state import State
 from ganger.domain.workloads.queues.kueue.reading import kueue_reading
@@ -39,16 +39,18 @@ class _KueueListing:
 
     def __init__(self, state: State, tree: QuotaTree) -> None:
         self.tree, self._state, self._objects = tree, state, tree.objects
-        self._nominal: dict[QuotaNode, Counter[Pair]] = defaultdict(Counter)
-        self._used: dict[QuotaNode, Counter[Pair]] = defaultdict(Counter)
-        self._waiting: dict[QuotaNode, Counter[Pair]] = defaultdict(Counter)
+        self._nominal: dict[QuotaNode, Counter[FlavorResource]] = defaultdict(Counter)
+        self._used: dict[QuotaNode, Counter[FlavorResource]] = defaultdict(Counter)
+        self._waiting: dict[QuotaNode, Counter[FlavorResource]] = defaultdict(Counter)
         self._holders: dict[QuotaNode, list[QuotaJob]] = defaultdict(list)
         self._waiters: dict[QuotaNode, list[QuotaJob]] = defaultdict(list)
         self._namespaces: dict[QuotaNode, set[str]] = defaultdict(set)
         self._without_queue = 0
         for node in tree.nodes:
             self._add_up_the_tree(
-                self._nominal, node, {pair: tree.nominal(node, pair) for pair in tree.pairs(node)}
+                self._nominal,
+                node,
+                {pair: tree.nominal_quota(node, pair) for pair in tree.flavor_resources(node)},
             )
         for local in self._objects.local_queues.values():
             self._namespaces[QuotaNode("ClusterQueue", local.cluster_queue)].add(local.namespace)
@@ -65,7 +67,9 @@ class _KueueListing:
             name=node.name,
             parent=None if parent is None else parent.name,
             parent_kind=None if parent is None else parent.kind,
-            figures=() if self.tree.cycle(node) else tuple(self._pair_figures(node, pair) for pair in pairs),
+            figures=()
+            if self.tree.cohort_cycle(node)
+            else tuple(self._pair_figures(node, pair) for pair in pairs),
             holders=tuple(self._holders[node]),
             waiters=tuple(self._waiters[node]),
             namespaces=tuple(sorted(self._namespaces[node])),
@@ -78,7 +82,7 @@ class _KueueListing:
             if self._objects.local_queues or self._objects.workloads:
                 yield "This cluster uses Kueue, but its ClusterQueues were not read."
             return
-        for cycle in sorted({tuple(sorted(self.tree.cycle(node))) for node in self.tree.roots} - {()}):
+        for cycle in sorted({tuple(sorted(self.tree.cohort_cycle(node))) for node in self.tree.roots} - {()}):
             names = " and ".join(cycle)
             yield f"A cycle of parentName has cohort {names}. There are no figures below it."
         if queues and "Workload" in unread:
@@ -88,8 +92,8 @@ class _KueueListing:
                 else "No Workload was read, so ganger cannot tell what is used and what waits."
             )
         if count := self._without_queue:
-            verb = number_of(count, "is", "are")
-            yield f"{so_many(count, 'Workload')} {verb} not counted: the queue is missing or was not read."
+            verb = by_count(count, "is", "are")
+            yield f"{count_noun(count, 'Workload')} {verb} not counted: the queue is missing or was not read."
 
     def _add_workload(self, workload: KueueWorkload) -> None:
         reserved = workload.reservation
@@ -113,19 +117,22 @@ class _KueueListing:
         (self._holders if reserved else self._waiters)[queue.node].append(job)
 
     def _add_up_the_tree(
-        self, sums: Mapping[QuotaNode, Counter[Pair]], node: QuotaNode, more: Mapping[Pair, int]
+        self,
+        sums: Mapping[QuotaNode, Counter[FlavorResource]],
+        node: QuotaNode,
+        more: Mapping[FlavorResource, int],
     ) -> None:
-        for each in self.tree.path(node):
+        for each in self.tree.path_to_root(node):
             sums[each].update(more)
 
-    def _pair_figures(self, node: QuotaNode, pair: Pair) -> QuotaFigures:
+    def _pair_figures(self, node: QuotaNode, pair: FlavorResource) -> QuotaFigures:
         tree, nominal = self.tree, self._nominal[node][pair]
-        kept_below = nominal - tree.total(node, pair)
+        kept_below = nominal - tree.subtree_quota(node, pair)
         figures = quota_figures(
             pair.resource,
             flavor=pair.flavor,
             quota=nominal if pair.flavor else None,
-            limit=tree.most(node, pair) + kept_below if pair.flavor else None,
+            limit=tree.potential_available(node, pair) + kept_below if pair.flavor else None,
             used=self._used[node][pair],
             borrowed=0 if tree.parent(node) is None else tree.borrowed(node, pair),
             lent=tree.lent(node, pair),
@@ -151,14 +158,14 @@ def _not_understood_note(fault: QueueStop) -> str:
     return f"{fault.kind} {fault.name} is not understood ({why}), so figures can be wrong."
 
 
-def _requests_by_flavor(workload: KueueWorkload, queue: ClusterQueue) -> Counter[Pair]:
+def _requests_by_flavor(workload: KueueWorkload, queue: ClusterQueue) -> Counter[FlavorResource]:
     """Sum the Workload's requests. The flavor is empty unless the queue has just one for the resource."""
     flavors = {resource: group.flavors for group in queue.groups for resource in group.resources}
-    total = Counter[Pair]()
+    total = Counter[FlavorResource]()
     for pod_set in workload.pod_sets:
         for resource, amount in {**pod_set.requests, **({PODS: 1} if PODS in flavors else {})}.items():
             offered = flavors.get(resource, ())
-            total[Pair(offered[0] if len(offered) == 1 else "", resource)] += amount * pod_set.count
+            total[FlavorResource(offered[0] if len(offered) == 1 else "", resource)] += amount * pod_set.count
     return +total
 
 
@@ -168,5 +175,5 @@ def _workload_sort_key(workload: KueueWorkload) -> tuple[int, int, str]:
     return -workload.priority, reserved.since_us if reserved else workload.queued_us, workload.key
 
 
-def _pair_sort_key(pair: Pair) -> tuple[bool, str, tuple[int, str]]:
-    return not pair.flavor, pair.flavor, scarce_first(pair.resource)
+def _pair_sort_key(pair: FlavorResource) -> tuple[bool, str, tuple[int, str]]:
+    return not pair.flavor, pair.flavor, gpus_first_key(pair.resource)

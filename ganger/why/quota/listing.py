@@ -7,7 +7,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from ganger.domain.kube.readable_amounts import readable_quantity
-from ganger.domain.kube.resources import quantity_of
+from ganger.domain.kube.resources import to_quantity
 
 FEW_JOBS: Final = 5
 """The number of running jobs, and of waiting jobs, named for each queue in a list of all queues."""
@@ -135,15 +135,15 @@ def quota_figures(
     return QuotaFigures(
         flavor=flavor,
         resource=resource,
-        quota=None if quota is None else quantity_of(resource, quota),
-        limit=None if limit is None else quantity_of(resource, limit),
-        used=quantity_of(resource, used),
-        borrowed=quantity_of(resource, borrowed),
-        lent=quantity_of(resource, lent),
-        waiting=quantity_of(resource, waiting),
+        quota=None if quota is None else to_quantity(resource, quota),
+        limit=None if limit is None else to_quantity(resource, limit),
+        used=to_quantity(resource, used),
+        borrowed=to_quantity(resource, borrowed),
+        lent=to_quantity(resource, lent),
+        waiting=to_quantity(resource, waiting),
     )
 
 
 def quota_amount(resource: str, amount: int, flavor: str = "") -> QuotaAmount:
     """An amount in base units."""
-    return QuotaAmount(flavor=flavor, resource=resource, amount=quantity_of(resource, amount))
+    return QuotaAmount(flavor=flavor, resource=resource, amount=to_quantity(resource, amount))

@@ -11,10 +11,10 @@ from typing import Any
 from msgspec.structs import replace
 
 from ganger.domain.creation.containers import containers_of
-from ganger.domain.findings.commands import kubectl_set
+from ganger.domain.findings.commands import kubectl_set_field
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, few_of
+from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.kinds import POD
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.workloads.creation.template_defaults import template_as_created
@@ -68,7 +68,7 @@ def with_victims_clause(
     if not (jobs := jobs or _jobs_of(case, victims)):
         return remedy
     preempts = " (preempts jobs such as " if are_examples else " (preempts "
-    return replace(remedy, phrase=(*remedy.phrase, preempts, *few_of((ref,) for ref in jobs), ")"))
+    return replace(remedy, phrase=(*remedy.phrase, preempts, *join_first_few((ref,) for ref in jobs), ")"))
 
 
 def _jobs_of(case: Case, records: Iterable[Pod | Group]) -> list[Ref]:
@@ -129,7 +129,7 @@ class _RemedyTranslator:
 
     def _has_controller(self, subject: str) -> bool:
         """Whether `subject` is a job, or a group of another system. Its controller would replace its Pods."""
-        if Ref.of(subject).kind not in SCHEDULED_KINDS:
+        if Ref.parse(subject).kind not in SCHEDULED_KINDS:
             return True
         group = None if subject.startswith("Pod/") else self._case.state.group_of(subject)
         return group is not None and (group.foreign or _jobs_of(self._case, [group])[0].kind != group.kind)
@@ -139,11 +139,11 @@ class _RemedyTranslator:
         if job.kind not in SCHEDULED_KINDS or not self._has_controller(job.subject):
             return [job]
         pods = view_of(self._case.state, self._case.manifests_at, job).pods
-        return [Ref.of(pod.subject) for pod in pods if not pod.terminal]
+        return [Ref.parse(pod.subject) for pod in pods if not pod.terminal]
 
     def _delete_jobs_remedy(self, change: Remedy) -> Remedy:
         state = self._case.state
-        jobs = [each for subject in change.subjects for each in self._deletion_targets(Ref.of(subject))]
+        jobs = [each for subject in change.subjects for each in self._deletion_targets(Ref.parse(subject))]
         # That frees their quota, too.
         edits = dict.fromkeys((*change.edits, *job_end_edits(self._case, jobs)))
         remedy = delete_jobs_remedy([view_of(state, self._case.manifests_at, ref) for ref in jobs], edits)
@@ -244,7 +244,7 @@ def _move_to_group_source(case: Case, change: Remedy) -> Remedy | None:
     change = replace(change, phrase=("lower minCount of ", *where, f" from {change.before} to {size}"))
     if ref.kind != _JOB.kind.name:
         return change
-    command = kubectl_set(ref, ("spec", *MIN_COUNT), size, group=_JOB.kind.group)
+    command = kubectl_set_field(ref, ("spec", *MIN_COUNT), size, group=_JOB.kind.group)
     return replace(change, commands=(command,))
 
 

@@ -52,7 +52,7 @@ class JobSearch:
         self._case, self._budget, self._asked = case, budget, asked or case
         self.plan = plan = planned_job(case)
         self.own = {*plan.roles, *(pod.key for pod in case.job.pods)} if is_about_job(case) else set()
-        self._goal = Ref.of(plan.entity.name) if self.own and plan.entity else case.ref
+        self._goal = Ref.parse(plan.entity.name) if self.own and plan.entity else case.ref
         self._trial = plan.trial
         self._outcome = ""
         if plan.entity is None:

@@ -19,7 +19,7 @@ from ganger.domain.findings.finding import (
     Remedy,
     Stage,
 )
-from ganger.domain.findings.harm import SMALLER, ranked_remedies
+from ganger.domain.findings.harm import SHRINKING_KINDS, ranked_remedies
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
@@ -146,7 +146,7 @@ class _RemedyTests:
         """Return the findings with one remedy to wait, for all stages, in place of those of the checks."""
         case, findings = self._case, self._findings
         if findings and waiting_cannot_help(case, findings):
-            return [each.without_wait() for each in findings]
+            return [each.without_wait_remedy() for each in findings]
         if waits_only_for_other_jobs(findings) and not self._waits_for_stuck_member():
             from ganger.why.remedies.waiting import search_wait_remedy
 
@@ -235,7 +235,7 @@ class _RemedyTests:
         self._not_tried |= dict.fromkeys(now.not_tried)
         later = {each.kind: each for each in (repairs.changes if repairs else ())}
         for tried in now.changes:
-            if tried.kind in later and tried.kind in SMALLER:
+            if tried.kind in later and tried.kind in SHRINKING_KINDS:
                 continue
             later.pop(tried.kind, None)
             if search.own.isdisjoint(tried.evicts) and (remedy := to_job_remedy(case, search.plan, tried)):
@@ -259,7 +259,9 @@ def _has_rivals(case: Case) -> bool:
 
 
 def _kinds_to_fit_quota(findings: Sequence[Finding]) -> frozenset[str]:
-    return SMALLER if any(each.never and each.code in QUOTA_CODES for each in findings) else frozenset()
+    return (
+        SHRINKING_KINDS if any(each.never and each.code in QUOTA_CODES for each in findings) else frozenset()
+    )
 
 
 def _lacks_quota_or_nodes(finding: Finding) -> bool:

@@ -15,9 +15,9 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import WAIT_FOR_JOBS, Finding, Remedy
 from ganger.domain.findings.harm import Harm, harm_of
-from ganger.domain.findings.phrase import Phrase, Ref, few_of
+from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
-from ganger.domain.kube.wording import number_of
+from ganger.domain.kube.wording import by_count
 from ganger.domain.log.events import PodDeleted
 from ganger.domain.scheduling.capacity_bound import CapacityBound
 from ganger.domain.state.gpu.job_records import is_in_return_window
@@ -103,8 +103,8 @@ def check_against_rivals(case: Case, cause: Finding, remedy: Remedy) -> Remedy:
 def _with_rival_caveat(remedy: Remedy, ahead: Sequence[Ref], takers: Sequence[Ref], what: str) -> Remedy:
     caveat: Phrase = (f"another job can take the {what} first, such as ", *takers[:1])
     if ahead:
-        verb = number_of(len(ahead), "is", "are")
-        caveat = (*few_of((job,) for job in ahead), f" {verb} ahead, and can take the {what} first")
+        verb = by_count(len(ahead), "is", "are")
+        caveat = (*join_first_few((job,) for job in ahead), f" {verb} ahead, and can take the {what} first")
     return replace(
         remedy, rivals=tuple(job.subject for job in dict.fromkeys((*ahead, *takers))), caveat=caveat
     )
@@ -197,13 +197,13 @@ def _rivals_admitted_by_kueue(
     """Yield the Pods that Kueue would let in after `remedy`, also if this job is not Kueue's."""
     if CLUSTER_QUEUE.name not in after.state.read_objects:
         return
-    from ganger.domain.quota.cycles import settle
+    from ganger.domain.quota.cycles import run_until_settled
     from ganger.domain.workloads.queues.kueue.reading import kueue_reading
     from ganger.why.case.kueue.placing import shape_in_flavors
     from ganger.why.case.kueue.queued_workload import KueueSnapshot
 
     queued, queues = queued_workload(after), after.cached_for_all_jobs(KueueSnapshot)
-    settled = settle(queues.objects, queues.room.fits) if queued is None else queued.settlement
+    settled = run_until_settled(queues.objects, queues.room.fits) if queued is None else queued.settlement
     own = () if queued is None else [each.key for each in (queued.workload, *queued.waiting_siblings)]
     is_placed_by_kueue = any(key in settled.admitted for key in own)
     for key, admission in settled.admitted.items():

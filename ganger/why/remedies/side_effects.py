@@ -78,7 +78,7 @@ def _pods_ended_by(case: Case, remedy: Remedy) -> list[Pod]:
         if edit.kind == "Pod":
             keys.append(edit.key)
         elif edit.kind not in SCHEDULED_KINDS:
-            job = Ref.of(f"{edit.kind.partition('.')[0]}/{edit.key}")
+            job = Ref.parse(f"{edit.kind.partition('.')[0]}/{edit.key}")
             keys += (pod.key for pod in view_of(state, case.manifests_at, job).pods)
     pods = (state.pods[key] for key in dict.fromkeys(keys) if key in state.pods)
     return [pod for pod in pods if pod.node is not None and not pod.terminal]

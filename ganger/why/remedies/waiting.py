@@ -74,7 +74,7 @@ def search_wait_remedy(
 def _jobs_freeing_quota(findings: Sequence[Finding]) -> tuple[Ref, ...]:
     """Return the jobs for which the checks of quota propose to wait."""
     waits = (each for finding in findings for each in finding.remedies if each.kind == WAIT_FOR_JOBS)
-    return tuple(dict.fromkeys(Ref.of(subject) for each in waits for subject in each.subjects))
+    return tuple(dict.fromkeys(Ref.parse(subject) for each in waits for subject in each.subjects))
 
 
 def _wait_for_jobs_remedy(case: Case, findings: Sequence[Finding], budget: SearchBudget) -> Remedy | None:
@@ -91,7 +91,7 @@ def _wait_for_jobs_remedy(case: Case, findings: Sequence[Finding], budget: Searc
         return after_end_of(for_quota)
     rest = case.after_edits(wait_for_jobs_remedy(case, for_quota).edits) if for_quota else case
     found = None if rest is None else _search_jobs_freeing_nodes(JobSearch(rest, budget, case))
-    for_nodes = () if found is None else tuple(map(Ref.of, found.subjects))
+    for_nodes = () if found is None else tuple(map(Ref.parse, found.subjects))
     if found is not None and not for_quota and findings[0].stage is Stage.SCHEDULING:
         waiting = with_victims_clause(
             case, replace(wait_for_jobs_remedy(case, for_nodes), evicts=found.evicts)

@@ -8,8 +8,8 @@ from typing import NamedTuple, Self
 
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, known_kind, not_found
-from ganger.domain.kube.wording import named
+from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, find_kind, not_found_error
+from ganger.domain.kube.wording import first_few
 from ganger.history.history import Entry, entries, events_of, gap_entries
 from ganger.history.lives import Life, events_below, lives_of, subject_in_log
 from ganger.store.chain import StoredEvent
@@ -50,7 +50,7 @@ class Excerpt:
     def subjects(self) -> list[str]:
         """Return the subjects whose events belong to it; none if the log never had `ref`."""
         self.cluster.refresh_if_empty()
-        if known_kind(self.ref.kind) is None:
+        if find_kind(self.ref.kind) is None:
             from ganger.why.story.job_subjects import subjects_of_job
 
             return subjects_of_job(self.cluster, self.ref)
@@ -70,14 +70,14 @@ class Excerpt:
         """The excerpt itself. Raises NotFound if the log never had `ref`, or not with `uid`."""
         if self.subjects and self.uid is not None and not self.lives:
             uids = [f'"{each.uid}"' for each in replace(self, uid=None).lives if each.uid]
-            had = f"it has had {named(uids[::-1])}" if uids else "the log has no uid of it"
+            had = f"it has had {first_few(uids[::-1])}" if uids else "the log has no uid of it"
             message = f'{self.ref.kind} "{self.ref.name}" with uid "{self.uid}" not found: {had}'
             raise NotFound(message, name=self.ref.name, kind=self.ref.kind)
         if self.subjects:
             return self
-        kind, ref = known_kind(self.ref.kind), self.ref
+        kind, ref = find_kind(self.ref.kind), self.ref
         if kind is not None:
-            raise not_found(kind, ref.name)
+            raise not_found_error(kind, ref.name)
         raise NotFound(f'{ref.kind} "{ref.name}" not found', name=ref.name, kind=ref.kind)
 
     def events(
@@ -92,7 +92,7 @@ class Excerpt:
         return (each for each in self._events_of_name(after, last) if each.position in positions)
 
     def _events_of_name(self, after: int, last: int, limit: int | None = None) -> Iterator[StoredEvent]:
-        log, kind = self.cluster.log, known_kind(self.ref.kind)
+        log, kind = self.cluster.log, find_kind(self.ref.kind)
         if kind is not None:
             return events_of(log, kind, self.ref.key, after=after, until=last, limit=limit)
         found = {event.position: event for _, event in log.histories(self.subjects, until=last)}

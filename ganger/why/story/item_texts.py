@@ -9,10 +9,10 @@ from msgspec import UNSET
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Audience, Phrase, Ref
-from ganger.domain.findings.shown import shown_finding
-from ganger.domain.kube.ages import exact_duration
+from ganger.domain.findings.shown import render_finding
+from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.times import SECOND, rfc3339, rfc3339_micro
-from ganger.domain.kube.wording import named, so_many
+from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.log import events as ev
 from ganger.history.lives import Life
 from ganger.history.read_changes import Turn
@@ -47,9 +47,9 @@ def build_story_item(
             rivals.merge(past.rivals_in(wait))
         rivals = rivals if are_in_the_way else Rivals(changes=rivals.changes)
         on_rivals(rivals)
-        details = _join_clauses(words, [audience.text(each) for each in rivals.name_clauses()])
+        details = _join_clauses(words, [audience.render(each) for each in rivals.name_clauses()])
         if cause is not None and cause.summary and (step.attempts or len(words) > _LONGEST_QUOTE):
-            words = ": ".join(filter(None, (shown.verdict, audience.text(cause.summary))))
+            words = ": ".join(filter(None, (shown.verdict, audience.render(cause.summary))))
         text = _wait_text(times, words, rivals, past, audience)
     else:
         text = words + _repetition_clause(shown, runs, len(times), audience)
@@ -67,7 +67,7 @@ def build_story_item(
         if step.attempts and shown.found and shown.found.shapes
         else UNSET,
         details=details or UNSET,
-        findings=UNSET if findings is None else tuple(shown_finding(each, audience) for each in findings),
+        findings=UNSET if findings is None else tuple(render_finding(each, audience) for each in findings),
     )
 
 
@@ -95,7 +95,7 @@ def _describe_unrefused_waits(
             or "not started"
         )
         cause = first_blocking_finding(findings)
-        clauses.append(f"{waited}: {audience.text(cause.summary)}" if cause and cause.summary else waited)
+        clauses.append(f"{waited}: {audience.render(cause.summary)}" if cause and cause.summary else waited)
         if (
             code == Code.SCHEDULING_GATES
             and last.end
@@ -112,14 +112,14 @@ def _repetition_clause(merged: EventRun, runs: list[EventRun], rounds: int, audi
     length = merged.last.at - merged.first.at
     if merged.is_counted and len(set(merged.objects)) > 1:
         spans = [f"in {rounds} rounds"] * (rounds > 1)
-        spans += [f"over {exact_duration(length)}"] * (len(runs) > 1 and length >= SECOND)
+        spans += [f"over {format_two_units(length)}"] * (len(runs) > 1 and length >= SECOND)
         return f" ({' '.join(spans)})" if spans else ""
     times = max(Counter(each for run in runs for each in set(run.objects)).values())
     if times == 1:
         return ""
-    by = dict.fromkeys(audience.text((job,)) for run in runs[1:] for job in run.preemptors)
-    again = f"{so_many(times - 1, 'more time')} until {rfc3339(runs[-1].first.at)}"
-    return f" ({again}{f', by {named(list(by))}' if by else ''})"
+    by = dict.fromkeys(audience.render((job,)) for run in runs[1:] for job in run.preemptors)
+    again = f"{count_noun(times - 1, 'more time')} until {rfc3339(runs[-1].first.at)}"
+    return f" ({again}{f', by {first_few(list(by))}' if by else ''})"
 
 
 def _wait_text(waits: list[StoryStep], cause: str, rivals: Rivals, past: PastJob, audience: Audience) -> str:
@@ -128,20 +128,20 @@ def _wait_text(waits: list[StoryStep], cause: str, rivals: Rivals, past: PastJob
     ends = [past.excerpt.end_time if wait.end is None else wait.end.at for wait in waits]
     length = sum(end - wait.first.at for end, wait in zip(ends, waits, strict=True))
     attempts = sum(wait.attempts for wait in waits)
-    clauses = [at_least + so_many(attempts, "failed attempt")] if attempts else []
-    clauses += map(audience.text, rivals.summary_clauses())
+    clauses = [at_least + count_noun(attempts, "failed attempt")] if attempts else []
+    clauses += map(audience.render, rivals.summary_clauses())
     if len(waits) > 1:
-        waited = f"waited {len(waits)} times until {rfc3339(ends[-1])}, {exact_duration(length)} in all"
+        waited = f"waited {len(waits)} times until {rfc3339(ends[-1])}, {format_two_units(length)} in all"
     elif (
         waited := _waited_clause(length, has_ended=waits[0].end is not None, at_least=at_least)
     ) or attempts:
-        clauses += map(audience.text, _describe_wait_end(waits[0], rivals))
+        clauses += map(audience.render, _describe_wait_end(waits[0], rivals))
     return _join_clauses(f"{waited}: {cause}" if waited else cause, clauses)
 
 
 def _waited_clause(length: int, *, has_ended: bool, at_least: str = "") -> str:
     verb = f"waited {at_least}" if has_ended else "has waited at least "
-    return verb + exact_duration(length) if length >= SECOND else ""
+    return verb + format_two_units(length) if length >= SECOND else ""
 
 
 def _join_clauses(words: str, clauses: list[str]) -> str:
@@ -167,5 +167,5 @@ def _describe_wait_end(wait: StoryStep, rivals: Rivals) -> Iterator[Phrase]:
     for what, subjects in amounts.items():
         more = f" and {len(subjects) - 1} more" if len(subjects) > 1 else ""
         verb = what.replace("was ", "were ") if more else what
-        parts += (" and " if parts else " after ", Ref.of(subjects.most_common(1)[0][0]), f"{more} {verb}")
+        parts += (" and " if parts else " after ", Ref.parse(subjects.most_common(1)[0][0]), f"{more} {verb}")
     yield wait.ending, *parts

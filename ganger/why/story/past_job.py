@@ -5,7 +5,7 @@ from typing import Final
 
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import POD_GROUP, WORKLOAD, known_kind
+from ganger.domain.kube.kinds import POD_GROUP, WORKLOAD, find_kind
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
@@ -50,7 +50,7 @@ class PastJob:
         if events[0].position not in self._steps:
             self._causes, self._moments, kind = {}, set(), excerpt.ref.kind
             runs = group_into_runs(excerpt.cluster, events, excerpt.ref.subject)
-            if known_kind(kind) is None or kind in (*SCHEDULED_KINDS, WORKLOAD.name):
+            if find_kind(kind) is None or kind in (*SCHEDULED_KINDS, WORKLOAD.name):
                 is_cut = (
                     excerpt.last_position == events[-1].position
                     and excerpt.last_position < excerpt.cluster.log.head().position
@@ -74,10 +74,10 @@ class PastJob:
             state = self._state = cluster.state_at(position)
         else:
             state = self._state = cluster.advance_state(state, position)
-        if known_kind(ref.kind) is None or isinstance(record_of(state, ref.kind, ref.key), Pod | Group):
+        if find_kind(ref.kind) is None or isinstance(record_of(state, ref.kind, ref.key), Pod | Group):
             return Case(cluster, state, state.at, ref).for_its_scheduler()
         members = state.members_of(ref.key).pending if ref.kind == POD_GROUP.name else ()
-        return next((Case(cluster, state, state.at, Ref.of(f"Pod/{each}")) for each in members), None)
+        return next((Case(cluster, state, state.at, Ref.parse(f"Pod/{each}")) for each in members), None)
 
     def findings_at(self, position: int) -> list[Finding]:
         position = self._only_moment or position

@@ -10,10 +10,10 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from ganger.domain.describing.contention import Contention, contention_of
-from ganger.domain.findings.phrase import Listed, Phrase, Ref
-from ganger.domain.kube.ages import exact_duration
+from ganger.domain.findings.phrase import Phrase, Ref, RefList
+from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.log import events as ev
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.quota.objects import QuotaNode
@@ -95,11 +95,14 @@ class Rivals:
         """Yield how many later jobs started first, and which job had the room longest."""
         at_least = "at least " if self.is_cut_off else ""
         if self.overtakers:
-            yield (f"{at_least}{so_many(len(self.overtakers), 'later job')} started first",)
+            yield (f"{at_least}{count_noun(len(self.overtakers), 'later job')} started first",)
         for job in self._longest_first()[:1]:
             if self.lengths[job] >= SECOND:
                 longest = "" if self.is_cut_off or len(self.lengths) == 1 else " longest"
-                yield Ref.of(job), f" had the room{longest} ({at_least}{exact_duration(self.lengths[job])})"
+                yield (
+                    Ref.parse(job),
+                    f" had the room{longest} ({at_least}{format_two_units(self.lengths[job])})",
+                )
 
     def name_clauses(self) -> Iterator[Phrase]:
         """Yield the names of some jobs that were in the way, and of some overtakers."""
@@ -107,7 +110,7 @@ class Rivals:
             ("in its way: ", "overtaken by "), self.blockers_and_overtakers(), strict=True
         ):
             if jobs:
-                yield words, "at least " if self.is_cut_off else "", Listed.of(*jobs)
+                yield words, "at least " if self.is_cut_off else "", RefList.of(*jobs)
 
     def _longest_first(self) -> list[str]:
         return sorted(self.lengths, key=lambda job: (-self.lengths[job], -self.amounts[job], job))
@@ -194,8 +197,10 @@ def rivals_in_kueue(case: Case, since: int, until: tuple[int, int]) -> Rivals:
     if local is None or local.cluster_queue not in objects.cluster_queues:
         return Rivals()
     tree, home = QuotaTree(objects), local.cluster_queue
-    above = set(tree.path(QuotaNode("ClusterQueue", home)))
-    queues = {name for name, each in objects.cluster_queues.items() if above & {*tree.path(each.node)}}
+    above = set(tree.path_to_root(QuotaNode("ClusterQueue", home)))
+    queues = {
+        name for name, each in objects.cluster_queues.items() if above & {*tree.path_to_root(each.node)}
+    }
     uses: list[_Use] = []
     open_uses: dict[str, _Use] = {}
 

@@ -15,10 +15,15 @@ from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
-from ganger.domain.describing.event_summaries import OUTCOMES, finding_in, result_of, summary_of
+from ganger.domain.describing.event_summaries import (
+    OUTCOME_LABELS,
+    describe_advice,
+    describe_attempt_result,
+    summarize_event,
+)
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.domain.kube.wording import named, number_of, so_many
+from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.upcasters import EVENT_READER
@@ -128,7 +133,7 @@ class EventRun:
     def verdict(self) -> str:
         """A scheduler's word for its refusal, such as `Unschedulable`; empty for other events."""
         if isinstance(first := self.payloads[0], ev.GroupAttempted):
-            return OUTCOMES.get(first.outcome, "")
+            return OUTCOME_LABELS.get(first.outcome, "")
         return first.reason if isinstance(first, ev.VerdictObserved) else ""
 
     @property
@@ -141,7 +146,7 @@ class EventRun:
 
     @property
     def preemptors(self) -> list[Ref]:
-        by = [Ref.of(each.preemptor) for each in self.payloads if isinstance(each, ev.PodEvicted)]
+        by = [Ref.parse(each.preemptor) for each in self.payloads if isinstance(each, ev.PodEvicted)]
         return by if self.change is None else list(self.change.preemptors)
 
     @property
@@ -191,7 +196,7 @@ class EventRun:
                 self.is_of_subject,
                 isinstance(first, ev.PodUpdated) and phase_in(self._pod_updates[-1]),
             )
-        words = summary_of(first, "", self.found) if self.change is None else self.change.text
+        words = summarize_event(first, "", self.found) if self.change is None else self.change.text
         if self.found is not None:
             words = " ".join((self.found.outcome, *(each.message for each in self.found.shapes)))
         return self.first.type, frozenset(each for each in words.split() if not _NUMBER_OR_NAME.search(each))
@@ -216,21 +221,21 @@ class EventRun:
             assert self.found is not None
             return _describe_attempt(first, self.found, subject)
         if len(set(self.objects)) == 1 and self.is_counted and len(self.payloads) > 1:
-            return summary_of(self.payloads[-1], subject)
+            return summarize_event(self.payloads[-1], subject)
         if len(self.payloads) == 1 or not (self.is_counted or isinstance(first, ev.BindingFailed)):
-            return summary_of(first, subject) + self._other_pods_clause()
+            return summarize_event(first, subject) + self._other_pods_clause()
         return self._describe_phases() or self._describe_count() + self._details_clause()
 
     def _describe_called_off(self, by: str) -> str:
         count, what = len(self.spared), "release" if self._is_release else "preemption"
         if not self.is_called_off:
             return f"{self._describe_count()}{by}; the {what} of {count} of them was called off"
-        they = number_of(count, "it was", "they were")
-        return f"the {what} of {so_many(count, 'Pod')}{by} was called off; {they} not stopped"
+        they = by_count(count, "it was", "they were")
+        return f"the {what} of {count_noun(count, 'Pod')}{by} was called off; {they} not stopped"
 
     def _other_pods_clause(self) -> str:
         pods = sum(name.startswith("Pod/") for name, _ in set(self.objects))
-        return f" (the same for {so_many(pods - 1, 'other Pod')})" if pods > 1 else ""
+        return f" (the same for {count_noun(pods - 1, 'other Pod')})" if pods > 1 else ""
 
     @property
     def _kind_and_ending(self) -> tuple[str, str] | None:
@@ -240,10 +245,10 @@ class EventRun:
     def _describe_count(self) -> str:
         """Return text such as `128 Pods were created`."""
         if self._kind_and_ending is None:
-            return f"{so_many(len(self.payloads), 'event')} of type {self.first.type}"
+            return f"{count_noun(len(self.payloads), 'event')} of type {self.first.type}"
         (kind, ending), count = self._kind_and_ending, len(set(self.objects))
         happened = "released" if self._is_release else _VERBS[ending]
-        return f"{so_many(count, kind)} {number_of(count, 'was', 'were')} {happened}"
+        return f"{count_noun(count, kind)} {by_count(count, 'was', 'were')} {happened}"
 
     @property
     def _is_release(self) -> bool:
@@ -253,10 +258,10 @@ class EventRun:
         match self.payloads[0]:
             case ev.PodBound() | ev.PodPlaced():
                 nodes = {each.node for each in self.payloads if isinstance(each, ev.PodBound | ev.PodPlaced)}
-                return f" to {named(sorted(nodes))}"
+                return f" to {first_few(sorted(nodes))}"
             case ev.PodEvicted():
                 by = {each.preemptor for each in self.payloads if isinstance(each, ev.PodEvicted)}
-                return f" {'for' if self._is_release else 'by'} {named(sorted(by))}"
+                return f" {'for' if self._is_release else 'by'} {first_few(sorted(by))}"
             case ev.BindingFailed(message=message):
                 return f"; the first: {message}"
             case _:
@@ -270,7 +275,7 @@ class EventRun:
         }
         phases = Counter(filter(None, last.values()))
         return ", ".join(
-            f"{so_many(count, 'Pod')} {number_of(count, 'is', 'are')} {phase}"
+            f"{count_noun(count, 'Pod')} {by_count(count, 'is', 'are')} {phase}"
             for phase, count in phases.items()
         )
 
@@ -379,7 +384,7 @@ def _repeat_keys(
             messages = (*(each.message for each in found.groups), *(each.message for each in found.shapes))
             return ("attempt", payload.entity), (payload.entity, payload.outcome, messages)
         case ev.Advised():
-            return ("advice", payload.entity), (payload.outcome, payload.agreement, finding_in(payload))
+            return ("advice", payload.entity), (payload.outcome, payload.agreement, describe_advice(payload))
         case ev.NodesHeld() | ev.PreemptionPaused() | ev.HoldPaused():
             return None, payload.entity
         case ev.PodStuck():
@@ -397,7 +402,7 @@ def _repeat_keys(
 def _describe_attempt(first: ev.GroupAttempted, found: ev.GroupAttempted, subject: str) -> str:
     """Return `attempt 1: Unschedulable: …`, and for a group why its first Pod did not fit."""
     of = "" if subject in ev.subjects_of_event(found) or subject.startswith("Pod/") else f" of {first.entity}"
-    text = f"attempt {first.number}{of}: {result_of(first, subject, found)}"
+    text = f"attempt {first.number}{of}: {describe_attempt_result(first, subject, found)}"
     is_refused_group = first.outcome != "scheduled" and found.groups and not subject.startswith("Pod/")
     return f"{text}; {found.shapes[0].message}" if is_refused_group and found.shapes else text
 

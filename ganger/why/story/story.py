@@ -7,10 +7,10 @@ from typing import Final
 
 from ganger.domain.findings.finding import Stage
 from ganger.domain.findings.phrase import Audience, sees_all
-from ganger.domain.kube.ages import exact_duration
-from ganger.domain.kube.kinds import known_kind
+from ganger.domain.kube.ages import format_two_units
+from ganger.domain.kube.kinds import find_kind
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.history.lives import Life
 from ganger.history.read_changes import Turn
 from ganger.why.case.case import SCHEDULED_KINDS
@@ -79,7 +79,7 @@ def _gap_items(past: PastJob) -> Iterator[StoryItem]:
         if steps and steps[-1].main_run.turn is Turn.ENDED:
             gaps = [gap for gap in gaps if gap.position <= runs[-1].first.position]
     for alike in filter(None, (gaps[:-1], gaps[-1:])):
-        gap, more = alike[0], f" ({so_many(len(alike) - 1, 'more gap')})" if alike[1:] else ""
+        gap, more = alike[0], f" ({count_noun(len(alike) - 1, 'more gap')})" if alike[1:] else ""
         yield StoryItem(
             position=gap.position, time=gap.at, type=gap.type, count=len(alike), text=gap.summary + more
         )
@@ -87,7 +87,7 @@ def _gap_items(past: PastJob) -> Iterator[StoryItem]:
 
 def _story_summary(past: PastJob) -> str | None:
     lives, kind = past.excerpt.lives, past.excerpt.ref.kind
-    if not lives or not (known_kind(kind) is None or kind in SCHEDULED_KINDS):
+    if not lives or not (find_kind(kind) is None or kind in SCHEDULED_KINDS):
         return None
     text = _summary_of_life(
         lives[-1], *past.steps_of(lives[-1], 0), past.excerpt.end_time, is_gang=kind in SCHEDULED_KINDS
@@ -136,15 +136,15 @@ def _summary_of_life(
     starts = starts or (was_bound and not (partly or is_waiting))
     text = _describe_wait_and_run(waited, ran, starts, is_running=is_running, is_waiting=is_waiting)
     if partly >= max(SECOND, (waited + ran) // 10):
-        text += f"; for {exact_duration(partly)}, only some of its Pods had nodes"
+        text += f"; for {format_two_units(partly)}, only some of its Pods had nodes"
     if late >= _SEEN_LATE_US:
         text = text.removeprefix("started at once, and ")
-        return f"{text}; the log lacks its first {exact_duration(late)}"
+        return f"{text}; the log lacks its first {format_two_units(late)}"
     return text
 
 
 def _describe_wait_and_run(waited: int, ran: int, starts: int, *, is_running: bool, is_waiting: bool) -> str:
-    wait, run = exact_duration(waited), exact_duration(ran)
+    wait, run = format_two_units(waited), format_two_units(ran)
     if not starts:
         if is_waiting:
             return f"has waited at least {wait}" if waited >= SECOND else "waits"

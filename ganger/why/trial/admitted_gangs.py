@@ -15,7 +15,7 @@ from ganger.domain.admission import faults
 from ganger.domain.admission.api_types.core import Pod
 from ganger.domain.admission.api_types.structs import decode
 from ganger.domain.admission.pods import pod_faults, set_defaults
-from ganger.domain.admission.priority import SYSTEM_CLASSES, default_class
+from ganger.domain.admission.priority import SYSTEM_CLASSES, default_priority_class
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import POD
 from ganger.domain.log.envelope import canonical_json
@@ -128,7 +128,7 @@ def _is_without_pods(state: State, group: Group) -> bool:
 def _pod_set_errors(pods: Mapping[str, Any]) -> Iterator[str]:
     """The errors in a set of Pods. An API server does not validate a template in a custom resource."""
     if pods["number"] < 0:
-        yield str(faults.not_at_least("count", pods["number"], 0))
+        yield str(faults.below_minimum("count", pods["number"], 0))
     try:
         pod = pod_with_defaults(pods)
     except BadRequest as error:
@@ -181,7 +181,7 @@ def resolve_pod_priority(state: State, pod: Mapping[str, Any], group: Mapping[st
     if "priority" in pod:
         return int(pod["priority"])
     name = pod.get("priorityClassName") or group.get("priorityClassName")
-    name = name or default_class(state.priority_classes) or ""
+    name = name or default_priority_class(state.priority_classes) or ""
     found = state.priority_classes.get(name) or SYSTEM_CLASSES.get(name)
     return 0 if found is None else found.value
 

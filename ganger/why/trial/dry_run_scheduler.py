@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from ganger.advising.logged_advice import last_advice
 from ganger.advising.scheduler_verdicts import Refusal
 from ganger.advising.second_scheduler import first_verdict_of_attempt
-from ganger.domain.describing.event_summaries import room_on
+from ganger.domain.describing.event_summaries import describe_fitting_pods
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import AGREES, INCOMPLETE, Event, NodeDeleted, PodAdded, PodAssumed
 from ganger.domain.scheduling.decision import Decision
@@ -59,7 +59,9 @@ class Opinion(NamedTuple):
     @property
     def room_text(self) -> str:
         """Describe for how many Pods there is room, and on which nodes."""
-        return room_on([payload.node for payload in self.decision.bindings], len(self.decision.pods))
+        return describe_fitting_pods(
+            [payload.node for payload in self.decision.bindings], len(self.decision.pods)
+        )
 
     @property
     def awaited_claim_text(self) -> str | None:

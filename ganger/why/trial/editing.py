@@ -18,7 +18,7 @@ from ganger.domain.findings.edits import (
     Rewrite,
 )
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.kinds import kind_named, not_found
+from ganger.domain.kube.kinds import kind_named, not_found_error
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import (
     CompositePodGroupDeleted,
@@ -81,7 +81,7 @@ def apply_edit(batch: Batch, edit: Edit, *, at_once: bool = False) -> list[Edit]
 def _require_stored(batch: Batch, kind: str, key: str) -> Manifest:
     stored = batch.get(kind, key)
     if stored is None:
-        raise not_found(kind_named(kind), key.rpartition("/")[2])
+        raise not_found_error(kind_named(kind), key.rpartition("/")[2])
     return dict(stored)
 
 
@@ -122,7 +122,7 @@ def read_kind_edit_events(
     """The events of an edit of an object of `kind`. A new object gets `uid`. Raises NotFound, BadRequest."""
     assert isinstance(edit, PutObject | ChangeObject | DeleteObject)
     key = ref_of(kind, edit.manifest).key if isinstance(edit, PutObject) else edit.key
-    ref = Ref.of(f"{kind.kind.name}/{key}")
+    ref = Ref.parse(f"{kind.kind.name}/{key}")
     reader = readers_in(state)[kind.name] if is_job_kind(kind.name) else None
     stored = state.read_objects.get(kind.name, {}).get(key)
     if isinstance(edit, PutObject):
@@ -130,7 +130,7 @@ def read_kind_edit_events(
             kind, ref, edit.manifest, {"metadata": {"uid": uid}} if stored is None else stored.manifest
         )
     elif stored is None:
-        raise not_found(kind.kind, ref.name)
+        raise not_found_error(kind.kind, ref.name)
     elif isinstance(edit, ChangeObject):
         edit.rewrite(manifest := stored.manifest)
     elif reader is None:

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec import Raw
 
-from ganger.domain.admission.claims.volume_claims import default_class
+from ganger.domain.admission.claims.volume_claims import default_storage_class
 from ganger.domain.devices.resource_claims import claim_entries
 from ganger.domain.kube.kinds import (
     PERSISTENT_VOLUME_CLAIM,
@@ -52,7 +52,7 @@ class PlannedClaims:
     def _plan_volume(self, state: State, objects: "Batch", name: str, spec: Mapping[str, Any]) -> None:
         """Plan a WaitForFirstConsumer volume; leave out any other, since it can be in any zone."""
         if spec.get("storageClassName") is None:
-            spec = {**spec, "storageClassName": default_class(objects) or ""}
+            spec = {**spec, "storageClassName": default_storage_class(objects) or ""}
         storage_class = state.volumes.classes.get(spec["storageClassName"])
         if storage_class is None:
             self.left_out[name] = "has no known StorageClass"

@@ -212,7 +212,7 @@ class Trial:
 
     def _writable_state(self) -> State:
         if not self._owns_state:
-            self.state.nodes.arrange()  # once for all its forks
+            self.state.nodes.update_columns()  # once for all its forks
             self.state, self._owns_state = self.state.fork(), True
         return self.state
 

@@ -6,9 +6,9 @@ from msgspec.structs import replace
 
 from ganger.advising.unread_kinds import about_unread, unread_kinds
 from ganger.advising.unread_objects import unread_nodes
-from ganger.domain.kube.readable_amounts import readable_pair, scarce_first
-from ganger.domain.kube.resources import amounts_of
-from ganger.domain.kube.taints import may_be_tolerated
+from ganger.domain.kube.readable_amounts import format_amount_pair, gpus_first_key
+from ganger.domain.kube.resources import parse_amounts
+from ganger.domain.kube.taints import is_safe_to_tolerate
 from ganger.domain.scheduling.cycle import decide_for
 from ganger.domain.state.objects import Group
 from ganger.domain.state.snapshots.codec import copy_state
@@ -48,15 +48,15 @@ def describe_total_shortage(cluster: Cluster, state: State, group: Group) -> str
     """
     if state.members_of(group.key).bound:
         return ""
-    requests = amounts_of(cluster.manifest_at(group.manifest)["spec"].get("requests") or {})
+    requests = parse_amounts(cluster.manifest_at(group.manifest)["spec"].get("requests") or {})
     nodes = state.nodes
-    for resource in sorted(requests, key=scarce_first):
+    for resource in sorted(requests, key=gpus_first_key):
         free = sum(
             max(int(nodes.facts(name).allocatable.get(resource, 0)) - nodes.used(name).get(resource, 0), 0)
             for name in nodes.names()
         )
-        if requests[resource] > free and state.devices.class_for(resource) is None:
-            needs, have = readable_pair(resource, requests[resource], free)
+        if requests[resource] > free and state.devices.class_for_resource(resource) is None:
+            needs, have = format_amount_pair(resource, requests[resource], free)
             return f"it needs {needs} {resource} in all, the nodes have {have} free"
     return ""
 
@@ -87,7 +87,7 @@ def _fits_without_taints(opinion: Opinion) -> bool:
         stay = (
             each
             for each in facts.taints
-            if each.key.startswith(_ROLE_TAINT_PREFIX) or not may_be_tolerated(each)
+            if each.key.startswith(_ROLE_TAINT_PREFIX) or not is_safe_to_tolerate(each)
         )
         state.nodes.put(replace(facts, taints=tuple(stay)))
     attempt = opinion.decision.attempt

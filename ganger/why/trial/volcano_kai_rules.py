@@ -7,7 +7,7 @@ from typing import Any, Final
 from msgspec import Raw
 
 from ganger.domain.gpus.cards import CARD, Gpus
-from ganger.domain.gpus.fractions import GROUP_LABEL, fraction_in
+from ganger.domain.gpus.fractions import GROUP_LABEL, parse_gpu_fraction
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import PAYLOADS, NodeUpdated, Payload, PodDeleted, PodUpdated
@@ -135,7 +135,7 @@ def _require_free_gpu(trial: Trial, pods: Sequence[Pod]) -> str:
 
 def _gpu_fraction(pod: Mapping[str, Any]) -> Gpus:
     """Return the part of each GPU that a Pod manifest asks for; 0 if it asks for memory."""
-    fraction = fraction_in(pod["metadata"].get("annotations"))
+    fraction = parse_gpu_fraction(pod["metadata"].get("annotations"))
     return fraction.part if fraction else 0
 
 

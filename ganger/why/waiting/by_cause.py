@@ -203,7 +203,7 @@ def _changes_in(log: EventLog, after: int, until: int) -> _ChangesSince:
     changes = _ChangesSince()
     for stored in log.read(after, until):
         payload = EVENT_READER.decode_event(stored.type, stored.line).payload
-        refs = [] if isinstance(payload, Advised) else list(map(Ref.of, subjects_of_event(payload)))
+        refs = [] if isinstance(payload, Advised) else list(map(Ref.parse, subjects_of_event(payload)))
         for ref in [each for each in refs if each.namespace] or refs:  # a Pod does not change its node
             changes.everything |= ref.kind == CLUSTER
             if ref.kind in _JOB_SCOPED_KINDS:

@@ -13,8 +13,8 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.gpus.cards import Gpus
-from ganger.domain.gpus.counts import total_of
-from ganger.domain.kube.resources import amounts_of
+from ganger.domain.gpus.counts import total_gpus
+from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.reducer import fork_as_observed_only
@@ -71,7 +71,9 @@ def _compute_demand(case: Case) -> GpuDemand:
     counted = list(
         _gpus_declared_by_groups(case) if job.wanted is None and not job.pods else _gpus_of_wanted_pods(case)
     )
-    return GpuDemand(total_of(counted), tuple(sorted({name for _, each in counted for name in each.unknown})))
+    return GpuDemand(
+        total_gpus(counted), tuple(sorted({name for _, each in counted for name in each.unknown}))
+    )
 
 
 def _gpus_of_wanted_pods(case: Case) -> Iterator[PodCountAndGpus]:
@@ -92,7 +94,7 @@ def _gpus_declared_by_groups(case: Case) -> Iterator[PodCountAndGpus]:
     for group in case.job.groups:
         spec = case.manifests_at([group.manifest])[group.manifest]["spec"]
         if not spec.get("podSets"):
-            yield 1, gpu_counts_for(case.state).of_amounts(amounts_of(spec.get("requests") or {}))
+            yield 1, gpu_counts_for(case.state).of_amounts(parse_amounts(spec.get("requests") or {}))
         elif not unplannable_group_reason(case.cluster, case.state, group):
             for pods in spec["podSets"]:
                 yield gpus_of_template(

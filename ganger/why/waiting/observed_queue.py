@@ -12,15 +12,15 @@ from ganger.domain.describing.queue_listing import (
     BINDING,
     QueuedEntity,
     QueueListing,
+    describe_assumed_pod,
+    describe_retry_trigger,
     list_queue,
-    no_attempt_needed,
-    order_at,
-    what_helps,
+    queue_sort_key,
 )
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Stage
-from ganger.domain.findings.headline import headline_first
-from ganger.domain.findings.phrase import Audience, Ref, joined
+from ganger.domain.findings.headline import sort_headline_first
+from ganger.domain.findings.phrase import Audience, Ref, join_phrases
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import VerdictObserved
 from ganger.domain.state.objects import Group
@@ -74,7 +74,7 @@ def observed_queue(cluster: Cluster, state: State, now: int) -> QueueListing:
     rows = [_with_mismatch_reason(state, row) for row in rows]
     rows += (_gated_gang_row(cluster, state, gang, now) for gang in gated_gangs(cluster, state))
     places = {lane: count(1) for lane in _LANES}
-    order = order_at(state, now)
+    order = queue_sort_key(state, now)
 
     def sort_key(row: QueuedEntity) -> tuple[int, tuple[Any, ...]]:
         """Only the unschedulable rows can come from several lanes."""
@@ -93,10 +93,15 @@ def _with_observed_lane(state: State, waiter: QueuedEntity) -> QueuedEntity:
     # kube-scheduler nominates a Pod for its node while it waits for volumes or devices.
     for pod in (replace(pod, node=pod.nominated) for pod in state.pending_of(entity) if pod.nominated):
         if (found := binding_blocker(state, pod)) is not None and found.waits_for is not None:
-            return replace(waiter, lane=BINDING, due=None, waits_for=no_attempt_needed(pod, found.waits_for))
+            return replace(
+                waiter, lane=BINDING, due=None, waits_for=describe_assumed_pod(pod, found.waits_for)
+            )
     if entity.rejected and is_single_moment(state):  # the objects after it in a list are no changes
         return replace(
-            waiter, lane=Lane.UNSCHEDULABLE, due=None, waits_for=what_helps(state, entity, state.at)
+            waiter,
+            lane=Lane.UNSCHEDULABLE,
+            due=None,
+            waits_for=describe_retry_trigger(state, entity, state.at),
         )
     return waiter
 
@@ -110,7 +115,7 @@ def _with_mismatch_reason(state: State, waiter: QueuedEntity) -> QueuedEntity:
     if cause is None:
         return waiter
     return replace(
-        waiter, waits_for=f"when one of its own Pods or groups changes: {Audience().text(cause.phrase)}"
+        waiter, waits_for=f"when one of its own Pods or groups changes: {Audience().render(cause.phrase)}"
     )
 
 
@@ -125,7 +130,7 @@ def _gated_gang_row(cluster: Cluster, state: State, gang: GatedGang, now: int) -
         attempts=gang.said.attempts,
         since=rfc3339_micro(gang.group.created_us),
         due=None,
-        waits_for=_describe_gang_wait(Case(cluster, state, now, Ref.of(gang.group.subject), 0), gang),
+        waits_for=_describe_gang_wait(Case(cluster, state, now, Ref.parse(gang.group.subject), 0), gang),
     )
 
 
@@ -135,10 +140,10 @@ def _describe_gang_wait(case: Case, gang: GatedGang) -> str:
     Where ganger knows no remedy, the message of the queue says more than its finding.
     """
     checks = (each for each in checks_of(Stage.QUEUE) if each.applies(case))
-    first = next(iter(headline_first(found for each in checks for found in each.run(case))), None)
+    first = next(iter(sort_headline_first(found for each in checks for found in each.run(case))), None)
     why = gang.said.message
     if first is not None:
-        ours = Audience().text(joined(first.clauses, "; "))
+        ours = Audience().render(join_phrases(first.clauses, "; "))
         if first.code == Code.QUEUE_DEACTIVATED:
             return ours
         is_known = first.remedies or first.code == Code.QUEUE_QUOTA_EXCEEDED

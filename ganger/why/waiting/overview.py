@@ -10,11 +10,11 @@ from ganger.advising.unread_objects import NO_PODS, has_read_pods
 from ganger.domain.describing.figures import LogMoment, ObjectRef
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Audience, Ref, sees_all
-from ganger.domain.findings.shown import shown_finding
-from ganger.domain.gpus.cards import as_number, rounded_up
+from ganger.domain.findings.shown import render_finding
+from ganger.domain.gpus.cards import ceil_to_cards, to_card_count
 from ganger.domain.kube.kinds import NAMESPACE, POD
 from ganger.domain.kube.times import rfc3339_micro
-from ganger.domain.kube.wording import number_of, plural, so_many
+from ganger.domain.kube.wording import by_count, count_noun, plural
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.ownership import namespaces_in
 from ganger.domain.workloads.jobs.registry import readers_in
@@ -134,27 +134,27 @@ def _created_us(case: Case) -> int:
 def _build_unstarted_job(case: Case, findings: list[Finding], sees: Callable[[str], bool]) -> UnstartedJob:
     audience = Audience(case.ref.namespace, sees)
     if case.record is not None:
-        about, uid = Ref.of(case.record.subject), case.record.uid
+        about, uid = Ref.parse(case.record.subject), case.record.uid
     else:
         about, uid = case.ref, case.job.parts[0].uid
     since, demand = wait_start_of(case, findings[0]), gpu_demand_of(case)
     findings = with_outlook(case, findings)
     return UnstartedJob(
-        gpus=rounded_up(demand.gpus),
-        exact_gpus=as_number(demand.gpus),
+        gpus=ceil_to_cards(demand.gpus),
+        exact_gpus=to_card_count(demand.gpus),
         unknown_shares=demand.unknown or UNSET,
         waiting_since=rfc3339_micro(since) if since else None,
         job=job_pod_counts(case),
         started=has_started(case, findings),
-        findings=tuple(shown_finding(each, audience) for each in findings),
+        findings=tuple(render_finding(each, audience) for each in findings),
         outlook=outlook_of(case, findings),
         object=ObjectRef(kind=about.kind, namespace=about.namespace, name=about.name, uid=uid),
     )
 
 
 def _unchecked_jobs_note(jobs: int) -> str:
-    verbs = number_of(jobs, "was not checked in time, and is", "were not checked in time, and are")
-    return f"{so_many(jobs, 'job')} that may wait {verbs} not listed; `ganger why -A` checks all jobs"
+    verbs = by_count(jobs, "was not checked in time, and is", "were not checked in time, and are")
+    return f"{count_noun(jobs, 'job')} that may wait {verbs} not listed; `ganger why -A` checks all jobs"
 
 
 def _incompleteness_notes(state: State, namespace: str | None, recorded: set[str] | None) -> Iterator[str]:

@@ -6,7 +6,7 @@ from msgspec import UNSET, UnsetType
 from ganger.domain.describing.figures import LogMoment, ObjectRef
 from ganger.domain.findings.finding import Outlook
 from ganger.domain.findings.shown import JobCounts, ShownFinding
-from ganger.domain.kube.wording import guessed_shares, number_of
+from ganger.domain.kube.wording import by_count, guessed_shares_note
 
 
 class UnstartedJob(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
@@ -80,11 +80,11 @@ class UnstartedJobs(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     @property
     def guessed_shares_note(self) -> str:
         """A sentence about the `unknown_shares` of all jobs; empty without any."""
-        return guessed_shares(name for each in self.items for name in each.unknown_shares or ())
+        return guessed_shares_note(name for each in self.items for name in each.unknown_shares or ())
 
     @property
     def verb(self) -> str:
         """Return the words between the number of `items` and `started`, such as `have not`."""
         if all(each.started is None for each in self.items):
             return "may not have"
-        return number_of(len(self.items), "has not", "have not")
+        return by_count(len(self.items), "has not", "have not")

@@ -4,7 +4,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.contention import contention_of, holders, overtakers
+from ganger.domain.describing.contention import capacity_users, contention_of, overtakers
 from ganger.domain.describing.queue_listing import QueuedEntity, QueueListing, list_queue
 from ganger.domain.state.state import State
 from ganger.worker.cluster import Cluster
@@ -39,6 +39,6 @@ def _waiter_with_contention(state: State, waiter: QueuedEntity) -> QueuedEntity:
         return replace(waiter, held_by=(), overtaken_by=())
     return replace(
         waiter,
-        held_by=tuple(each.subject for each in holders(state, contention)),
+        held_by=tuple(each.subject for each in capacity_users(state, contention)),
         overtaken_by=tuple(each.subject for each in overtakers(state, contention)),
     )

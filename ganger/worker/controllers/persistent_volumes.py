@@ -35,7 +35,7 @@ class PersistentVolumeController(Controller):
             case ev.PersistentVolumeAdded() | ev.PersistentVolumeUpdated():
                 return (payload.key,)
             case ev.PersistentVolumeClaimUpdated() | ev.PersistentVolumeClaimDeleted():
-                return [volume.name for volume in state.volumes.volumes_naming(payload.key)]
+                return [volume.name for volume in state.volumes.volumes_with_claim_ref(payload.key)]
             case _:
                 return ()
 
@@ -62,6 +62,6 @@ def _desired_phase(objects: VolumeObjects, volume: VolumeFacts) -> str:
     if volume.claim is None or not volume.claim_uid:
         return "Available"
     claim = objects.claims.get(volume.claim)
-    if claim is not None and volume.names(claim) and claim.volume in (None, volume.name):
+    if claim is not None and volume.refers_to_claim(claim) and claim.volume in (None, volume.name):
         return volume.phase
     return "Failed" if volume.phase == "Failed" else "Released"

@@ -42,7 +42,9 @@ class Provisioner(Controller):
 
     def initial_keys(self, state: State) -> Iterable[str]:
         for claim in state.volumes.claims.values() if state.observed is not None else ():
-            if state.volumes.class_of(claim) and (claim.selected_node or not state.volumes.is_delayed(claim)):
+            if state.volumes.class_of(claim) and (
+                claim.selected_node or not state.volumes.has_delayed_binding(claim)
+            ):
                 self._unanswered.add(claim.uid)
         return _claims_without_volume(state)
 
@@ -66,7 +68,7 @@ class Provisioner(Controller):
         storage_class = state.volumes.class_of(claim)
         if (
             storage_class is None
-            or not storage_class.provisions
+            or not storage_class.has_provisioner
             or storage_class.provisioner.startswith(_BROKEN_PREFIX)
         ):
             return
@@ -91,7 +93,7 @@ def _claims_without_volume(state: State) -> list[str]:
 
 
 def _needs_volume(objects: VolumeObjects, claim: VolumeClaimFacts) -> bool:
-    has_one = any(volume.claim_uid == claim.uid for volume in objects.volumes_naming(claim.key))
+    has_one = any(volume.claim_uid == claim.uid for volume in objects.volumes_with_claim_ref(claim.key))
     return not (has_one or claim.volume or claim.bind_completed or claim.deleting)
 
 

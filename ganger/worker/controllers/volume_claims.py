@@ -6,7 +6,7 @@ Source: Kubernetes 1.37, persistentvolume (syncClaim) and pvcprotection.
 from collections.abc import Iterable, Iterator
 from typing import Any
 
-from ganger.domain.admission.claims.volume_claims import default_class
+from ganger.domain.admission.claims.volume_claims import default_storage_class
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, PERSISTENT_VOLUME_CLAIM
 from ganger.domain.log import events as ev
 from ganger.domain.state.state import State
@@ -16,12 +16,12 @@ from ganger.domain.volumes.facts import (
     Json,
     VolumeClaimFacts,
     VolumeFacts,
-    annotated,
     volume_facts,
+    with_annotation,
     with_claim_ref,
 )
 from ganger.domain.volumes.objects import VolumeObjects
-from ganger.domain.volumes.supply import VolumeFlaw, available_volumes, flaw_of, volume_set_aside
+from ganger.domain.volumes.supply import VolumeFlaw, available_volumes, prebound_volume, volume_mismatch
 from ganger.worker.batch import Batch
 from ganger.worker.controllers.controller import Controller, existing_manifest
 
@@ -100,17 +100,19 @@ class VolumeClaimController(Controller):
         for candidate in _candidate_volumes(objects, claim):
             volume = existing_manifest(batch, PERSISTENT_VOLUME, candidate.name)
             # An earlier claim of this batch may have taken it, which the State does not show.
-            if not volume["spec"].get("claimRef") or volume_facts(candidate.name, volume).names(claim):
+            if not volume["spec"].get("claimRef") or volume_facts(candidate.name, volume).refers_to_claim(
+                claim
+            ):
                 if not (candidate.claim_uid and candidate.phase == "Bound"):
                     bound = with_phase(with_claim_ref(volume, claim), "Bound")
                     batch.overwrite(PERSISTENT_VOLUME, candidate.name, bound)
                 self._claim_of[candidate.name] = claim.key
                 return _bound_claim_manifest(volume, claim, manifest)
-        if not objects.is_delayed(claim):
+        if not objects.has_delayed_binding(claim):
             self._searching[claim.key] = None
         spec = manifest.get("spec") or {}
         has_no_class = spec.get("storageClassName") is None and not claim.request.storage_class
-        if has_no_class and claim.volume is None and (name := default_class(batch)):
+        if has_no_class and claim.volume is None and (name := default_storage_class(batch)):
             manifest = {**manifest, "spec": {**spec, "storageClassName": name}}
         return with_phase(manifest, "Lost" if claim.bind_completed else "Pending")
 
@@ -131,13 +133,13 @@ def _candidate_volumes(objects: VolumeObjects, claim: VolumeClaimFacts) -> list[
         named = objects.volume_of(claim)
         if named is None:
             return []
-        agreed = claim.bind_completed or named.names(claim)
-        return [named] if agreed or flaw_of(named, claim.request) in (None, VolumeFlaw.LABELS) else []
-    if (own := volume_set_aside(objects, claim)) is not None:
+        agreed = claim.bind_completed or named.refers_to_claim(claim)
+        return [named] if agreed or volume_mismatch(named, claim.request) in (None, VolumeFlaw.LABELS) else []
+    if (own := prebound_volume(objects, claim)) is not None:
         return [own]
-    if objects.is_delayed(claim):
+    if objects.has_delayed_binding(claim):
         return []
-    available = objects.remembered(PERSISTENT_VOLUME.name, available_volumes, claim.request)
+    available = objects.cached(PERSISTENT_VOLUME.name, available_volumes, claim.request)
     return sorted(available, key=lambda volume: len(volume.access_modes))
 
 
@@ -145,8 +147,8 @@ def _bound_claim_manifest(volume: Json, claim: VolumeClaimFacts, manifest: Json)
     if claim.is_bound and claim.phase == "Bound":
         return dict(manifest)
     if claim.volume is None:
-        manifest = annotated(manifest, BOUND_BY_CONTROLLER, "yes")
-    bound = with_phase(annotated(manifest, BIND_COMPLETED, "yes"), "Bound")
+        manifest = with_annotation(manifest, BOUND_BY_CONTROLLER, "yes")
+    bound = with_phase(with_annotation(manifest, BIND_COMPLETED, "yes"), "Bound")
     bound["spec"] = {**bound["spec"], "volumeName": volume["metadata"]["name"]}
     bound["status"] |= {
         field: value for field, value in volume["spec"].items() if field in ("accessModes", "capacity")

@@ -1,7 +1,7 @@
 import pytest
 
 from ganger.api.kubernetes.listing import matches_field_selector, parse_field_selector, parse_label_selector
-from ganger.domain.admission.label_selectors import selects
+from ganger.domain.admission.label_selectors import matches_labels
 from ganger.domain.errors import BadRequest
 
 LABELS = {"app": "trainer", "rack": "7", "ganger.dev/queue": "a"}
@@ -34,7 +34,7 @@ LABELS = {"app": "trainer", "rack": "7", "ganger.dev/queue": "a"}
     ],
 )
 def test_labels(text: str, expected: bool) -> None:
-    assert selects(parse_label_selector(text), LABELS) is expected
+    assert matches_labels(parse_label_selector(text), LABELS) is expected
 
 
 @pytest.mark.parametrize(

@@ -53,7 +53,7 @@ def test_an_event_has_the_cause_in_the_headline_of_the_tenant(api: Api) -> None:
     holder["metadata"]["namespace"] = "other"
     cluster.apply([node("n0", gpu=8), holder, group("g", 1), pod("a", gpu=8, group="g")])
     api.settle()
-    headline = headline_of(why(cluster, POD_GROUP, "default/g", sees=Audience.tenant("default").sees))
+    headline = headline_of(why(cluster, POD_GROUP, "default/g", sees=Audience.for_tenant("default").sees))
     event = headline_text_for(cluster, "PodGroup/default/g", api.clock.now())
     summary, _, clauses = event.partition(": ")
     assert summary == "its Pod does not fit"

@@ -17,7 +17,7 @@ from ganger.api.errors import TooManyRequests
 from ganger.api.pages import frame
 from ganger.api.pages.formatting import format_short_time, mark_up_times, shorten_gpu_amounts
 from ganger.api.pages.routes import ROWS_PER_PAGE
-from ganger.domain.describing.figures import title
+from ganger.domain.describing.figures import format_subject
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.times import SECOND
@@ -215,14 +215,14 @@ def _is_on(shown: str, text: str) -> bool:
     """
     forms = [
         text,
-        title(text),
+        format_subject(text),
         format_short_time(text),
         mark_up_times(text).striptags(),
         shorten_gpu_amounts(text),
     ]
     forms += [text.rpartition("/")[2]] if re.fullmatch(r"\w*PodGroup/[^ /]+/[^ /]+", text) else []
     if re.fullmatch(r"\w+/[^ /]+/[^ /]+", text):  # in the namespace of the question: `Pod dear`
-        forms.append(Audience("default").text((Ref.of(text),)))
+        forms.append(Audience("default").render((Ref.parse(text),)))
     with suppress(ValueError):
         forms += [readable_quantity(resource, text) for resource in ("cpu", "memory")]
     return any(" ".join(form.replace("; ", " ").split()) in shown for form in forms)

@@ -7,7 +7,7 @@ from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from ganger.domain.kube.times import SECOND, in_seconds
+from ganger.domain.kube.times import SECOND, truncate_to_seconds
 from support.objects.build import group, node, pod
 from support.running.api_world import GROUPS, NODES, PODS, Api
 
@@ -58,7 +58,7 @@ def test_each_column_leads_to_its_moment_which_is_marked_there(waited: Api, path
     assert columns[-1].text.endswith("16 of 16 GPUs in use, 0 waiting")
     for column in (columns[0], columns[5], columns[-1]):
         (time,) = parse_qs(urlsplit(column.to).query)["at"]
-        assert f'<time datetime="{in_seconds(time)}"' in _text(waited, column.to)
+        assert f'<time datetime="{truncate_to_seconds(time)}"' in _text(waited, column.to)
         (shown,) = [each for each in _links(waited, column.to)[0] if each.is_shown]
         assert shown.text == column.text
 

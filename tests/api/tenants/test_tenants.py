@@ -17,7 +17,7 @@ from ganger.api.access import ACCESS_KEY, UserAccess
 from ganger.api.log_stream import Tail
 from ganger.api.tenants.answers import TenantFilter
 from ganger.api.tenants.common_words import WORD, is_common_word
-from ganger.domain.kube.kinds import kind_named, known_kind
+from ganger.domain.kube.kinds import find_kind, kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import ClusterObserved, NotUnderstood
 from ganger.replay.exporting.retention import prune
@@ -74,7 +74,7 @@ def _subjects(api: Api) -> list[str]:
 def _in_path(subject: str) -> tuple[str, bool, str]:
     """Its plural, whether it has a namespace, and its name. Also for kinds that are only read."""
     word, *key = subject.split("/")
-    kind = known_kind(word)
+    kind = find_kind(word)
     return f"{word.lower()}s" if kind is None else kind.plural, len(key) > 1, key[-1]
 
 

@@ -10,7 +10,7 @@ from ganger.cli.text.why import render_why
 from ganger.domain.describing.figures import LogMoment, ObjectRef, VerdictKind
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Topic
 from ganger.domain.findings.phrase import Audience
-from ganger.domain.findings.shown import JobCounts, shown_finding
+from ganger.domain.findings.shown import JobCounts, render_finding
 from ganger.why.answer.explanation import Explanation, HelpfulChange, SchedulerVerdict
 from support.suite.rounds import rounds
 
@@ -20,7 +20,7 @@ SAID = Quoted(by="job-controller", reason="FailedCreate", message="exceeded quot
 
 def finding(status, summary, *clauses, code="creation.quotaExceeded", **more):
     parts = tuple((each,) for each in clauses)
-    return shown_finding(
+    return render_finding(
         Finding(code=code, status=status, summary=(summary,), clauses=parts, **more), Audience()
     )
 

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from ganger.domain.admission.configuration.read import read_configuration
-from ganger.domain.admission.configuration.write import configuration_of
+from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.admission.documents import read_documents
 from ganger.domain.errors import BadRequest, Invalid
 from ganger.domain.kube.profile import (
@@ -24,7 +24,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import encode_line
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.log.upcasters import EVENT_READER, draft_event
-from ganger.domain.nodes.plugins.registry import FILTERS
+from ganger.domain.nodes.plugins.registry import FILTER_NAMES
 from ganger.testing.profiles import profiles
 
 Manifest = dict[str, Any]
@@ -127,7 +127,7 @@ NO_POINTS = dict.fromkeys(Weights.__struct_fields__, 0)
         ),
         pytest.param(
             "filter: {disabled: [{name: '*'}], enabled: [{name: NodePorts}]}",
-            without(*(name for name in FILTERS if name != "NodePorts")),
+            without(*(name for name in FILTER_NAMES if name != "NodePorts")),
             id="only one filter",
         ),
         pytest.param(
@@ -322,7 +322,7 @@ def test_whatever_is_written_is_taken_or_refused(written: Manifest) -> None:
         read = read_configuration(document("") | written)
     except Invalid:
         return
-    assert read_configuration(configuration_of(read.config)).config == read.config
+    assert read_configuration(dump_configuration(read.config)).config == read.config
 
 
 # There and back
@@ -347,10 +347,10 @@ def configurations(draw: st.DrawFn) -> SchedulerConfigured:
 
 @given(configurations())
 def test_what_is_shown_is_read_as_the_same(config: SchedulerConfigured) -> None:
-    shown = configuration_of(config)
+    shown = dump_configuration(config)
     read = read_configuration(shown)
     assert read.notes == ()
-    assert configuration_of(read.config) == shown
+    assert dump_configuration(read.config) == shown
     line = encode_line(draft_event(read.config, actor="user"), position=1, batch=1, at=0)
     assert EVENT_READER.decode_event("SchedulerConfigured", line).payload == read.config
 
@@ -360,11 +360,11 @@ def test_a_hold_factor_is_exact(factor: str) -> None:
     config = configured(f"ganger: {{policy: gpu, holdFactor: {factor}, gpuResources: [a.io/b, c]}}")
     assert config.gpu is not None
     assert (config.gpu.hold_factor, config.gpu.gpu_resources) == (Fraction(factor), ("a.io/b", "c"))
-    assert read_configuration(configuration_of(config)).config == config
+    assert read_configuration(dump_configuration(config)).config == config
 
 
 def test_the_default_spelt_out_takes_no_bytes() -> None:
-    spelt_out = configuration_of(SchedulerConfigured())
+    spelt_out = dump_configuration(SchedulerConfigured())
     assert draft_event(read_configuration(spelt_out).config, actor="user").payload == b"{}"
 
 

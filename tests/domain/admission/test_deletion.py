@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.admission.deletion import ended, release
+from ganger.domain.admission.deletion import finish_group_deletion, finish_pod_deletion
 from ganger.domain.errors import AlreadyExists, Forbidden, Invalid, NotFound
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP
 from ganger.domain.kube.times import SECOND
@@ -65,16 +65,16 @@ class TestPods:
     def test_go_when_the_kubelet_is_done(self) -> None:
         world = Objects(a_pod(nodeName="n1"))
         world.delete("pod", "default/p")
-        assert ended(world, "default/p").object is None
+        assert finish_pod_deletion(world, "default/p").object is None
 
     def test_stay_for_their_finalizers(self) -> None:
         world = Objects(held(a_pod(nodeName="n1"), HOLD))
         world.delete("pod", "default/p")
-        removal = ended(world, "default/p")
+        removal = finish_pod_deletion(world, "default/p")
         assert removal.object is not None
         assert removal.object["metadata"]["deletionGracePeriodSeconds"] == 0
         world.take(removal)
-        assert not ended(world, "default/p").changed
+        assert not finish_pod_deletion(world, "default/p").changed
         assert world.apply(a_pod(nodeName="n1")).gone
 
     def test_a_second_request_can_only_shorten_the_grace(self) -> None:
@@ -145,27 +145,27 @@ class TestGroups:
         world = Objects(a_group(), a_pod(**MEMBER, **spec))
         world.delete("podgroup", "default/g")
         assert metadata_of(world, "PodGroup", "default/g")["deletionTimestamp"] == BORN
-        assert release(world, POD_GROUP, "default/g") is None
+        assert finish_group_deletion(world, POD_GROUP, "default/g") is None
         assert not world.delete("podgroup", "default/g").changed
         world.apply({**a_pod(**MEMBER, **spec), "status": {"phase": "Succeeded"}})
-        removal = release(world, POD_GROUP, "default/g")
+        removal = finish_group_deletion(world, POD_GROUP, "default/g")
         assert removal is not None
         assert removal.object is None
 
     def test_are_not_released_before_they_are_deleted(self) -> None:
-        assert release(Objects(a_group()), POD_GROUP, "default/g") is None
-        assert release(Objects(), POD_GROUP, "default/g") is None
+        assert finish_group_deletion(Objects(a_group()), POD_GROUP, "default/g") is None
+        assert finish_group_deletion(Objects(), POD_GROUP, "default/g") is None
 
     def test_stay_for_the_finalizers_of_others(self) -> None:
         world = Objects(held(a_group(), HOLD), a_pod(**MEMBER))
         world.delete("podgroup", "default/g")
         world.delete("pod", "default/p")
-        removal = release(world, POD_GROUP, "default/g")
+        removal = finish_group_deletion(world, POD_GROUP, "default/g")
         assert removal is not None
         assert removal.object is not None
         assert removal.object["metadata"]["finalizers"] == [HOLD]
         world.take(removal)
-        assert release(world, POD_GROUP, "default/g") is None
+        assert finish_group_deletion(world, POD_GROUP, "default/g") is None
         assert world.apply(a_group()).gone
 
     def test_a_member_elsewhere_protects_nothing(self) -> None:
@@ -182,12 +182,12 @@ class TestComposites:
         world = Objects(a_composite(), a_group(parentCompositePodGroupName="c", **REFERENCE))
         world.delete("cpg", "default/c")
         assert metadata_of(world, "CompositePodGroup", "default/c")["deletionTimestamp"] == BORN
-        assert release(world, COMPOSITE_POD_GROUP, "default/c") is None
+        assert finish_group_deletion(world, COMPOSITE_POD_GROUP, "default/c") is None
         labelled = a_composite()
         labelled["metadata"]["labels"] = {"a": "b"}
         assert not world.apply(labelled).gone
         world.delete("podgroup", "default/g")
-        removal = release(world, COMPOSITE_POD_GROUP, "default/c")
+        removal = finish_group_deletion(world, COMPOSITE_POD_GROUP, "default/c")
         assert removal is not None
         assert removal.object is None
 

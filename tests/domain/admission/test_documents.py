@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.domain.admission import documents
-from ganger.domain.admission.documents import read_documents, read_value
+from ganger.domain.admission.documents import parse_json_value, read_documents
 from ganger.domain.errors import BadRequest
 
 
@@ -76,7 +76,7 @@ def test_documents_know_where_they_stood() -> None:
         ({"a": 1}, 1, 2),
         ({"b": 2}, 4, 8),
     ]
-    assert found[1].place == "f.yaml, document 4, line 8"
+    assert found[1].location == "f.yaml, document 4, line 8"
 
 
 @pytest.mark.parametrize("text", ["", "\n", "---\n", "# nothing\n", b""])
@@ -183,7 +183,7 @@ def test_what_is_malformed_says_where(text: str | bytes, complaint: str) -> None
     assert str(refused.value) == f"f.yaml, {complaint}"
 
 
-@pytest.mark.parametrize("read", [read_documents, read_value])
+@pytest.mark.parametrize("read", [read_documents, parse_json_value])
 @pytest.mark.parametrize(
     ("text", "complaint"),
     [

@@ -17,7 +17,7 @@ from support.objects.worlds import Manifest, Objects, a_class, a_group, a_pod, a
 
 ROWS = (Path(__file__).parent / "faults.yaml").read_text()
 LONG_TEXTS = {
-    "KEY": names.qualified("!")[0],
+    "KEY": names.qualified_errors("!")[0],
     "LABEL": names.NOT_A_LABEL,
     "SUBDOMAIN": names.NOT_A_SUBDOMAIN,
     "VALUE": names.NOT_A_VALUE,
@@ -157,12 +157,12 @@ def test_what_is_well_formed_is_taken(manifest: Manifest) -> None:
     ],
 )
 def test_qualified_names(name: str, complaint: str) -> None:
-    assert names.qualified(name)[0].startswith(complaint)
+    assert names.qualified_errors(name)[0].startswith(complaint)
 
 
 def test_a_refusal_lists_a_thousand_faults() -> None:
     found = [faults.required(f"spec.containers[{index}].image") for index in range(1003)]
-    refusal = faults.refusal(POD, "p", found)
+    refusal = faults.invalid_object_error(POD, "p", found)
     assert list(refusal.causes[:1000]) == found[:1000]
     assert refusal.message.endswith("spec.containers[1000].image: this and 2 more errors are not listed]")
-    assert list(faults.refusal(POD, "p", found[:1000]).causes) == found[:1000]
+    assert list(faults.invalid_object_error(POD, "p", found[:1000]).causes) == found[:1000]

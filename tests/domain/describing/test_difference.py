@@ -1,6 +1,6 @@
 from hypothesis import given
 
-from ganger.domain.describing.difference import difference
+from ganger.domain.describing.difference import diff_states
 from ganger.domain.log.events import Event
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state
@@ -14,14 +14,14 @@ TURNED = {"created": "deleted", "deleted": "created"}
 def test_a_state_does_not_differ_from_itself(events: list[Event]) -> None:
     state = fold(State(), events)
 
-    assert difference(state, copy_state(state), then=state.at, now=state.at).same
+    assert diff_states(state, copy_state(state), then=state.at, now=state.at).same
 
 
 @given(logs(min_size=2))
 def test_it_reads_backwards_what_it_reads_forwards(events: list[Event]) -> None:
     early, late = fold(State(), events[: len(events) // 2]), fold(State(), events)
-    there = difference(early, late, then=early.at, now=late.at)
-    back = difference(late, early, then=late.at, now=early.at)
+    there = diff_states(early, late, then=early.at, now=late.at)
+    back = diff_states(late, early, then=late.at, now=early.at)
 
     assert [(each.object, TURNED.get(each.change, each.change)) for each in there.objects] == [
         (each.object, each.change) for each in back.objects

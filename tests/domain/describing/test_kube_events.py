@@ -11,15 +11,15 @@ from ganger.domain.describing.kube_events import (
     HOUR,
     PREEMPTED,
     SCHEDULED,
+    EventAggregator,
     KubeEvent,
     Occurrence,
-    OnePod,
+    OnePodView,
     Preemptor,
-    Recorder,
-    Regarding,
-    WholeCluster,
-    cut,
-    occurrences,
+    RegardedPod,
+    WholeClusterView,
+    occurrences_of_event,
+    truncate_note,
 )
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
@@ -42,22 +42,22 @@ class Telling:
         self._preemptors: dict[int, Preemptor] = {}
 
     def of_all(self) -> list[KubeEvent]:
-        state, recorder = State(), Recorder()
-        world = WholeCluster(state, self._attempt)
+        state, recorder = State(), EventAggregator()
+        world = WholeClusterView(state, self._attempt)
         for event in self._book.events:
             if isinstance(event.payload, ev.PodEvicted):
                 self._preemptors[event.position] = world.preemptor(event.payload, event.position)
-            for occurrence in occurrences(event, world):
+            for occurrence in occurrences_of_event(event, world):
                 recorder.record(occurrence)
             fold(state, (event,))
         return recorder.events
 
     def of_one(self, key: str) -> list[KubeEvent]:
-        recorder, one = Recorder(), OnePod(key, self._attempt, lambda _, at: self._preemptors[at])
+        recorder, one = EventAggregator(), OnePodView(key, self._attempt, lambda _, at: self._preemptors[at])
         for event in self._about(key):
-            for occurrence in occurrences(event, one):
+            for occurrence in occurrences_of_event(event, one):
                 recorder.record(occurrence)
-            one.move_on(event)
+            one.apply_event(event)
         return recorder.events
 
     def _about(self, key: str) -> Iterator[ev.Event]:
@@ -196,13 +196,13 @@ def test_a_binding_that_fails() -> None:
 
 
 def _occurrence(at: int) -> Occurrence:
-    return Occurrence(at, at, Regarding("default/a", "u", "s", 1), FAILED, "no")
+    return Occurrence(at, at, RegardedPod("default/a", "u", "s", 1), FAILED, "no")
 
 
 @given(st.lists(st.integers(0, 3 * HOUR), max_size=30).map(sorted), st.data())
 def test_where_one_begins_to_read_does_not_matter(times: list[int], data: st.DataObject) -> None:
     begin = HOUR * data.draw(st.integers(0, 3))
-    whole, part = Recorder(), Recorder()
+    whole, part = EventAggregator(), EventAggregator()
     for at in times:
         whole.record(_occurrence(at))
         if at >= begin:
@@ -211,7 +211,7 @@ def test_where_one_begins_to_read_does_not_matter(times: list[int], data: st.Dat
 
 
 def test_the_name_of_an_event() -> None:
-    recorder = Recorder()
+    recorder = EventAggregator()
     recorder.record(_occurrence(811))
     (event,) = recorder.events
     assert (event.namespace, event.name) == ("default", "a.000000000000032b")
@@ -227,8 +227,8 @@ def test_the_name_of_an_event() -> None:
     ],
 )
 def test_a_long_note_is_cut(note: str, expected: str) -> None:
-    assert cut(note) == expected
-    assert len(cut(note).encode()) <= 1024
+    assert truncate_note(note) == expected
+    assert len(truncate_note(note).encode()) <= 1024
 
 
 @given(books(min_size=5))
@@ -247,4 +247,4 @@ def test_whoever_was_refused_has_an_event_that_says_so(book: MemoryCluster) -> N
     for each in book.state.pods.values():
         condition = each.condition
         if condition is not None and condition.reason in ("Unschedulable", "SchedulerError"):
-            assert (each.uid, cut(condition.message)) in notes
+            assert (each.uid, truncate_note(condition.message)) in notes

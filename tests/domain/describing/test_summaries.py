@@ -6,7 +6,7 @@ import msgspec
 import pytest
 
 from ganger.domain.describing.changed_fields import changed_fields
-from ganger.domain.describing.event_summaries import summary_of
+from ganger.domain.describing.event_summaries import summarize_event
 from ganger.domain.kube.kinds import CLAIM_KINDS
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
@@ -336,7 +336,7 @@ CASES = [
 
 @pytest.mark.parametrize(("payload", "subject", "expected"), CASES)
 def test_summary(payload: ev.Payload, subject: str, expected: str) -> None:
-    assert summary_of(payload, subject) == expected
+    assert summarize_event(payload, subject) == expected
 
 
 def test_the_fields_that_changed() -> None:
@@ -353,13 +353,13 @@ def test_every_type_of_event_has_a_case() -> None:
 
 def test_an_attempt_that_found_nothing_new_tells_what_was_found_before() -> None:
     first = attempt(groups=(finding(message="too few"),))
-    assert summary_of(attempt(2, same_as=7), GROUP, first) == (
+    assert summarize_event(attempt(2, same_as=7), GROUP, first) == (
         "attempt 2: Unschedulable: too few (same result as at position 7)"
     )
 
 
 def test_a_single_pod_tells_what_kept_it_off() -> None:
     story = MemoryLog(node("n1", cpu="1"), pod("a", cpu=2000)).decide()
-    assert summary_of(story.events[-1].payload, POD).startswith(
+    assert summarize_event(story.events[-1].payload, POD).startswith(
         "attempt 1: Unschedulable: 0/1 nodes are available: 1 Insufficient cpu."
     )

@@ -7,11 +7,11 @@ from random import Random
 import pytest
 
 from ganger.domain.devices import obstacles as ob
-from ganger.domain.devices.allocations import allocation_manifest, allocation_of
-from ganger.domain.devices.allocator import DeviceSearch, Unallocatable, why_unallocatable
-from ganger.domain.devices.picks import allocation_for, consumption
-from ganger.domain.devices.resource_claims import DeviceConstraint, DeviceRequest, ResourceClaimFacts
-from ganger.domain.devices.resource_slices import Device
+from ganger.domain.devices.allocations import dump_allocation, parse_allocation
+from ganger.domain.devices.allocator import DeviceSearch, Unallocatable, diagnose_allocation
+from ganger.domain.devices.picks import allocation_for, share_consumption
+from ganger.domain.devices.resource_claims import ConstraintFacts, RequestFacts, ResourceClaimFacts
+from ganger.domain.devices.resource_slices import PublishedDevice
 from ganger.domain.kube.taints import Taint
 from support.objects.devices import (
     COSTLY,
@@ -217,7 +217,7 @@ def test_rule(manifests: list[Manifest], expected: str | None) -> None:
     ],
 )
 def test_consumption(policy: Manifest, requested: str | None, expected: str | None) -> None:
-    assert consumption({"value": "40Gi", "requestPolicy": policy}, requested) == expected
+    assert share_consumption({"value": "40Gi", "requestPolicy": policy}, requested) == expected
 
 
 @pytest.mark.parametrize(
@@ -235,8 +235,8 @@ def test_the_nodes_of_an_allocation(reach: Manifest, fields: Manifest, expected:
     )
     allocation = allocation_for("default/c", search(objects).run() or (), "n1")
     assert len(allocation.devices) == 2
-    assert allocation_manifest(allocation).get("nodeSelector") == expected
-    assert allocation_of(allocation_manifest(allocation)) == allocation
+    assert dump_allocation(allocation).get("nodeSelector") == expected
+    assert parse_allocation(dump_allocation(allocation)) == allocation
 
 
 @pytest.mark.parametrize("amount", [{"count": 30}, {"allocationMode": "All"}])
@@ -263,10 +263,12 @@ def test_changes_reach_the_search_but_not_a_copy() -> None:
 class FullSearch(DeviceSearch):
     """Tries every combination, as Kubernetes does."""
 
-    def _kind(self, device: Device) -> Hashable:
+    def _equivalence_key(self, device: PublishedDevice) -> Hashable:
         return device
 
-    def _too_few(self, claim: ResourceClaimFacts, request: DeviceRequest, count: int, start: int) -> bool:
+    def _has_too_few_devices(
+        self, claim: ResourceClaimFacts, request: RequestFacts, count: int, start: int
+    ) -> bool:
         return False
 
 
@@ -302,7 +304,7 @@ def _random_problem(draw: Random) -> list[Manifest]:
 
 def _why(*manifests: Manifest) -> Unallocatable | None:
     objects = device_objects(*manifests)
-    return why_unallocatable(objects, objects.usage, [objects.claims["default/c"]], N1)
+    return diagnose_allocation(objects, objects.usage, [objects.claims["default/c"]], N1)
 
 
 OBSTACLES: list[tuple[list[Manifest], ob.DeviceObstacle]] = [
@@ -326,7 +328,7 @@ OBSTACLES: list[tuple[list[Manifest], ob.DeviceObstacle]] = [
     ),
     (
         [pool(DIFFERENT[:2]), claim("c", request(count=2), constraints=[{"matchAttribute": MODEL}])],
-        ob.ConstraintBroken(DeviceConstraint(attribute=MODEL), "m1"),
+        ob.ConstraintBroken(ConstraintFacts(attribute=MODEL), "m1"),
     ),
 ]
 

@@ -13,9 +13,9 @@ from ganger.domain.nodes.plugins.claims.claim_cycle import (
     FITS,
     Claimant,
     ClaimCluster,
+    ClaimStatuses,
     ContainerRequest,
-    Generated,
-    NodeAnswer,
+    NodeResult,
     PodRefused,
 )
 from ganger.domain.nodes.plugins.claims.dynamic_resources import (
@@ -25,7 +25,7 @@ from ganger.domain.nodes.plugins.claims.dynamic_resources import (
     DynamicResources,
     FirstAvailableScore,
 )
-from ganger.domain.nodes.plugins.claims.extended_resources import extended_devices
+from ganger.domain.nodes.plugins.claims.extended_resources import devices_to_claim
 from ganger.domain.volumes.objects import VolumeObjects
 from support.objects.devices import (
     DRIVER,
@@ -55,7 +55,7 @@ def pod(name: str, *claims: str) -> Claimant:
     return Claimant(f"default/{name}", name, entries=tuple(ClaimEntry(one, one) for one in claims))
 
 
-def answer(cycle: DeviceCycle, asking: Claimant, node: NodeFacts) -> NodeAnswer:
+def answer(cycle: DeviceCycle, asking: Claimant, node: NodeFacts) -> NodeResult:
     demand = cycle.pre_filter(asking)
     assert demand is not None
     return cycle.filter(demand, node)
@@ -76,13 +76,13 @@ def reserved(*pods: str) -> Manifest:
         ((("e", "c"),), "ResourceClaim default/c was not created for pod default/p (pod is not owner)"),
     ],
 )
-def test_a_pod_is_held_until_its_own_claim_is_made(generated: Generated, expected: str | None) -> None:
+def test_a_pod_is_held_until_its_own_claim_is_made(generated: ClaimStatuses, expected: str | None) -> None:
     asking = pod("p")._replace(entries=(ClaimEntry("e", template="t"),), generated=generated)
     assert PLUGIN.pre_enqueue(asking, cluster(claim("c"))) == expected
 
 
 def test_later_pods_see_a_reservation_until_it_is_undone() -> None:
-    cycle = PLUGIN.begin(cluster(pool(gpus(1)), pool(gpus(1), "n2"), claim("c"), claim("d")))
+    cycle = PLUGIN.begin_cycle(cluster(pool(gpus(1)), pool(gpus(1), "n2"), claim("c"), claim("d")))
     cycle.reserve(pod("p", "c"), N1)
     copied = cycle.copy()
     cycle.unreserve(pod("p", "c"), N1)
@@ -93,16 +93,19 @@ def test_later_pods_see_a_reservation_until_it_is_undone() -> None:
 
 @pytest.mark.parametrize(("reach", "local"), [({}, True), ({"nodeName": None, "allNodes": True}, False)])
 def test_a_reservation_says_whether_it_affects_other_nodes(reach: Manifest, local: bool) -> None:
-    assert PLUGIN.begin(cluster(pool(gpus(1), **reach), claim("c"))).reserve(pod("p", "c"), N1).local is local
+    assert (
+        PLUGIN.begin_cycle(cluster(pool(gpus(1), **reach), claim("c"))).reserve(pod("p", "c"), N1).local
+        is local
+    )
 
 
 def test_a_claim_which_is_named_twice_is_allocated_once() -> None:
-    events = PLUGIN.begin(cluster(pool(gpus(1)), claim("c"))).reserve(pod("p", "c", "c"), N1).events
+    events = PLUGIN.begin_cycle(cluster(pool(gpus(1)), claim("c"))).reserve(pod("p", "c", "c"), N1).events
     assert list(map(type, events)) == [ev.DevicesAllocated, ev.ClaimReserved]
 
 
 def test_a_claim_has_at_most_256_consumers() -> None:
-    cycle = PLUGIN.begin(cluster(reserved(*map(str, range(255)))))
+    cycle = PLUGIN.begin_cycle(cluster(reserved(*map(str, range(255)))))
     assert answer(cycle, pod("p", "c"), N1) == FITS
     cycle.reserve(pod("p", "c"), N1)
     with pytest.raises(PodRefused, match="more than 256 consumers"):
@@ -111,14 +114,14 @@ def test_a_claim_has_at_most_256_consumers() -> None:
 
 def test_earlier_alternatives_score_higher() -> None:
     pools = pool([device("d0", "B")]), pool([device("d0", "A")], "n2")
-    cycle = PLUGIN.begin(cluster(*pools, claim("c", [request("A"), request("B")])))
+    cycle = PLUGIN.begin_cycle(cluster(*pools, claim("c", [request("A"), request("B")])))
     raw = np.array([answer(cycle, pod("p", "c"), node).score for node in (N1, N2)])
     assert FirstAvailableScore().points(raw).tolist() == [87, 100]
 
 
 @pytest.mark.parametrize(("consumers", "given_back"), [((), True), (("p",), True), (("p", "q"), False)])
 def test_only_an_unused_claim_is_given_back(consumers: tuple[str, ...], given_back: bool) -> None:
-    event = PLUGIN.begin(cluster(reserved(*consumers))).post_filter(pod("p", "c"), [N2])
+    event = PLUGIN.begin_cycle(cluster(reserved(*consumers))).post_filter(pod("p", "c"), [N2])
     assert event == (ev.DevicesDeallocated(claim="default/c") if given_back else None)
 
 
@@ -146,17 +149,17 @@ def test_an_init_container_uses_the_devices_of_later_ones(init: int, expected: d
         ContainerRequest("init", 0, 0, GPU, init, ends_early=True),
         ContainerRequest("main", 1, 1, GPU, 2),
     )
-    spec = extended_devices(requests, N1, device_objects(SERVING))
+    spec = devices_to_claim(requests, N1, device_objects(SERVING))
     assert spec is not None
     assert {one.name: one.count for (one,) in spec.requests} == expected
-    assert extended_devices(requests, replace(N1, allocatable={GPU: 1}), device_objects(SERVING)) is None
+    assert devices_to_claim(requests, replace(N1, allocatable={GPU: 1}), device_objects(SERVING)) is None
 
 
 def test_the_claim_for_extended_resources_is_made_once() -> None:
     asking = pod("p")._replace(extended=(ContainerRequest("main", 0, 0, GPU, 1),))
-    added, *rest = PLUGIN.begin(cluster(SERVING, pool(gpus(1)))).reserve(asking, N1).events
+    added, *rest = PLUGIN.begin_cycle(cluster(SERVING, pool(gpus(1)))).reserve(asking, N1).events
     assert isinstance(added, ev.ResourceClaimAdded)
-    again = PLUGIN.begin(cluster(SERVING, pool(gpus(1)), json.loads(bytes(added.object))))
+    again = PLUGIN.begin_cycle(cluster(SERVING, pool(gpus(1)), json.loads(bytes(added.object))))
     assert list(again.reserve(asking, N1).events) == rest
 
 
@@ -166,4 +169,4 @@ def test_the_newest_class_serves_an_extended_resource() -> None:
         {"name": name, "creationTimestamp": f"{year}-01-01T00:00:00Z"} for name, year in years.items()
     )
     objects = device_objects(*({**SERVING, "metadata": one} for one in metadata))
-    assert objects.class_for(GPU) is objects.classes["b"]
+    assert objects.class_for_resource(GPU) is objects.classes["b"]

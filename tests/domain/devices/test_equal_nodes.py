@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.domain.devices.allocator import attributes_read, node_key
+from ganger.domain.devices.allocator import attributes_read_by, node_equivalence_key
 from ganger.domain.devices.cel.selector import compile_selector
 from support.objects.devices import (
     DRIVER,
@@ -29,8 +29,8 @@ TAINT = {"key": "broken", "effect": "NoSchedule"}
 def _are_equal(*manifests: Manifest) -> tuple[bool, bool]:
     """Whether the keys of two nodes are equal, and the outcomes. `manifests` replace those of equal nodes."""
     objects = device_objects(pool([A]), pool([A], "n2"), claim("c"), *manifests)
-    read = attributes_read([objects.claims["default/c"].spec], objects)
-    keys = {node_key(node, read, objects, objects.usage) for node in (N1, N2)}
+    read = attributes_read_by([objects.claims["default/c"].spec], objects)
+    keys = {node_equivalence_key(node, read, objects, objects.usage) for node in (N1, N2)}
     return len(keys) == 1, outcome(search(objects, N1)) == outcome(search(objects, N2))
 
 
@@ -103,4 +103,4 @@ def test_what_changes_the_outcome_changes_the_key(manifests: list[Manifest]) -> 
     ],
 )
 def test_the_attributes_of_a_selector(expression: str, expected: set[str] | None) -> None:
-    assert compile_selector(expression).attributes == expected
+    assert compile_selector(expression).attributes_read == expected

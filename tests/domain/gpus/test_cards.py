@@ -5,8 +5,8 @@ from fractions import Fraction
 import pytest
 
 from ganger.domain.devices.allocations import AllocatedDevice
-from ganger.domain.gpus.cards import CARD, as_number, cards_of, rounded_up
-from ganger.domain.gpus.counts import gpu_device, gpus_of
+from ganger.domain.gpus.cards import CARD, ceil_to_cards, node_cards, to_card_count
+from ganger.domain.gpus.counts import count_device_gpus, to_gpu_device
 from ganger.domain.kube.gpu_names import is_gpu
 from support.objects import devices
 
@@ -73,7 +73,7 @@ def test_names_of_other_devices_and_of_parts_of_gpus(name):
     ],
 )
 def test_the_cards_of_a_node(labels, offers, total, model):
-    cards = cards_of(labels, offers)
+    cards = node_cards(labels, offers)
     assert (Fraction(cards.total, CARD), cards.model) == (total, model)
     assert all(share.known for _, share in cards.shares)
 
@@ -84,17 +84,19 @@ def test_the_cards_of_a_node(labels, offers, total, model):
     "amd.com/cpx_nps4 aws.amazon.com/neuroncore".split(),
 )
 def test_a_share_that_no_label_tells_is_not_known(name):
-    assert not cards_of({}, {name: 8}).share(name).known
+    assert not node_cards({}, {name: 8}).share_of_resource(name).known
 
 
 def test_figures_for_people_and_for_integer_fields():
-    figures = [(as_number(each), rounded_up(each)) for each in (0, CARD // 7, 2 * CARD, 2 * CARD + CARD // 2)]
+    figures = [
+        (to_card_count(each), ceil_to_cards(each)) for each in (0, CARD // 7, 2 * CARD, 2 * CARD + CARD // 2)
+    ]
     assert figures == [(0, 0), (0.142857, 1), (2, 2), (2.5, 3)]
 
 
 def _of_pool(*listed, **spec):
     pool = devices.device_objects(devices.pool(listed, **spec)).pools.get((devices.DRIVER, "n1"))
-    return [gpu_device(pool, each) for each in pool.devices]
+    return [to_gpu_device(pool, each) for each in pool.devices]
 
 
 def _texts(**attributes):
@@ -114,16 +116,18 @@ def test_a_card_that_is_offered_in_several_partitions_counts_once():
         *(part("whole", 132, 8), part("half", 66, 8), part("small", 16, 1, **_texts(profile="1g.10gb"))),
         sharedCounters=[{"name": "a", "counters": counters(132, 8)}],
     )
-    assert ([each.gpus for each in found], gpus_of(found)) == ([CARD, CARD // 2, CARD // 7], CARD)
+    assert ([each.gpus for each in found], count_device_gpus(found)) == ([CARD, CARD // 2, CARD // 7], CARD)
 
 
 def test_devices_with_one_address_are_one_card():
     found = _of_pool(*(devices.device(name, **_texts(pciBusID=at)) for name, at in ("a1", "b1", "c2")))
-    assert gpus_of(found) == 2 * CARD
+    assert count_device_gpus(found) == 2 * CARD
 
 
 def test_a_claim_has_the_part_of_a_device_that_it_consumes():
     (found,) = _of_pool(devices.device("d", capacity={"memory": {"value": "80Gi"}}))
     names = {"request": "r", "driver": devices.DRIVER, "pool": "n1", "device": "d"}
-    assert found.allocated(AllocatedDevice(**names, consumed_capacity=(("memory", "20Gi"),))) == CARD // 4
-    assert found.allocated(AllocatedDevice(**names)) == CARD
+    assert (
+        found.allocated_gpus(AllocatedDevice(**names, consumed_capacity=(("memory", "20Gi"),))) == CARD // 4
+    )
+    assert found.allocated_gpus(AllocatedDevice(**names)) == CARD

@@ -4,7 +4,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.kube.locations import shown
+from ganger.domain.kube.locations import mask_secrets
 
 
 @pytest.mark.parametrize(
@@ -22,7 +22,7 @@ from ganger.domain.kube.locations import shown
     ],
 )
 def test_a_location_without_secrets_is_unchanged(location):
-    assert shown(location) == location
+    assert mask_secrets(location) == location
 
 
 @pytest.mark.parametrize(
@@ -40,7 +40,7 @@ def test_a_location_without_secrets_is_unchanged(location):
     ],
 )
 def test_what_is_hidden(location, expected):
-    assert shown(location) == expected
+    assert mask_secrets(location) == expected
 
 
 @given(
@@ -59,4 +59,4 @@ def test_what_is_hidden(location, expected):
     st.lists(st.sampled_from(["Ж", "://", "host=", *"@/#?&:= '\\%[],\n1"])).map("".join),
 )
 def test_no_part_of_any_password_is_shown(form, password):
-    assert "Ж" not in shown(form.replace("{}", f"Ж{password}Ж"))
+    assert "Ж" not in mask_secrets(form.replace("{}", f"Ж{password}Ж"))

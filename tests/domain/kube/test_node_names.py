@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.kube.wording import compressed
+from ganger.domain.kube.wording import compress_names
 
 
 @pytest.mark.parametrize(
@@ -27,7 +27,7 @@ from ganger.domain.kube.wording import compressed
     ],
 )
 def test_runs_of_numbers_are_one(names: list[str], expected: tuple[str, ...]) -> None:
-    assert compressed(names) == expected
+    assert compress_names(names) == expected
 
 
 NAMES = st.lists(st.from_regex(r"[ab]-?[0-9]{1,3}[xy]?", fullmatch=True), unique=True).map(sorted)
@@ -36,7 +36,7 @@ NAMES = st.lists(st.from_regex(r"[ab]-?[0-9]{1,3}[xy]?", fullmatch=True), unique
 @given(NAMES)
 def test_nothing_is_lost(names: list[str]) -> None:
     expanded: list[str] = []
-    for text in compressed(names):
+    for text in compress_names(names):
         run = re.fullmatch(r"(.*)\[(\d+)-(\d+)\](.*)", text)
         if run is None:
             expanded.append(text)

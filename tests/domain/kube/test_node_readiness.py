@@ -1,6 +1,6 @@
 import pytest
 
-from ganger.domain.kube.node_facts import is_ready
+from ganger.domain.kube.node_facts import is_node_ready
 from ganger.domain.kube.taints import Taint
 
 NOT_READY = Taint("node.kubernetes.io/not-ready", "", "NoSchedule")
@@ -20,5 +20,6 @@ def test_the_condition_comes_before_the_taints(
 ) -> None:
     conditions = [{"type": "DiskPressure", "status": "False"}]
     assert (
-        is_ready(conditions + ([{"type": "Ready", "status": status}] if status else []), taints) is expected
+        is_node_ready(conditions + ([{"type": "Ready", "status": status}] if status else []), taints)
+        is expected
     )

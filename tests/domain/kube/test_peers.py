@@ -4,15 +4,15 @@ from typing import Any
 
 import pytest
 
-from ganger.domain.kube.node_selectors import Requirement, label_selector_of, selects
+from ganger.domain.kube.node_selectors import Requirement, parse_selector, selects_labels
 from ganger.domain.kube.pod_affinity import (
     Peer,
     PodTerm,
     WeightedPodTerm,
-    near,
+    counts_for_spread,
     peer_of,
-    spread_of,
-    spread_over,
+    spread_constraints_of,
+    term_selects_peer,
 )
 
 Manifest = dict[str, Any]
@@ -118,7 +118,7 @@ def test_whom_a_term_is_about(
     fields: Manifest, namespace: str, labels: dict[str, str], expected: bool
 ) -> None:
     peer = Peer(namespace=namespace, labels=tuple(labels.items()))
-    assert near(read(**fields), peer, {"blue": {"team": "a"}}) is expected
+    assert term_selects_peer(read(**fields), peer, {"blue": {"team": "a"}}) is expected
 
 
 @pytest.mark.parametrize(
@@ -132,9 +132,9 @@ def test_whom_a_term_is_about(
     ],
 )
 def test_operators(expression: Manifest, with_app: bool, without: bool) -> None:
-    selector = label_selector_of({"matchExpressions": [{"key": "app", **expression}]})
-    assert selects(selector, {"app": "web"}) is with_app
-    assert selects(selector, {}) is without
+    selector = parse_selector({"matchExpressions": [{"key": "app", **expression}]})
+    assert selects_labels(selector, {"app": "web"}) is with_app
+    assert selects_labels(selector, {}) is without
 
 
 def test_equal_selectors_are_equal() -> None:
@@ -142,7 +142,7 @@ def test_equal_selectors_are_equal() -> None:
         "matchLabels": {"a": "1"},
         "matchExpressions": [{"key": "a", "operator": "In", "values": ["1"]}],
     }
-    assert label_selector_of(written) == label_selector_of({"matchLabels": {"a": "1"}})
+    assert parse_selector(written) == parse_selector({"matchLabels": {"a": "1"}})
 
 
 @pytest.mark.parametrize(
@@ -155,10 +155,10 @@ def test_equal_selectors_are_equal() -> None:
     ],
 )
 def test_whom_a_spread_counts(peer: Peer, expected: bool) -> None:
-    (constraint,) = spread_of(
+    (constraint,) = spread_constraints_of(
         {"topologySpreadConstraints": [term(maxSkew=1, whenUnsatisfiable="DoNotSchedule")]}, LABELS
     )
-    assert spread_over(constraint, "here", peer) is expected
+    assert counts_for_spread(constraint, "here", peer) is expected
 
 
 @pytest.mark.parametrize(
@@ -172,14 +172,14 @@ def test_whom_a_spread_counts(peer: Peer, expected: bool) -> None:
 )
 def test_a_spread_over_all_counts_no_pod(fields: Manifest, expected: bool) -> None:
     written = term(maxSkew=1, whenUnsatisfiable="DoNotSchedule", **fields)
-    (constraint,) = spread_of({"topologySpreadConstraints": [written]}, LABELS)
+    (constraint,) = spread_constraints_of({"topologySpreadConstraints": [written]}, LABELS)
     twin = Peer(namespace="here", labels=tuple(LABELS.items()))
-    assert spread_over(constraint, "here", twin) is expected
+    assert counts_for_spread(constraint, "here", twin) is expected
 
 
 def test_a_spread_has_defaults() -> None:
     written = term(maxSkew=2, whenUnsatisfiable="ScheduleAnyway", matchLabelKeys=["version"])
-    (constraint,) = spread_of({"topologySpreadConstraints": [written]}, LABELS)
+    (constraint,) = spread_constraints_of({"topologySpreadConstraints": [written]}, LABELS)
     assert not constraint.hard
     assert constraint.selector == (WEB, Requirement("version", "In", ("2",)))
     assert (constraint.max_skew, constraint.least_domains) == (2, 1)

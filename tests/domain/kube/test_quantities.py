@@ -13,9 +13,9 @@ from ganger.domain.kube.quantities import (
     SUFFIX_WRONG,
     canonical_amount,
     canonical_quantity,
-    milli,
     parse_quantity,
-    whole,
+    to_milli,
+    to_whole_units,
 )
 
 DECIMAL = {"n": -9, "u": -6, "m": -3, "": 0, "k": 3, "M": 6, "G": 9, "T": 12, "P": 15, "E": 18}
@@ -106,7 +106,7 @@ def test_canonical_form(text: str | int | Decimal, canonical: str) -> None:
     ],
 )
 def test_units_round_up(text: str, in_milli: int, in_whole: int, stored: str) -> None:
-    assert (milli(text), whole(text), canonical_amount(text)) == (in_milli, in_whole, stored)
+    assert (to_milli(text), to_whole_units(text), canonical_amount(text)) == (in_milli, in_whole, stored)
 
 
 @pytest.mark.parametrize(
@@ -171,8 +171,8 @@ def test_the_canonical_form_is_the_same_amount_and_its_own_canonical_form(text: 
 @given(quantities)
 def test_units_are_ceilings(text: str) -> None:
     exact = parse_quantity(text)
-    assert 0 <= milli(text) - exact * 1000 < 1
-    assert 0 <= whole(text) - exact < 1
+    assert 0 <= to_milli(text) - exact * 1000 < 1
+    assert 0 <= to_whole_units(text) - exact < 1
 
 
 @given(quantities)

@@ -2,7 +2,12 @@
 
 import pytest
 
-from ganger.domain.kube.readable_amounts import readable, readable_pair, readable_quantity, scarce_first
+from ganger.domain.kube.readable_amounts import (
+    format_amount,
+    format_amount_pair,
+    gpus_first_key,
+    readable_quantity,
+)
 
 GIB = 2**30
 
@@ -27,12 +32,12 @@ GIB = 2**30
     ],
 )
 def test_an_amount(resource: str, amount: int | str, text: str) -> None:
-    assert readable(resource, amount) == text
+    assert format_amount(resource, amount) == text
 
 
 def test_amounts_that_differ_look_different() -> None:
-    assert readable_pair("memory", 16 * GIB, 16 * GIB - 1024) == ("16Gi", "16777215Ki")
-    assert readable_pair("memory", 16 * GIB, 8 * GIB) == ("16 GiB", "8 GiB")
+    assert format_amount_pair("memory", 16 * GIB, 16 * GIB - 1024) == ("16Gi", "16777215Ki")
+    assert format_amount_pair("memory", 16 * GIB, 8 * GIB) == ("16 GiB", "8 GiB")
 
 
 def test_a_quantity() -> None:
@@ -44,4 +49,4 @@ def test_a_quantity() -> None:
 
 def test_what_is_scarce_comes_first() -> None:
     names = ["cpu", "aws.amazon.com/efa", "memory", "nvidia.com/gpu"]
-    assert sorted(names, key=scarce_first) == ["nvidia.com/gpu", "aws.amazon.com/efa", "cpu", "memory"]
+    assert sorted(names, key=gpus_first_key) == ["nvidia.com/gpu", "aws.amazon.com/efa", "cpu", "memory"]

@@ -5,7 +5,7 @@ from typing import Any
 import pytest
 from hypothesis import given
 
-from ganger.domain.kube.resources import UNSTATED, amounts_of, effective_requests
+from ganger.domain.kube.resources import DEFAULT_SCORED_REQUESTS, effective_requests, parse_amounts
 from reference.amounts import requested, requested_when_scored
 from support.objects.clusters import Manifest, pods
 
@@ -100,20 +100,20 @@ def test_effective_requests(spec: Manifest, expected: dict[str, int]) -> None:
     ],
 )
 def test_what_is_not_stated_counts_in_scores(spec: Manifest, cpu: int, memory: int) -> None:
-    scored = effective_requests(spec, unstated=UNSTATED)
+    scored = effective_requests(spec, unstated=DEFAULT_SCORED_REQUESTS)
     assert (scored.get("cpu", 0), scored.get("memory", 0)) == (cpu, memory)
 
 
 @given(pods())
 def test_effective_requests_follow_the_rules(pod: Manifest) -> None:
     assert effective_requests(pod["spec"]) == requested(pod)
-    scored = effective_requests(pod["spec"], unstated=UNSTATED)
+    scored = effective_requests(pod["spec"], unstated=DEFAULT_SCORED_REQUESTS)
     expected = requested_when_scored(pod)
     assert {name: scored.get(name, 0) for name in expected} == expected
 
 
 def test_amounts_are_in_base_units() -> None:
-    assert amounts_of({"memory": "1.5Ki", "cpu": "1.5", "pods": 110}) == {
+    assert parse_amounts({"memory": "1.5Ki", "cpu": "1.5", "pods": 110}) == {
         "cpu": 1500,
         "memory": 1536,
         "pods": 110,

@@ -5,7 +5,7 @@ import pytest
 from hypothesis import given
 
 from ganger.domain.kube.host_ports import HostPort
-from ganger.domain.kube.node_selectors import Preference, Requirement, Term
+from ganger.domain.kube.node_selectors import Preference, Requirement, SelectorTerm
 from ganger.domain.kube.pod_affinity import Peer, PodTerm, PodTerms
 from ganger.domain.kube.pod_shape import PodShape, shape_of
 from ganger.domain.kube.taints import Toleration
@@ -13,7 +13,7 @@ from support.objects.build import GPU, pod
 from support.objects.clusters import Manifest, pods
 
 IN_A = {"matchExpressions": [{"key": "zone", "operator": "In", "values": ["a"]}]}
-TERM_A = Term((Requirement("zone", "In", ("a",)),), ())
+TERM_A = SelectorTerm((Requirement("zone", "In", ("a",)),), ())
 POD_TERM = {"labelSelector": {}, "topologyKey": "zone"}
 
 

@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.domain.kube.taints import NO_SCHEDULE, Taint, may_be_tolerated, reports_fault
+from ganger.domain.kube.taints import NO_SCHEDULE, Taint, is_safe_to_tolerate, reports_fault
 
 FAULTS = """
 nvidia.com/gpu-xid-error=true nvlink.health/link-down gpu.health/memory gpu.nvidia.com/xid=79
@@ -25,9 +25,9 @@ def taint(text):
 
 @pytest.mark.parametrize("text", FAULTS.split())
 def test_a_fault_is_never_tolerated(text):
-    assert (reports_fault(taint(text)), may_be_tolerated(taint(text))) == (True, False)
+    assert (reports_fault(taint(text)), is_safe_to_tolerate(taint(text))) == (True, False)
 
 
 @pytest.mark.parametrize("text", PURPOSES.split())
 def test_a_taint_that_dedicates_nodes_is_no_fault(text):
-    assert (reports_fault(taint(text)), may_be_tolerated(taint(text))) == (False, True)
+    assert (reports_fault(taint(text)), is_safe_to_tolerate(taint(text))) == (False, True)

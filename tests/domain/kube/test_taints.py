@@ -1,6 +1,6 @@
 import pytest
 
-from ganger.domain.kube.taints import Taint, Toleration, tolerated, toleration_of
+from ganger.domain.kube.taints import Taint, Toleration, is_taint_tolerated, parse_toleration
 
 GPU = Taint("dedicated", "gpu", "NoSchedule")
 
@@ -22,9 +22,11 @@ GPU = Taint("dedicated", "gpu", "NoSchedule")
     ],
 )
 def test_tolerated(toleration: Toleration, taint: Taint, expected: bool) -> None:
-    assert tolerated(taint, [toleration]) is expected
+    assert is_taint_tolerated(taint, [toleration]) is expected
 
 
 def test_one_of_several_is_enough() -> None:
-    assert tolerated(GPU, [toleration_of({"key": "other"}), toleration_of({"operator": "Exists"})])
-    assert not tolerated(GPU, [])
+    assert is_taint_tolerated(
+        GPU, [parse_toleration({"key": "other"}), parse_toleration({"operator": "Exists"})]
+    )
+    assert not is_taint_tolerated(GPU, [])

@@ -6,20 +6,20 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from ganger.domain.kube.uids import kept_uid, uid_for_name, uid_text
+from ganger.domain.kube.uids import pack_uid, uid_for_name, unpack_uid
 
 UUID_TEXT = "0f3b8a52-9c1d-4e7f-8a6b-00c2d4e6f801"
 
 
 @given(st.uuids())
 def test_a_uuid_is_kept_as_its_bytes(uuid: UUID) -> None:
-    assert kept_uid(str(uuid)) == uuid.bytes
-    assert uid_text(uuid.bytes) == str(uuid)
+    assert pack_uid(str(uuid)) == uuid.bytes
+    assert unpack_uid(uuid.bytes) == str(uuid)
 
 
 @given(st.text() | st.from_regex(r"[0-9a-fA-F-]{36}", fullmatch=True))
 def test_any_text_comes_back_as_it_was(uid: str) -> None:
-    assert uid_text(kept_uid(uid)) == uid
+    assert unpack_uid(pack_uid(uid)) == uid
 
 
 @pytest.mark.parametrize(
@@ -36,7 +36,7 @@ def test_any_text_comes_back_as_it_was(uid: str) -> None:
     ],
 )
 def test_what_is_no_canonical_uuid_is_kept_as_text(uid: str) -> None:
-    assert kept_uid(uid) == uid
+    assert pack_uid(uid) == uid
 
 
 @given(st.text())

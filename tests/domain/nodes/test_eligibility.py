@@ -5,7 +5,7 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.pod_shape import shape_of
 from ganger.domain.kube.profile import Profile
-from ganger.domain.nodes.eligibility import eligibility
+from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.plugins.installed import install
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import FACTS_SCORES, NODE_FILTERS
@@ -22,8 +22,8 @@ class OnlySmallPods(NodeFilter):
 
 
 def eligibility_by_memory(profile, mebibytes):
-    usage = MemoryLog(node("n")).state.nodes.for_cycle(profile)
-    return [eligibility(usage, shape_of(pod("p", memory=f"{each}Mi")["spec"])) for each in mebibytes]
+    usage = MemoryLog(node("n")).state.nodes.usage_for_cycle(profile)
+    return [node_eligibility(usage, shape_of(pod("p", memory=f"{each}Mi")["spec"])) for each in mebibytes]
 
 
 def test_nodes_are_not_assessed_again_for_each_size():
@@ -39,7 +39,10 @@ def test_a_filter_of_another_package_sees_each_size():
 
 @given(clusters())
 def test_no_own_filter_or_score_of_facts_reads_requests(cluster):
-    columns = cluster.table().for_cycle().columns
+    columns = cluster.table().usage_for_cycle().columns
     sizeless = replace(cluster.shape, requests=(), scored_cpu=0, scored_memory=0)
-    for judge in (*(each.refused for each in NODE_FILTERS), *(each.raw for each in FACTS_SCORES)):
+    for judge in (
+        *(each.refused_nodes for each in NODE_FILTERS),
+        *(each.raw_scores for each in FACTS_SCORES),
+    ):
         assert judge(columns, cluster.shape).tolist() == judge(columns, sizeless).tolist()

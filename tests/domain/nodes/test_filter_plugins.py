@@ -13,7 +13,7 @@ from ganger.domain.kube.node_facts import NodeFacts, node_facts
 from ganger.domain.kube.pod_shape import PodShape, shape_of
 from ganger.domain.nodes.node_columns import NodeColumns
 from ganger.domain.nodes.plugins.plugin import NodeFilter
-from ganger.domain.nodes.plugins.registry import DEFAULT_FILTERS, FILTERS, NODE_FILTERS, SCORES
+from ganger.domain.nodes.plugins.registry import DEFAULT_FILTERS, FILTER_NAMES, NODE_FILTERS, SCORES
 from ganger.testing.manifests import Manifest
 from support.objects.clusters import NODES, PODS, named
 
@@ -36,8 +36,8 @@ def test_a_filter_that_looks_at_one_node_can_look_at_all() -> None:
     gpu_pod = PodShape(requests=(("nvidia.com/gpu", 1),))
     verdict = GpuNodesForGpuPods().verdict(NodeColumns(nodes), PodShape())
     assert verdict.filter == "GpuNodesForGpuPods"
-    assert verdict.refused.tolist() == verdict.unresolvable.tolist() == [False, True]
-    assert not GpuNodesForGpuPods().refused(NodeColumns(nodes), gpu_pod).any()
+    assert verdict.refused_nodes.tolist() == verdict.unresolvable.tolist() == [False, True]
+    assert not GpuNodesForGpuPods().refused_nodes(NodeColumns(nodes), gpu_pod).any()
 
 
 @pytest.mark.parametrize("plugin", NODE_FILTERS, ids=lambda plugin: plugin.name)
@@ -50,7 +50,7 @@ def test_the_fast_way_for_all_nodes_refuses_the_same(
 ) -> None:
     facts = [node_facts(named(kind, f"node-{number}")) for number, kind in enumerate(kinds)]
     shape = shape_of(wanted["spec"])
-    refused = plugin.refused(NodeColumns(facts), shape)
+    refused = plugin.refused_nodes(NodeColumns(facts), shape)
     assert np.array_equal(refused, [plugin.rules_out(node, shape) for node in facts])
 
 
@@ -71,4 +71,4 @@ def test_only_a_plugin_and_the_profile_know_its_name() -> None:
                 for node in ast.walk(ast.parse(module.read_text("utf-8")))
                 if isinstance(node, ast.Constant)
             }
-            assert strings.isdisjoint([*FILTERS, *(score.name for score in SCORES)]), where
+            assert strings.isdisjoint([*FILTER_NAMES, *(score.name for score in SCORES)]), where

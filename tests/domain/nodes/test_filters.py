@@ -7,14 +7,14 @@ import numpy as np
 import pytest
 
 from ganger.domain.kube.node_facts import node_facts
-from ganger.domain.kube.node_selectors import term_of
+from ganger.domain.kube.node_selectors import parse_term
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile
-from ganger.domain.nodes.filter import evaluate, feasible, fits
+from ganger.domain.nodes.filter import feasible_nodes, fits_on_node, run_filters
 from ganger.domain.nodes.node_columns import NodeColumns
-from ganger.domain.nodes.node_selection import matching
+from ganger.domain.nodes.node_selection import nodes_matching_term
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.place import place
-from ganger.domain.nodes.plugins.registry import FILTERS
+from ganger.domain.nodes.place import place_pods
+from ganger.domain.nodes.plugins.registry import FILTER_NAMES
 from support.objects.build import node, pod
 from support.objects.clusters import Cluster, Manifest
 
@@ -27,7 +27,7 @@ def room_of(
     bound: list[tuple[str, Manifest]] | None = None,
     profile: Profile = DEFAULT_PROFILE,
 ) -> NodeUsage:
-    return Cluster(nodes, bound or []).table().for_cycle(profile)
+    return Cluster(nodes, bound or []).table().usage_for_cycle(profile)
 
 
 def expression(operator: str, *values: str, key: str = "size") -> Manifest:
@@ -72,7 +72,7 @@ def test_matching(term: Manifest, expected: list[str]) -> None:
     columns = NodeColumns(
         node_facts(node(name, labels={} if size is None else {"size": size})) for name, size in sizes.items()
     )
-    mask = matching(columns, term_of(term))
+    mask = nodes_matching_term(columns, parse_term(term))
     assert [columns.names[row] for row in np.flatnonzero(mask)] == expected
 
 
@@ -104,15 +104,15 @@ def named(*terms: list[str]) -> Manifest:
 def test_nodes_by_name(affinity: Manifest, prefilter: str | None, counts: dict[str, int]) -> None:
     usage = room_of([node("n1"), node("n2"), node("n3")])
     shape = Cluster([], [], pod("a", affinity=affinity)).shape
-    evaluation = evaluate(usage, shape)
-    assert (evaluation.prefilter, evaluation.counts()) == (prefilter, counts)
+    evaluation = run_filters(usage, shape)
+    assert (evaluation.prefilter, evaluation.counts_by_reason()) == (prefilter, counts)
 
 
 def test_a_node_asked_for_by_name() -> None:
     usage = room_of([node("n1"), node("n2")])
     shape = msgspec.structs.replace(Cluster([], [], pod("a")).shape, node_name="n2")
-    evaluation = evaluate(usage, shape)
-    assert evaluation.counts() == {"node(s) didn't match the requested node name": 1}
+    evaluation = run_filters(usage, shape)
+    assert evaluation.counts_by_reason() == {"node(s) didn't match the requested node name": 1}
     assert evaluation.feasible.tolist() == [False, True]
     assert evaluation.unresolvable.tolist() == [True, False]
 
@@ -138,7 +138,7 @@ def test_host_ports(wanted: Manifest, taken: Manifest, free: bool) -> None:
     first["spec"]["containers"][0]["ports"] = [taken]
     second["spec"]["containers"][0]["ports"] = [wanted]
     usage = room_of([node("n1"), node("n2")], [("n1", first)])
-    evaluation = evaluate(usage, Cluster([], [], second).shape)
+    evaluation = run_filters(usage, Cluster([], [], second).shape)
     assert evaluation.feasible.tolist() == [free, True]
     assert not evaluation.unresolvable.any()
 
@@ -153,8 +153,8 @@ def test_the_first_filter_that_refuses_is_heard() -> None:
         node("n5"),
     ]
     usage = room_of(nodes, [("n4", pod("b", cpu=1000))])
-    evaluation = evaluate(usage, Cluster([], [], pod("a", cpu=2000, memory="2Gi")).shape)
-    assert evaluation.counts() == {
+    evaluation = run_filters(usage, Cluster([], [], pod("a", cpu=2000, memory="2Gi")).shape)
+    assert evaluation.counts_by_reason() == {
         "node(s) were unschedulable": 1,
         "node(s) had untolerated taint(s)": 1,
         "Too many pods": 1,
@@ -236,20 +236,20 @@ def test_a_filter_that_is_off_lets_pods_through(
     on_n1 = [("n1", each) for each in bound]
     cluster = Cluster([machine], on_n1, wanted)
     shape = cluster.shape
-    assert not feasible(room_of([machine], on_n1), shape).any()
-    others_off = tuple(name for name in FILTERS if name != plugin)
-    assert not feasible(room_of([machine], on_n1, Profile(disabled_filters=others_off)), shape).any()
+    assert not feasible_nodes(room_of([machine], on_n1), shape).any()
+    others_off = tuple(name for name in FILTER_NAMES if name != plugin)
+    assert not feasible_nodes(room_of([machine], on_n1, Profile(disabled_filters=others_off)), shape).any()
 
     usage = room_of([machine], on_n1, Profile(disabled_filters=(plugin,)))
-    assert feasible(usage, shape).tolist() == evaluate(usage, shape).feasible.tolist() == [True]
-    assert fits(usage, shape, 0)
-    assert place(usage, shape, 1) == [0]
+    assert feasible_nodes(usage, shape).tolist() == run_filters(usage, shape).feasible.tolist() == [True]
+    assert fits_on_node(usage, shape, 0)
+    assert place_pods(usage, shape, 1) == [0]
 
 
 def test_a_pod_may_be_elsewhere_than_it_names_without_node_name() -> None:
     shape = msgspec.structs.replace(Cluster([], [], pod("a")).shape, node_name="n2")
-    assert not feasible(room_of([node("n1")]), shape).any()
-    assert feasible(room_of([node("n1")], profile=Profile(disabled_filters=("NodeName",))), shape).all()
+    assert not feasible_nodes(room_of([node("n1")]), shape).any()
+    assert feasible_nodes(room_of([node("n1")], profile=Profile(disabled_filters=("NodeName",))), shape).all()
 
 
 def test_terms_that_contradict_each_other_do_not_matter_without_node_affinity() -> None:
@@ -257,8 +257,8 @@ def test_terms_that_contradict_each_other_do_not_matter_without_node_affinity() 
     term = {"nodeSelectorTerms": [{"matchFields": fields}]}
     affinity = {"nodeAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": term}}
     shape = Cluster([], [], pod("a", affinity=affinity)).shape
-    assert evaluate(room_of([node("n1")]), shape).prefilter is not None
-    off = evaluate(room_of([node("n1")], profile=Profile(disabled_filters=("NodeAffinity",))), shape)
+    assert run_filters(room_of([node("n1")]), shape).prefilter is not None
+    off = run_filters(room_of([node("n1")], profile=Profile(disabled_filters=("NodeAffinity",))), shape)
     assert (off.prefilter, off.feasible.tolist()) == (None, [True])
 
 
@@ -266,5 +266,5 @@ def test_pods_that_outgrow_int64_together_are_counted_exactly() -> None:
     """Without NodeResourcesFit a node takes more than it has, as often as it is asked to."""
     usage = room_of([node("n1", memory="64Pi")], profile=Profile(disabled_filters=("NodeResourcesFit",)))
     shape = Cluster([], [], pod("a", memory="64Pi")).shape
-    assert len(place(usage, shape, 200)) == 200
+    assert len(place_pods(usage, shape, 200)) == 200
     assert usage.used[usage.columns.column["memory"]].tolist() == [200 * 2**56]

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.node_facts import NodeFacts, node_facts
 from ganger.domain.kube.pod_shape import PodShape, shape_of
-from ganger.domain.nodes.filter import feasible
+from ganger.domain.nodes.filter import feasible_nodes
 from ganger.domain.nodes.node_table import NodeTable
 from support.objects.build import GPU, node, pod
 from support.objects.clusters import NAMES, NODES, PODS, named
@@ -27,55 +27,55 @@ def table(*names: str) -> NodeTable:
 def test_what_pods_use_adds_up() -> None:
     nodes = table("n1", "n2")
     for shape in (SMALL, SMALL, LARGE):
-        nodes.take("n1", shape)
+        nodes.add_pods("n1", shape)
     assert nodes.used("n1") == {"pods": 3, "cpu": 3000, "memory": 2 * 2**30, GPU: 1}
-    nodes.give_back("n1", SMALL)
+    nodes.remove_pod("n1", SMALL)
     assert nodes.used("n1") == {"pods": 2, "cpu": 2500, "memory": 2**30, GPU: 1}
     assert nodes.used("n2") == {"pods": 0, "cpu": 0, "memory": 0}
 
 
 def test_a_node_that_comes_back_still_has_its_pods() -> None:
     nodes = table("n1")
-    nodes.take("n1", SMALL)
+    nodes.add_pods("n1", SMALL)
     nodes.remove("n1")
     assert "n1" not in nodes
-    assert len(nodes.for_cycle()) == 0
-    nodes.take("n1", LARGE)
+    assert len(nodes.usage_for_cycle()) == 0
+    nodes.add_pods("n1", LARGE)
     nodes.put(node_facts(node("n1", gpu=4)))
-    usage = nodes.for_cycle()
+    usage = nodes.usage_for_cycle()
     assert usage.free(usage.columns.column["cpu"]).tolist() == [5500]
     assert usage.free(usage.columns.column[GPU]).tolist() == [3]
 
 
 def test_pods_may_be_there_before_their_node() -> None:
     nodes = table()
-    nodes.take("n1", SMALL)
+    nodes.add_pods("n1", SMALL)
     nodes.put(node_facts(node("n1")))
-    assert nodes.for_cycle().free(0).tolist() == [109]
+    assert nodes.usage_for_cycle().free(0).tolist() == [109]
 
 
 def test_rows_are_in_the_order_of_names() -> None:
-    assert table("n10", "n2", "n1").for_cycle().names == ["n1", "n10", "n2"]
+    assert table("n10", "n2", "n1").usage_for_cycle().names == ["n1", "n10", "n2"]
 
 
 @pytest.mark.parametrize("taken", [pytest.param([], id="nothing"), pytest.param([SMALL], id="another shape")])
 def test_nothing_can_be_given_back_that_is_not_there(taken: list[PodShape]) -> None:
     nodes = table("n1")
     for shape in taken:
-        nodes.take("n1", shape)
+        nodes.add_pods("n1", shape)
     with pytest.raises(CorruptLog, match="no Pod of this shape is on node 'n1'"):
-        nodes.give_back("n1", LARGE)
+        nodes.remove_pod("n1", LARGE)
 
 
 def test_a_copy_is_independent() -> None:
     nodes = table("n1")
-    nodes.take("n1", SMALL)
+    nodes.add_pods("n1", SMALL)
     copy = nodes.copy()
-    copy.take("n1", SMALL)
+    copy.add_pods("n1", SMALL)
     copy.remove("n1")
     assert nodes.used("n1")["pods"] == 1
     assert nodes.names() == ["n1"]
-    assert nodes.for_cycle().free(0).tolist() == [109]
+    assert nodes.usage_for_cycle().free(0).tolist() == [109]
 
 
 CHANGES = st.one_of(
@@ -101,19 +101,19 @@ def test_columns_that_were_kept_up_to_date_are_those_made_anew(changes: list[tup
             case "remove" if name in nodes:
                 nodes.remove(name)
             case "take":
-                nodes.take(name, shape_of(manifest["spec"]))
+                nodes.add_pods(name, shape_of(manifest["spec"]))
             case "give back" if nodes.pods(name):
-                nodes.give_back(name, next(iter(nodes.pods(name))))
+                nodes.remove_pod(name, next(iter(nodes.pods(name))))
             case "look":
-                nodes.for_cycle()
-    kept, recreated = nodes.for_cycle(), again(nodes).for_cycle()
+                nodes.usage_for_cycle()
+    kept, recreated = nodes.usage_for_cycle(), again(nodes).usage_for_cycle()
     assert kept.names == recreated.names
     assert kept.columns.resources == recreated.columns.resources
     assert np.array_equal(kept.allocatable, recreated.allocatable)
     assert np.array_equal(kept.used, recreated.used)
     for wanted in PODS[False][:30]:
         shape = shape_of(wanted["spec"])
-        assert np.array_equal(feasible(kept, shape), feasible(recreated, shape))
+        assert np.array_equal(feasible_nodes(kept, shape), feasible_nodes(recreated, shape))
 
 
 def again(nodes: NodeTable) -> NodeTable:
@@ -122,7 +122,7 @@ def again(nodes: NodeTable) -> NodeTable:
     for name in NAMES:
         for shape, count in nodes.pods(name).items():
             for _ in range(count):
-                made.take(name, shape)
+                made.add_pods(name, shape)
     for name in reversed(nodes.names()):
         made.put(nodes.facts(name))
     return made
@@ -159,9 +159,9 @@ def test_node_facts(manifest: dict, expected: str) -> None:
 
 def test_a_pod_larger_than_64_bits_can_be_on_a_node() -> None:
     nodes = table("n1", "n2")
-    nodes.take("n1", ENDLESS)
-    usage = nodes.for_cycle()
+    nodes.add_pods("n1", ENDLESS)
+    usage = nodes.usage_for_cycle()
     memory = usage.columns.column["memory"]
     assert usage.free(memory).tolist() == [32 * 2**30 - 10**20, 32 * 2**30]
-    assert feasible(usage, SMALL).tolist() == [False, True]
-    assert feasible(usage, ENDLESS).tolist() == [False, False]
+    assert feasible_nodes(usage, SMALL).tolist() == [False, True]
+    assert feasible_nodes(usage, ENDLESS).tolist() == [False, False]

@@ -16,14 +16,14 @@ from hypothesis import strategies as st
 from msgspec.structs import replace
 
 from ganger.domain.admission.configuration.read import read_configuration
-from ganger.domain.admission.configuration.write import configuration_of
+from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.errors import Invalid, PluginError
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.pod_affinity import peer_of
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.profile import AddedScore, Profile
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.domain.nodes.place import place
+from ganger.domain.nodes.place import place_pods
 from ganger.domain.nodes.plugins.installed import install
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, NodeFilter
 from ganger.domain.nodes.plugins.score_plugin import NodeScore
@@ -178,7 +178,7 @@ def test_a_score_chooses_among_nodes(weight: int | None) -> None:
     book = MemoryCluster(node("n1", labels={ZONE: "a"}), node("n2", cpu="4", labels={ZONE: "b"}))
     book.configure(scored("PreferZone", weight))
     assert book.state.config.profiles == (Profile(added_scores=(AddedScore("PreferZone", weight or 1),)),)
-    assert read_configuration(configuration_of(book.state.config)).config == book.state.config
+    assert read_configuration(dump_configuration(book.state.config)).config == book.state.config
     book.apply([pod(f"{kind}-{n}", labels={kind: "x"}) for kind in ("app", "other") for n in (0, 1)])
     assert nodes_of(book.settle()) == {"app-0": "n1", "app-1": "n1", "other-0": "n2", "other-1": "n2"}
 
@@ -188,8 +188,8 @@ def test_many_pods_are_placed_as_one_by_one(cluster: Drawn, weight: int, count: 
     """The fast ways of placing count a score of another package as the plain loop does."""
     profile = Profile(added_scores=(AddedScore("PreferZone", weight),))
     shape = replace(cluster.shape, peer=peer_of(cluster.pod["spec"], "default", {}))
-    plain, fast = cluster.table().for_cycle(profile), cluster.table().for_cycle(profile)
-    assert place(fast, shape, count) == place_plainly(plain, shape, count)
+    plain, fast = cluster.table().usage_for_cycle(profile), cluster.table().usage_for_cycle(profile)
+    assert place_pods(fast, shape, count) == place_plainly(plain, shape, count)
 
 
 def test_a_score_gives_0_to_100_points() -> None:

@@ -12,10 +12,10 @@ from msgspec.structs import replace
 from ganger.domain.kube.pod_affinity import Peer
 from ganger.domain.kube.pod_shape import PodShape, shape_of
 from ganger.domain.kube.profile import Profile
-from ganger.domain.nodes.filter import feasible
+from ganger.domain.nodes.filter import feasible_nodes
 from ganger.domain.nodes.node_table import NodeTable
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.place import Ranking, place
+from ganger.domain.nodes.place import NodeRanking, place_pods
 from ganger.domain.scheduling.placement_score import DomainUsage
 from ganger.domain.scheduling.survey_domains import PodCapacity
 from ganger.domain.state.stored_manifests import node_facts
@@ -50,8 +50,8 @@ def with_host_port(manifest: Manifest) -> Manifest:
 @given(clusters(), st.integers(0, 40))
 def test_placing_is_the_plain_loop(cluster: Cluster, count: int) -> None:
     table = cluster.table()
-    usage, plain = table.for_cycle(), table.for_cycle()
-    assert place(usage, cluster.shape, count) == place_plainly(plain, cluster.shape, count)
+    usage, plain = table.usage_for_cycle(), table.usage_for_cycle()
+    assert place_pods(usage, cluster.shape, count) == place_plainly(plain, cluster.shape, count)
     assert np.array_equal(usage.used, plain.used)
 
 
@@ -62,13 +62,13 @@ def test_shapes_that_take_turns_are_placed_as_by_the_plain_loop(
 ) -> None:
     """Also where Pods are given up again, and room is kept for others, in between."""
     table = cluster.table()
-    usage, plain = table.for_cycle(), table.for_cycle()
+    usage, plain = table.usage_for_cycle(), table.usage_for_cycle()
     shapes = [cluster.shape, *(other.shape for other in others)]
     turns = st.tuples(
         st.sampled_from(shapes), st.integers(1, 6), st.sampled_from(["keep", "forget", "reserve"])
     )
     for shape, count, then in data.draw(st.lists(turns, max_size=20), "turns"):
-        rows = place(usage, shape, count)
+        rows = place_pods(usage, shape, count)
         assert rows == place_plainly(plain, shape, count)
         for each in (usage, plain):
             for row in rows if then == "forget" else ():
@@ -86,26 +86,26 @@ def test_where_the_last_pod_with_a_rule_has_gone_no_rule_is_left() -> None:
     nodes = [node("n0", cpu="4", labels={ZONE: "a"}), node("n1", cpu="8", labels={ZONE: "a"})]
     cluster = Cluster(nodes, [("n0", alone)], pod("w", cpu=1000, labels={"app": "web"}))
     table, shape = cluster.table(), cluster.shape
-    usage, plain = table.for_cycle(), table.for_cycle()
-    assert place(table.for_cycle(), shape, 1) == []
+    usage, plain = table.usage_for_cycle(), table.usage_for_cycle()
+    assert place_pods(table.usage_for_cycle(), shape, 1) == []
     for each in (usage, plain):
         each.forget(0, replace(shape_of(alone["spec"], "default", {}), peer=the_peer(alone)))
-    assert place(usage, shape, 1) == place_plainly(plain, shape, 1) == [1]
+    assert place_pods(usage, shape, 1) == place_plainly(plain, shape, 1) == [1]
 
 
 @given(clusters(huge=True), st.integers(0, 12))
 def test_placing_is_the_plain_loop_beyond_64_bits(cluster: Cluster, count: int) -> None:
     table = cluster.table()
-    placed = place(table.for_cycle(), cluster.shape, count)
-    assert placed == place_plainly(table.for_cycle(), cluster.shape, count)
+    placed = place_pods(table.usage_for_cycle(), cluster.shape, count)
+    assert placed == place_plainly(table.usage_for_cycle(), cluster.shape, count)
 
 
 @MANY
 @given(clusters(), profiles(), st.integers(0, 40))
 def test_placing_is_the_plain_loop_by_any_profile(cluster: Cluster, profile: Profile, count: int) -> None:
     table = cluster.table()
-    usage, plain = table.for_cycle(profile), table.for_cycle(profile)
-    assert place(usage, cluster.shape, count) == place_plainly(plain, cluster.shape, count)
+    usage, plain = table.usage_for_cycle(profile), table.usage_for_cycle(profile)
+    assert place_pods(usage, cluster.shape, count) == place_plainly(plain, cluster.shape, count)
     assert np.array_equal(usage.used, plain.used)
 
 
@@ -114,8 +114,8 @@ def test_placing_is_the_plain_loop_by_any_profile_beyond_64_bits(
     cluster: Cluster, profile: Profile, count: int
 ) -> None:
     table = cluster.table()
-    placed = place(table.for_cycle(profile), cluster.shape, count)
-    assert placed == place_plainly(table.for_cycle(profile), cluster.shape, count)
+    placed = place_pods(table.usage_for_cycle(profile), cluster.shape, count)
+    assert placed == place_plainly(table.usage_for_cycle(profile), cluster.shape, count)
 
 
 @given(clusters(), st.lists(profiles(), min_size=2, max_size=4))
@@ -124,8 +124,10 @@ def test_what_is_remembered_of_one_profile_is_not_taken_for_another(
 ) -> None:
     """All rooms of a table share what is remembered."""
     table, shape = cluster.table(), cluster.shape
-    together = [place(table.for_cycle(profile), shape, 10) for profile in several * 2]
-    assert together == [place(cluster.table().for_cycle(profile), shape, 10) for profile in several * 2]
+    together = [place_pods(table.usage_for_cycle(profile), shape, 10) for profile in several * 2]
+    assert together == [
+        place_pods(cluster.table().usage_for_cycle(profile), shape, 10) for profile in several * 2
+    ]
 
 
 @MANY
@@ -146,11 +148,11 @@ def test_placing_in_a_domain_is_the_plain_loop(
     table = NodeTable()
     for number, (zone, cpu) in enumerate(nodes):
         table.put(node_facts(node(f"n{number}", cpu=cpu, memory="8Gi", labels={ZONE: zone})))
-    usage, plain = table.for_cycle(), table.for_cycle()
+    usage, plain = table.usage_for_cycle(), table.usage_for_cycle()
 
     def entered() -> list[tuple[NodeUsage, NodeUsage]]:
         domains = range(len(usage.columns.domains(ZONE)))
-        return [(usage.within(ZONE, number), plain.within(ZONE, number)) for number in domains]
+        return [(usage.for_domain(ZONE, number), plain.for_domain(ZONE, number)) for number in domains]
 
     inside = entered()
     for where, cpu, count in turns:
@@ -159,7 +161,7 @@ def test_placing_in_a_domain_is_the_plain_loop(
             continue
         shape = shape_of(pod("p", cpu=f"{cpu}00m", memory="1Gi")["spec"], "default", {})
         one, other = (usage, plain) if where == "around" else inside[int(where) % len(inside)]
-        assert place(one, shape, count) == place_plainly(other, shape, count)
+        assert place_pods(one, shape, count) == place_plainly(other, shape, count)
 
 
 @MANY
@@ -177,19 +179,19 @@ def test_what_a_cycle_goes_on_from_is_as_if_it_was_found_out_now(huge: bool, dat
         st.sampled_from(["nothing", "bind", "end", "remove a node", "change a node"]),
     )
     for shape, count, then in data.draw(st.lists(turns, min_size=2, max_size=12), "turns"):
-        usage, fresh = table.for_cycle(), table.copy().for_cycle()
+        usage, fresh = table.usage_for_cycle(), table.copy().usage_for_cycle()
         assert looks(usage, shape) == looks(fresh, shape)
-        rows = place(usage, shape, count)
-        assert rows == place(fresh, shape, count)
+        rows = place_pods(usage, shape, count)
+        assert rows == place_pods(fresh, shape, count)
         assert looks(usage, shape) == looks(fresh, shape)
         match then:
             case "bind":
                 bound += [(usage.names[row], shape, shape.peer) for row in rows]
                 for name, placed, peer in bound[len(bound) - len(rows) :]:
-                    table.take(name, placed, peer)
+                    table.add_pods(name, placed, peer)
             case "end":
                 for ended in bound[count:]:
-                    table.give_back(*ended)
+                    table.remove_pod(*ended)
                 del bound[count:]
             case "remove a node" if len(table):
                 table.remove(table.names()[count % len(table)])
@@ -205,23 +207,23 @@ def looks(usage: NodeUsage, shape: PodShape) -> list[Any]:
     found: list[Any] = [usage.cached(DomainUsage, ZONE).used.tolist()]
     if shape.peer is None and not shape.host_ports:
         pod_capacity = usage.cached(PodCapacity, (shape, ZONE))
-        ranking = usage.cached(Ranking, shape)
-        found += [pod_capacity.by_node(9).tolist(), pod_capacity.by_domain(9).tolist(), ranking.best()]
+        ranking = usage.cached(NodeRanking, shape)
+        found += [pod_capacity.by_node(9).tolist(), pod_capacity.by_domain(9).tolist(), ranking.best_row()]
     return found
 
 
 @MANY
 @given(clusters(), st.integers(0, 20))
 def test_placing_follows_the_rules(cluster: Cluster, count: int) -> None:
-    usage = cluster.table().for_cycle()
-    rows = place(usage, cluster.shape, count)
+    usage = cluster.table().usage_for_cycle()
+    rows = place_pods(usage, cluster.shape, count)
     assert [usage.names[row] for row in rows] == place_by_the_rules(cluster, count)
 
 
 @given(clusters(huge=True), st.integers(0, 5))
 def test_placing_follows_the_rules_beyond_64_bits(cluster: Cluster, count: int) -> None:
-    usage = cluster.table().for_cycle()
-    rows = place(usage, cluster.shape, count)
+    usage = cluster.table().usage_for_cycle()
+    rows = place_pods(usage, cluster.shape, count)
     assert [usage.names[row] for row in rows] == place_by_the_rules(cluster, count)
 
 
@@ -265,8 +267,8 @@ def test_scores_follow_the_rules_beyond_64_bits(cluster: Cluster) -> None:
 def test_placing_is_the_plain_loop_until_all_is_full(seed: int, wanted: Manifest) -> None:
     cluster = big_cluster(seed, wanted)
     table = cluster.table()
-    placed = place(table.for_cycle(), cluster.shape, 5000)
-    assert placed == place_plainly(table.for_cycle(), cluster.shape, 5000)
+    placed = place_pods(table.usage_for_cycle(), cluster.shape, 5000)
+    assert placed == place_plainly(table.usage_for_cycle(), cluster.shape, 5000)
     assert 50 < len(placed) < 5000
 
 
@@ -280,12 +282,12 @@ def test_taking_turns_is_the_plain_loop_until_all_is_full(seed: int) -> None:
     ]
     nodes = big_cluster(seed, wanted[0]).nodes[:16]
     table = Cluster(nodes, []).table()
-    usage, plain = table.for_cycle(), table.for_cycle()
+    usage, plain = table.usage_for_cycle(), table.usage_for_cycle()
     full = 0
     while full < len(wanted):
         full = 0
         for shape in [Cluster(nodes, [], each).shape for each in wanted]:
-            rows = place(usage, shape, 1)
+            rows = place_pods(usage, shape, 1)
             assert rows == place_plainly(plain, shape, 1)
             full += not rows
 
@@ -355,8 +357,8 @@ def big_cluster(seed: int, wanted: Manifest) -> Cluster:
 )
 def test_place(nodes: list[Manifest], wanted: Manifest, expected: list[str]) -> None:
     cluster = Cluster(nodes, [], wanted)
-    usage = cluster.table().for_cycle()
-    assert [usage.names[row] for row in place(usage, cluster.shape, 4)] == expected
+    usage = cluster.table().usage_for_cycle()
+    assert [usage.names[row] for row in place_pods(usage, cluster.shape, 4)] == expected
     assert place_by_the_rules(cluster, 4) == expected
 
 
@@ -364,20 +366,20 @@ def test_place(nodes: list[Manifest], wanted: Manifest, expected: list[str]) -> 
 @given(clusters(), st.integers(1, 12))
 def test_what_is_forgotten_leaves_no_trace(cluster: Cluster, count: int) -> None:
     table, shape = cluster.table(), cluster.shape
-    usage = table.for_cycle()
-    rows = place(usage, shape, count)
+    usage = table.usage_for_cycle()
+    rows = place_pods(usage, shape, count)
     for row in reversed(rows):
         usage.forget(row, shape)
-    untouched = table.for_cycle()
+    untouched = table.usage_for_cycle()
     assert np.array_equal(usage.used, untouched.used)
-    assert np.array_equal(feasible(usage, shape), feasible(untouched, shape))
-    assert place(usage, shape, count) == rows
+    assert np.array_equal(feasible_nodes(usage, shape), feasible_nodes(untouched, shape))
+    assert place_pods(usage, shape, count) == rows
 
 
 def test_a_room_is_private() -> None:
     cluster = Cluster([node("n1", cpu="1")], [], pod("a", cpu=1000))
     table, shape = cluster.table(), cluster.shape
-    first, second = table.for_cycle(), table.for_cycle()
-    assert place(first, shape, 2) == [0]
-    assert place(second, shape, 2) == [0]
+    first, second = table.usage_for_cycle(), table.usage_for_cycle()
+    assert place_pods(first, shape, 2) == [0]
+    assert place_pods(second, shape, 2) == [0]
     assert table.used("n1")["cpu"] == 0

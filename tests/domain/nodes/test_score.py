@@ -4,7 +4,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.domain.kube.profile import DEFAULT_PROFILE, CurvePoint, Profile, ScoredResource, Weights
-from ganger.domain.nodes.score import Scores, by_resources, by_resources_at, score
+from ganger.domain.nodes.score import Scores, score_by_usage, score_by_usage_at, score_nodes
 from ganger.testing.profiles import profiles
 from reference.scores import by_strategy, image_locality
 from support.comparing.placing import hosts_of
@@ -19,7 +19,7 @@ def scores_of(
     profile: Profile = DEFAULT_PROFILE,
 ) -> Scores:
     cluster = Cluster(nodes, bound, wanted)
-    return score(cluster.table().for_cycle(profile), cluster.shape, np.arange(len(nodes)))
+    return score_nodes(cluster.table().usage_for_cycle(profile), cluster.shape, np.arange(len(nodes)))
 
 
 def test_two_nodes_by_hand() -> None:
@@ -52,11 +52,11 @@ def test_what_a_node_has_none_of_is_left_out(cpu: str, memory: str, expected: in
 
 @given(clusters())
 def test_images_on_nodes_outside_of_a_placement_count(cluster: Cluster) -> None:
-    usage, hosts = cluster.table().for_cycle(), hosts_of(cluster)
+    usage, hosts = cluster.table().usage_for_cycle(), hosts_of(cluster)
     for number, zone in enumerate(usage.columns.domains(ZONE).names):
-        inside = usage.within(ZONE, number)
+        inside = usage.for_domain(ZONE, number)
         there = [host for host in hosts if host.labels.get(ZONE) == zone]
-        scores = score(inside, cluster.shape, np.arange(len(inside)))
+        scores = score_nodes(inside, cluster.shape, np.arange(len(inside)))
         assert scores.points["ImageLocality"].tolist() == image_locality(cluster.pod, there, hosts)
 
 
@@ -223,10 +223,10 @@ def check_strategy(cluster: Cluster, profile: Profile) -> None:
 def test_one_node_is_looked_at_as_all_are(huge: bool, profile: Profile, data: st.DataObject) -> None:
     """Also where room is kept for others: numbers one by one say what columns say."""
     cluster = data.draw(clusters(huge=huge), "cluster")
-    usage, shape = cluster.table().for_cycle(profile), cluster.shape
+    usage, shape = cluster.table().usage_for_cycle(profile), cluster.shape
     rows = range(len(usage))
     for row in data.draw(st.lists(st.sampled_from(rows), max_size=4), "kept") if rows else ():
         usage.reserve(row, shape)
-    assert [by_resources_at(usage, shape, row) for row in rows] == by_resources(usage, shape).tolist()
-    capacity = usage.capacity(shape, slice(None), 3).tolist()
-    assert [usage.capacity_at(shape, row, 3) for row in rows] == capacity
+    assert [score_by_usage_at(usage, shape, row) for row in rows] == score_by_usage(usage, shape).tolist()
+    capacity = usage.count_fitting_pods(shape, slice(None), 3).tolist()
+    assert [usage.count_fitting_pods_at(shape, row, 3) for row in rows] == capacity

@@ -5,7 +5,7 @@ from unittest.mock import Mock
 import pytest
 
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.resources import amounts_of
+from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.state import stored_manifests
 from ganger.store.engine import Store
@@ -39,7 +39,7 @@ def _event(namespace: str, about: str, uid: str = "u", **fields: str) -> Manifes
 
 
 def test_the_requests_of_a_container_are_parsed_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(stored_manifests, "amounts_of", parse := Mock(wraps=amounts_of))
+    monkeypatch.setattr(stored_manifests, "parse_amounts", parse := Mock(wraps=parse_amounts))
     requests = {f"example.com/r{number}": "1" for number in range(50)}
     spec = stored_manifests.read_template(
         canonical_json({"containers": [{"resources": {"requests": requests}}]})

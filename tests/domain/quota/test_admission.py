@@ -2,11 +2,11 @@
 
 import pytest
 
-from ganger.domain.kube.node_selectors import Term, equality
+from ganger.domain.kube.node_selectors import SelectorTerm, equals_requirement
 from ganger.domain.kube.taints import Taint
-from ganger.domain.quota.admission import admit
-from ganger.domain.quota.answers import BindingLimit, Protected, QueueStop, QuotaEviction
-from ganger.domain.quota.cycles import settle
+from ganger.domain.quota.admission import predict_admission
+from ganger.domain.quota.answers import BindingLimit, ProtectedWorkloads, QueueStop, QuotaEviction
+from ganger.domain.quota.cycles import run_until_settled
 from ganger.domain.quota.objects import Cohort, PairQuota, QuotaNode, ResourceFlavor
 from support.objects.quota_trees import GPU, objects, queue, running, waiting
 
@@ -42,7 +42,7 @@ STRICT = {"queueing_strategy": "StrictFIFO"}
             QueueStop("namespaceNotSelected", "ClusterQueue", "a", "spec.namespaceSelector"),
         ),
         (
-            objects(queue("a", 4, namespace_selector=(equality("k", "v"),))),
+            objects(queue("a", 4, namespace_selector=(equals_requirement("k", "v"),))),
             "unknown",
             QueueStop("unread", "Namespace", "team"),
         ),
@@ -60,13 +60,16 @@ STRICT = {"queueing_strategy": "StrictFIFO"}
     ids=lambda value: getattr(value, "cause", ""),
 )
 def test_a_stop_names_its_object(given, outcome, stop):
-    answer = admit(given, TRAIN)
+    answer = predict_admission(given, TRAIN)
     assert (answer.outcome, answer.stops) == (outcome, (stop,))
 
 
 @pytest.mark.parametrize(("until", "outcome"), [(101, "waits"), (100, "admitted")])
 def test_a_backoff_ends(until, outcome):
-    assert admit(objects(queue("a", 4)), waiting("train", "a", 4, requeue_at_us=until)).outcome == outcome
+    assert (
+        predict_admission(objects(queue("a", 4)), waiting("train", "a", 4, requeue_at_us=until)).outcome
+        == outcome
+    )
 
 
 @pytest.mark.parametrize(
@@ -88,7 +91,7 @@ def test_a_backoff_ends(until, outcome):
     ],
 )
 def test_the_limit_that_binds_is_named(things, limit):
-    (resource,) = admit(objects(*things), TRAIN).grades[0].resources
+    (resource,) = predict_admission(objects(*things), TRAIN).grades[0].resources
     assert (resource.most, resource.limit) == (3, limit)
 
 
@@ -103,8 +106,8 @@ def test_the_limit_that_binds_is_named(things, limit):
     ],
 )
 def test_the_rule_that_protects_a_holder_is_named(own, other, rule):
-    answer = admit(objects(own, other, running("old", "b", 4)), TRAIN)
-    assert answer.grades[0].resources[0].protected == (Protected(rule, "b", ("team/old",)),)
+    answer = predict_admission(objects(own, other, running("old", "b", 4)), TRAIN)
+    assert answer.grades[0].resources[0].protected == (ProtectedWorkloads(rule, "b", ("team/old",)),)
 
 
 @pytest.mark.parametrize(
@@ -112,40 +115,44 @@ def test_the_rule_that_protects_a_holder_is_named(own, other, rule):
     [
         ({"node_taints": (Taint("spot", "", "NoSchedule"),)}, {}, "taint"),
         ({"node_labels": {"zone": "a"}}, {"node_selector": {"zone": "b"}}, "nodeSelector"),
-        ({"node_labels": {"zone": "a"}}, {"affinity": (Term((equality("zone", "b"),), ()),)}, "nodeAffinity"),
+        (
+            {"node_labels": {"zone": "a"}},
+            {"affinity": (SelectorTerm((equals_requirement("zone", "b"),), ()),)},
+            "nodeAffinity",
+        ),
         ({"topology": "racks"}, {}, "topology"),
     ],
 )
 def test_a_flavor_that_is_out_is_passed_over(flavor, pod_set, out):
     given = objects(queue("a", 4, flavors=["h100", "a100"]), ResourceFlavor(name="h100", **flavor))
-    answer = admit(given, waiting("train", "a", 4, pod_set=pod_set))
+    answer = predict_admission(given, waiting("train", "a", 4, pod_set=pod_set))
     assert (answer.grades[0].out, answer.flavors) == (out, {"main": {"gpu": "a100"}})
 
 
 def test_only_a_strict_queue_lets_none_pass():
     huge = waiting("huge", "a", 9)
-    assert admit(objects(queue("a", 4, **STRICT), huge), TRAIN).ahead == "team/huge"
-    assert admit(objects(queue("a", 4), huge), TRAIN).outcome == "admitted"
+    assert predict_admission(objects(queue("a", 4, **STRICT), huge), TRAIN).ahead == "team/huge"
+    assert predict_admission(objects(queue("a", 4), huge), TRAIN).outcome == "admitted"
 
 
 def test_a_strict_head_without_victims_blocks_its_neighbour():
     given = objects(queue("a", 0), queue("b", 8, **STRICT), running("old", "b", 4), waiting("next", "b", 8))
-    assert admit(given, TRAIN).blocked_by == ("team/next",)
+    assert predict_admission(given, TRAIN).blocked_by == ("team/next",)
 
 
 def test_an_older_workload_gets_the_quota_first():
-    answer = admit(objects(queue("a", 4), waiting("older", "a", 2)), TRAIN)
+    answer = predict_admission(objects(queue("a", 4), waiting("older", "a", 2)), TRAIN)
     assert (answer.outcome, answer.blocked_by) == ("waits", ("team/older",))
 
 
 def test_partial_admission_takes_the_most_that_fit():
-    answer = admit(objects(queue("a", 5)), waiting("train", "a", 9, pod_set={"min_count": 2}))
+    answer = predict_admission(objects(queue("a", 5)), waiting("train", "a", 9, pod_set={"min_count": 2}))
     assert answer.counts == {"main": 5}
 
 
 def test_the_checks_of_the_chosen_flavor_remain():
     given = objects(queue("a", 4, checks={"x": (), "y": ("a100",)}), checks={"x": True, "y": True})
-    assert admit(given, TRAIN).checks == ("x",)
+    assert predict_admission(given, TRAIN).checks == ("x",)
 
 
 def test_topology_is_judged_by_the_callers_function():
@@ -155,10 +162,12 @@ def test_topology_is_judged_by_the_callers_function():
         running("in-the-way", "a", 1, priority=-1),
         running("elsewhere", "a", 1, priority=-2),
     )
-    answer = admit(given, TRAIN, lambda asked: asked.emptied or "team/in-the-way" in asked.without)
+    answer = predict_admission(
+        given, TRAIN, lambda asked: asked.emptied or "team/in-the-way" in asked.without
+    )
     assert [victim.workload for victim in answer.victims] == ["team/in-the-way"]
-    assert admit(given, TRAIN, lambda _: False).no_topology
-    assert admit(given, TRAIN).outcome == "unknown"
+    assert predict_admission(given, TRAIN, lambda _: False).no_topology
+    assert predict_admission(given, TRAIN).outcome == "unknown"
 
 
 def test_settle_says_who_is_evicted_by_whom():
@@ -170,19 +179,22 @@ def test_settle_says_who_is_evicted_by_whom():
         running("drained", "c", 1),
         TRAIN,
     )
-    settled = settle(given)
+    settled = run_until_settled(given)
     assert settled.evicted == (
         QuotaEviction("team/drained", "ClusterQueueStopped"),
         QuotaEviction("team/borrower", "InCohortReclamation", "team/train"),
     )
     assert (list(settled.admitted), settled.at_rest) == (["team/train"], True)
-    assert settle(settled.objects).admitted == {}
+    assert run_until_settled(settled.objects).admitted == {}
 
 
 def test_cycles_that_take_too_many_steps_leave_the_rest_unknown(monkeypatch):
     monkeypatch.setattr("ganger.domain.quota.cycles.MOST_STEPS", 0)
     given = objects(queue("a", 8), waiting("first", "a", 4, created_us=1), TRAIN)
     stops = (QueueStop("cutOff", "ClusterQueue", "a"),)
-    settled = settle(given)
+    settled = run_until_settled(given)
     assert (list(settled.admitted), settled.unknown) == (["team/first"], {"team/train": stops})
-    assert (admit(given, TRAIN).outcome, admit(given, TRAIN).stops) == ("unknown", stops)
+    assert (predict_admission(given, TRAIN).outcome, predict_admission(given, TRAIN).stops) == (
+        "unknown",
+        stops,
+    )

@@ -6,10 +6,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec import structs
 
-from ganger.domain.quota.admission import Admissions, admit
+from ganger.domain.quota.admission import AdmissionPredictor, predict_admission
 from ganger.domain.quota.backlog import QueueBacklog
-from ganger.domain.quota.bids import bid_of
-from ganger.domain.quota.cycles import settle
+from ganger.domain.quota.bids import compute_bid
+from ganger.domain.quota.cycles import run_until_settled
 from ganger.domain.quota.draft import QuotaDraft
 from ganger.domain.quota.objects import Cohort, PairQuota
 from ganger.domain.quota.tree import QuotaTree
@@ -60,7 +60,7 @@ def trees(draw):
         )
         for n in range(pick([2, 3, 5]))
     ]
-    before = settle(
+    before = run_until_settled(
         objects(*cohorts, *queues, *workloads("old", 14), fair_sharing=pick([False, True]))
     ).objects
     holders = {key: one for key, one in before.workloads.items() if one.reservation}
@@ -74,9 +74,9 @@ def joined(before, new):
 def is_within_limits(tree):
     """By the definition of the limits, without `free`."""
     return all(
-        limit is None or tree.used(node, pair) <= tree.total(node, pair) + limit
+        limit is None or tree.used(node, pair) <= tree.subtree_quota(node, pair) + limit
         for node in tree.nodes
-        for pair in tree.pairs(node)
+        for pair in tree.flavor_resources(node)
         for limit in [tree.quota(node, pair).borrowing_limit if tree.parent(node) else 0]
     )
 
@@ -85,16 +85,16 @@ def after(before, answer, gone):
     """The tree with the admission, and without the Workloads `gone`."""
     staying = {key: one for key, one in before.workloads.items() if key not in gone}
     tree = QuotaTree(structs.replace(before, workloads=staying))
-    tree.use(before.cluster_queues[answer.cluster_queue].node, answer.usage)
+    tree.add_usage(before.cluster_queues[answer.cluster_queue].node, answer.usage)
     return tree
 
 
 @given(trees())
 def test_no_admission_goes_beyond_a_limit(drawn):
     before, new = drawn
-    assert is_within_limits(QuotaTree(settle(joined(before, new)).objects))
+    assert is_within_limits(QuotaTree(run_until_settled(joined(before, new)).objects))
     for workload in new:
-        answer = admit(before, workload)
+        answer = predict_admission(before, workload)
         assert is_within_limits(after(before, answer, {victim.workload for victim in answer.victims}))
 
 
@@ -102,16 +102,16 @@ def test_no_admission_goes_beyond_a_limit(drawn):
 def test_no_victim_could_be_spared(drawn):
     before, new = drawn
     for workload in new:
-        answer = admit(before, workload)
+        answer = predict_admission(before, workload)
         gone = {victim.workload for victim in answer.victims}
         node = before.cluster_queues[answer.cluster_queue].node
         # Without fair sharing, Kueue may take a victim more so that the preemptor need not borrow.
-        avoids_borrowing = not before.fair_sharing and not after(before, answer, gone).borrows(
+        avoids_borrowing = not before.fair_sharing and not after(before, answer, gone).borrows_any(
             node, answer.usage
         )
         for spared in gone:
             tree = after(before, answer, gone - {spared})
-            assert not is_within_limits(tree) or (avoids_borrowing and tree.borrows(node, answer.usage))
+            assert not is_within_limits(tree) or (avoids_borrowing and tree.borrows_any(node, answer.usage))
 
 
 @given(trees(), st.randoms(use_true_random=True))
@@ -122,16 +122,20 @@ def test_the_order_of_objects_changes_nothing(drawn, random):
     shuffled = structs.replace(
         whole, **{name: dict(random.sample(one, len(one))) for name, one in items.items()}
     )
-    assert settle(shuffled) == settle(whole)
-    assert [admit(shuffled, one) for one in drawn[1]] == [admit(whole, one) for one in drawn[1]]
+    assert run_until_settled(shuffled) == run_until_settled(whole)
+    assert [predict_admission(shuffled, one) for one in drawn[1]] == [
+        predict_admission(whole, one) for one in drawn[1]
+    ]
 
 
 @given(trees())
 def test_a_tree_that_is_passed_in_stays_as_it_is(drawn):
     whole = joined(*drawn)
     tree = QuotaTree(whole)
-    assert settle(whole, tree=tree) == settle(whole)
-    assert [admit(whole, one, tree=tree) for one in drawn[1]] == [admit(whole, one) for one in drawn[1]]
+    assert run_until_settled(whole, tree=tree) == run_until_settled(whole)
+    assert [predict_admission(whole, one, tree=tree) for one in drawn[1]] == [
+        predict_admission(whole, one) for one in drawn[1]
+    ]
 
 
 @given(trees())
@@ -146,7 +150,7 @@ def test_a_backlog_passes_over_no_workload_whose_bid_succeeds(drawn):
         for one in before.cluster_queues.values():
             backlog = QueueBacklog(draft.tree, one)
             backlog.add(whole)
-            assert backlog.head(lowest) is whole or not bid_of(draft, whole, one).succeeds
+            assert backlog.head(lowest) is whole or not compute_bid(draft, whole, one).succeeds
 
 
 @given(trees(), st.randoms(use_true_random=True))
@@ -154,6 +158,6 @@ def test_workloads_that_share_bids_and_cycles_are_admitted_as_if_asked_alone(dra
     before, new = drawn
     twins = [structs.replace(one, name=f"{one.name}-twin", created_us=random.randrange(4)) for one in new]
     every = joined(before, [*new, *twins[:4]])  # two twins are not stored
-    shared, asked = Admissions(QuotaTree(every), None), [*every.workloads.values(), *twins[4:]]
+    shared, asked = AdmissionPredictor(QuotaTree(every), None), [*every.workloads.values(), *twins[4:]]
     random.shuffle(asked)
-    assert [shared.of(one) for one in asked] == [admit(every, one) for one in asked]
+    assert [shared.predict(one) for one in asked] == [predict_admission(every, one) for one in asked]

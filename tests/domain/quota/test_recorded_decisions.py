@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from ganger.domain.quota.admission import admit
-from ganger.domain.quota.cycles import settle
+from ganger.domain.quota.admission import predict_admission
+from ganger.domain.quota.cycles import run_until_settled
 from ganger.domain.workloads.queues.kueue.reading import quota_objects
 from support.questions.asking import case_of
 
@@ -33,11 +33,11 @@ def test_the_first_decision_and_the_state_at_rest(name):
     with case_of(recorded["objects"], "workload/train") as case:
         objects = quota_objects(case.state)
 
-    answer = admit(objects, objects.workloads[key])
+    answer = predict_admission(objects, objects.workloads[key])
     assert answer.outcome != "unknown"
     assert as_recorded(answer if answer.outcome == "admitted" else None, answer.victims) == recorded["first"]
 
-    settled = settle(objects)
+    settled = run_until_settled(objects)
     victims = [one for one in settled.evicted if one.by == key]
     at_rest = as_recorded(settled.objects.workloads[key].reservation, victims)
     assert (at_rest == recorded["final"]) == (name not in VICTIMS_CAME_FIRST), at_rest

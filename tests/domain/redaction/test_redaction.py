@@ -7,8 +7,8 @@ import msgspec
 import pytest
 
 from ganger.domain.log import events as ev
-from ganger.domain.redaction.pseudonyms import Collector, Pseudonyms, with_codes
-from ganger.domain.redaction.redaction import Redactor, without_texts
+from ganger.domain.redaction.pseudonyms import PieceCollector, Pseudonyms, assign_pseudonyms
+from ganger.domain.redaction.redaction import Redactor, redact_messages
 
 SECRET = b"secret"
 TEXT = "Pod/secret/secret"
@@ -50,7 +50,7 @@ def _is_ours(name: str, of: Any) -> bool:
 def test_no_text_of_an_event_is_left(kind: type[ev.Fact]) -> None:
     payload = filled(kind)
     assert SECRET in msgspec.json.encode(payload)
-    collector = Collector()
-    Redactor(collector, {}).payload(payload)
-    names = Pseudonyms(with_codes({}, collector.pieces))
-    assert SECRET not in msgspec.json.encode(Redactor(names, {}).payload(without_texts(payload)))
+    collector = PieceCollector()
+    Redactor(collector, {}).redact_payload(payload)
+    names = Pseudonyms(assign_pseudonyms({}, collector.pieces))
+    assert SECRET not in msgspec.json.encode(Redactor(names, {}).redact_payload(redact_messages(payload)))

@@ -17,7 +17,7 @@ def test_a_shape_that_fits_nowhere() -> None:
         [("n4", pod("b", gpu=3))],
         pod("a", cpu=1000, gpu=8),
     )
-    diagnosis = diagnose_unschedulable(cluster.table().for_cycle(), cluster.shape)
+    diagnosis = diagnose_unschedulable(cluster.table().usage_for_cycle(), cluster.shape)
     assert diagnosis.message == (
         f"0/7 nodes are available: 1 node(s) had untolerated taint(s), 6 Insufficient {GPU}."
     )
@@ -48,7 +48,7 @@ def test_a_shape_that_fits_nowhere() -> None:
 
 def test_a_resource_that_no_node_has() -> None:
     cluster = Cluster([node("n1")], [], pod("a", gpu=1))
-    diagnosis = diagnose_unschedulable(cluster.table().for_cycle(), cluster.shape)
+    diagnosis = diagnose_unschedulable(cluster.table().usage_for_cycle(), cluster.shape)
     assert diagnosis.message == f"0/1 nodes are available: 1 Insufficient {GPU}."
     assert diagnosis.resources == (
         ResourceFinding(asked=1, free_in_cluster=0, free_on_best_node=0, name=GPU),
@@ -60,13 +60,13 @@ def test_more_in_use_than_there_is_leaves_nothing() -> None:
     cluster = Cluster(
         [node("n1", cpu="2"), node("n2", cpu="1")], [("n2", pod("b", cpu=5000))], pod("a", cpu=3000)
     )
-    diagnosis = diagnose_unschedulable(cluster.table().for_cycle(), cluster.shape)
+    diagnosis = diagnose_unschedulable(cluster.table().usage_for_cycle(), cluster.shape)
     assert diagnosis.resources[0].free_in_cluster == 2000
 
 
 def test_no_nodes() -> None:
     cluster = Cluster([], [], pod("a", cpu=1))
-    diagnosis = diagnose_unschedulable(cluster.table().for_cycle(), cluster.shape)
+    diagnosis = diagnose_unschedulable(cluster.table().usage_for_cycle(), cluster.shape)
     assert (diagnosis.message, diagnosis.total) == ("no nodes available to schedule pods", 0)
 
 
@@ -78,6 +78,6 @@ def test_terms_that_contradict_each_other() -> None:
         }
     }
     cluster = Cluster([node("n1"), node("n2")], [], pod("a", affinity=affinity))
-    diagnosis = diagnose_unschedulable(cluster.table().for_cycle(), cluster.shape)
+    diagnosis = diagnose_unschedulable(cluster.table().usage_for_cycle(), cluster.shape)
     assert diagnosis.message == "0/2 nodes are available: pod affinity terms conflict."
     assert (diagnosis.nodes, diagnosis.resolvable) == ((), frozenset())

@@ -31,7 +31,7 @@ def test_quorum(minimum: int, scheduled: int, remaining: int, expected: QuorumCh
 
 def run(state: State, *, minimum: int, bound: int = 0) -> tuple[LeafResult, list[int]]:
     """The leaf of all Pods that wait, in order of arrival, and how full each node is afterwards."""
-    usage = state.nodes.for_cycle()
+    usage = state.nodes.usage_for_cycle()
     waiting = [each for each in state.pods.values() if each.node is None]
     result = try_pod_group(usage, [(each, each.spec.shape) for each in waiting], minimum=minimum, bound=bound)
     slots = usage.columns.column["pods"]

@@ -1,6 +1,6 @@
 import pytest
 
-from ganger.domain.kube.messages import fit_error
+from ganger.domain.kube.messages import fit_error_text
 
 UNTOLERATED = "node(s) had untolerated taint(s)"
 CORDONED = "node(s) were unschedulable"
@@ -70,4 +70,4 @@ CORDONED = "node(s) were unschedulable"
     ],
 )
 def test_fit_error(total: int, counts: dict[str, int], prefilter: str | None, text: str) -> None:
-    assert fit_error(total, counts, prefilter) == text
+    assert fit_error_text(total, counts, prefilter) == text

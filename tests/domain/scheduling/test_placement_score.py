@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from ganger.domain.kube.pod_shape import shape_of
 from ganger.domain.kube.profile import DEFAULT_PROFILE, Profile, ScoredResource, Weights
-from ganger.domain.nodes.node_columns import Whole
+from ganger.domain.nodes.node_columns import AmountArray
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.placement_score import best_domain, domain_utilization
 from ganger.testing.profiles import profiles
@@ -22,11 +22,11 @@ from support.objects.build import GPU, Manifest, node, pod
 from support.objects.clusters import ZONE, Cluster, clusters
 
 
-def taken_by(usage: NodeUsage, pods: Sequence[Manifest]) -> Whole:
+def taken_by(usage: NodeUsage, pods: Sequence[Manifest]) -> AmountArray:
     """What `pods` take together, as a column of one domain."""
-    taken: Whole = np.zeros(len(usage.used), dtype=np.int64)
+    taken: AmountArray = np.zeros(len(usage.used), dtype=np.int64)
     for each in pods:
-        taken = taken + usage.taken(shape_of(each["spec"]))
+        taken = taken + usage.usage_per_pod(shape_of(each["spec"]))
     return taken[:, np.newaxis]
 
 
@@ -65,7 +65,7 @@ BY_GPU = Profile(resources=(ScoredResource("cpu", 3), ScoredResource(GPU, 1)))
     ],
 )
 def test_percent_used(nodes: list[Manifest], placed: list[Manifest], percent: int) -> None:
-    usage = Cluster(nodes, [("full", SILENT)] * 4).table().for_cycle()
+    usage = Cluster(nodes, [("full", SILENT)] * 4).table().usage_for_cycle()
     assert domain_utilization(usage, "rack", [0], taken_by(usage, placed)).tolist() == [percent]
 
 
@@ -81,7 +81,7 @@ def test_percent_used(nodes: list[Manifest], placed: list[Manifest], percent: in
 )
 def test_resources_are_those_of_the_profile(profile: Profile, gpus: int | None, percent: int) -> None:
     """The strategy is always MostAllocated, whatever that of the profile is."""
-    usage = Cluster([node("n1", cpu="4", gpu=8, labels={"rack": "r"})], []).table().for_cycle(profile)
+    usage = Cluster([node("n1", cpu="4", gpu=8, labels={"rack": "r"})], []).table().usage_for_cycle(profile)
     placed = taken_by(usage, [pod("a", cpu="1", gpu=gpus)])
     assert domain_utilization(usage, "rack", [0], placed).tolist() == [percent]
 
@@ -100,7 +100,7 @@ def test_the_best_of_two_racks(counts: list[int], weights: Weights, best: int) -
         node("n1", cpu="4", memory="16Gi", labels={"rack": "a"}),
         node("n2", cpu="2", memory="4Gi", labels={"rack": "b"}),
     ]
-    usage = Cluster(nodes, []).table().for_cycle(Profile(weights=weights))
+    usage = Cluster(nodes, []).table().usage_for_cycle(Profile(weights=weights))
     asked = np.hstack([taken_by(usage, [PLAIN] * count) for count in counts])
     assert best_domain(usage, "rack", [0, 1], counts, asked) == best
 
@@ -114,7 +114,7 @@ def test_percent_used_follows_the_rules(huge: bool, profile: Profile, data: st.D
         for each in nodes[::2]:
             each["status"]["allocatable"][resource] = "0"
     cluster = Cluster(nodes, cluster.bound, cluster.pod)
-    usage, hosts = cluster.table().for_cycle(profile), hosts_of(cluster)
+    usage, hosts = cluster.table().usage_for_cycle(profile), hosts_of(cluster)
     some = st.lists(st.sampled_from([cluster.pod, *(other for _, other in cluster.bound)]), max_size=4)
     resources = [(resource.name, resource.weight) for resource in profile.resources]
     for number, zone in enumerate(usage.columns.domains(ZONE).names):

@@ -11,7 +11,7 @@ from ganger.domain.kube.resources import CPU
 from ganger.domain.log import events as ev
 from ganger.domain.log.events import PlacementFinding
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.plugins.registry import FILTERS
+from ganger.domain.nodes.plugins.registry import FILTER_NAMES
 from ganger.domain.scheduling import group_tree as tree
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.group_to_try import GroupToTry
@@ -34,7 +34,7 @@ def in_racks(**cores: str) -> list[Manifest]:
 
 
 def room_of(*nodes: Manifest) -> NodeUsage:
-    return MemoryLog(*nodes).state.nodes.for_cycle()
+    return MemoryLog(*nodes).state.nodes.usage_for_cycle()
 
 
 @pytest.mark.parametrize(
@@ -94,19 +94,19 @@ def test_a_room_within_another_is_a_room_of_its_own() -> None:
     port = [{"containerPort": 80, "hostPort": 80}]
     story = MemoryLog(*in_racks(n1="r1 4", n2="r2 4", n3="r2 4"), pod("a", cpu="1", node="n2"))
     shape = story.add(pod("b", cpu="1", ports=port)).state.pods["default/b"].spec.shape
-    outer = story.state.nodes.for_cycle()
+    outer = story.state.nodes.usage_for_cycle()
     outer.reserve(outer.columns.row["n3"], replace(shape, host_ports=()))
-    inside = outer.within("rack", 1)
+    inside = outer.for_domain("rack", 1)
     before = outer.used.copy()
     cpu = inside.columns.column[CPU]
     assert (inside.names, inside.free(cpu).tolist()) == (["n2", "n3"], [3000, 3000])
     inside.assume(0, shape)
     assert inside.free(cpu).tolist() == [2000, 3000]
-    assert inside.taken_ports(shape).tolist() == [True, False]
+    assert inside.port_conflicts(shape).tolist() == [True, False]
     assert (outer.used == before).all()
-    assert not outer.taken_ports(shape).any()
+    assert not outer.port_conflicts(shape).any()
     outer.assume(outer.columns.row["n3"], shape)
-    assert inside.taken_ports(shape).tolist() == [True, False]
+    assert inside.port_conflicts(shape).tolist() == [True, False]
     assert inside.columns.resources == outer.columns.resources
 
 
@@ -382,15 +382,15 @@ def test_an_image_on_a_node_tells_nodes_apart() -> None:
     bare, loaded = node("n1", labels={"rack": "r1"}), node("n2", labels={"rack": "r2"})
     loaded["status"]["images"] = [image]
     story = MemoryLog(bare, *leaf("g", 1, [1, 2], **rack()))
-    assert can_fill_domains(branch_of(story), story.state.nodes.for_cycle())
+    assert can_fill_domains(branch_of(story), story.state.nodes.usage_for_cycle())
     story.add(loaded)
-    assert not can_fill_domains(branch_of(story), story.state.nodes.for_cycle())
+    assert not can_fill_domains(branch_of(story), story.state.nodes.usage_for_cycle())
 
 
 def test_a_member_with_a_nominated_node_is_not_stepped() -> None:
     story = MemoryLog(node("n1", labels={"rack": "r1"}), *leaf("g", 1, [1, 2], **rack()))
     nominate(story, "g-0", "n1")
-    assert not can_fill_domains(branch_of(story), story.state.nodes.for_cycle())
+    assert not can_fill_domains(branch_of(story), story.state.nodes.usage_for_cycle())
 
 
 def branch_of(story: MemoryLog) -> GroupToTry:
@@ -402,7 +402,7 @@ def branch_of(story: MemoryLog) -> GroupToTry:
 
 def test_with_all_filters_off_a_group_lacks_nothing_but_pods() -> None:
     story = MemoryLog(*in_racks(n1="r1 1", n2="r2 1"))
-    story.append(ev.SchedulerConfigured(profiles=(Profile(disabled_filters=FILTERS),)))
+    story.append(ev.SchedulerConfigured(profiles=(Profile(disabled_filters=FILTER_NAMES),)))
     story.add(
         composite("job"), *leaf("a", 2, [1], parent="job", **rack()), *leaf("b", None, [1], parent="job")
     )

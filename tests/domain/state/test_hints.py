@@ -16,9 +16,9 @@ from ganger.domain.kube.node_facts import node_facts
 from ganger.domain.kube.pod_shape import shape_of
 from ganger.domain.kube.profile import Profile
 from ganger.domain.log import events as ev
-from ganger.domain.nodes.eligibility import could_have, eligibility
+from ganger.domain.nodes.eligibility import fits_if_empty, node_eligibility
 from ganger.domain.nodes.node_table import NodeTable
-from ganger.domain.nodes.plugins.registry import FILTERS
+from ganger.domain.nodes.plugins.registry import FILTER_NAMES
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from support.objects.books import missed_retries
 from support.objects.build import Manifest, MemoryLog, fact, group, node, pod
@@ -356,7 +356,7 @@ def test_a_change_during_an_attempt_counts_as_any_of_its_kind() -> None:
 @given(
     st.sampled_from(NODES[False] + NODES[True]),
     st.sampled_from(PODS[False] + PODS[True]),
-    st.sets(st.sampled_from(FILTERS)),
+    st.sets(st.sampled_from(FILTER_NAMES)),
 )
 def test_one_node_is_judged_as_all_are(kind: Manifest, wanted: Manifest, off: set[str]) -> None:
     facts, shape = node_facts(named(kind, "node-a")), shape_of(wanted["spec"])
@@ -364,9 +364,11 @@ def test_one_node_is_judged_as_all_are(kind: Manifest, wanted: Manifest, off: se
     large = all(int(amount) <= has.get(name, 0) for name, amount in (*shape.requests, ("pods", 1)))
     table = NodeTable()
     table.put(facts)
-    usage = table.for_cycle(Profile(disabled_filters=tuple(name for name in FILTERS if name in off)))
-    allowed = bool(eligibility(usage, shape).allowed[0])
-    assert could_have(facts, shape, off) is (allowed and (large or "NodeResourcesFit" in off))
+    usage = table.usage_for_cycle(
+        Profile(disabled_filters=tuple(name for name in FILTER_NAMES if name in off))
+    )
+    allowed = bool(node_eligibility(usage, shape).allowed[0])
+    assert fits_if_empty(facts, shape, off) is (allowed and (large or "NodeResourcesFit" in off))
 
 
 RIGHT = {"disk": "ssd"}

@@ -69,9 +69,9 @@ def test_a_restored_state_counts_the_same(book: MemoryCluster) -> None:
     for name in {each.node for each in folded.pods.values() if each.node is not None}:
         assert restored.nodes.pods(name) == folded.nodes.pods(name)
     assert set(restored.nodes.pods_on_nodes.peers()) == set(folded.nodes.pods_on_nodes.peers())
-    columns = folded.nodes.for_cycle().columns
+    columns = folded.nodes.usage_for_cycle().columns
     for peer in folded.nodes.pods_on_nodes.peers():
-        left, right = (state.nodes.pods_on_nodes.places(peer, columns) for state in (restored, folded))
+        left, right = (state.nodes.pods_on_nodes.counts_by_row(peer, columns) for state in (restored, folded))
         assert dict(zip(*map(list, left), strict=True)) == dict(zip(*map(list, right), strict=True))
     for each in (*folded.groups.values(), *folded.composites.values()):
         assert restored.forest.has_quorum(each) == folded.forest.has_quorum(each)

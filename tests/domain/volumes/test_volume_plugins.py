@@ -6,13 +6,13 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.domain.kube.node_facts import node_facts
-from ganger.domain.kube.node_selectors import Requirement, Term
+from ganger.domain.kube.node_selectors import Requirement, SelectorTerm
 from ganger.domain.nodes.node_columns import NodeColumns
-from ganger.domain.nodes.plugins.claims.volume_binding import reaching_any
+from ganger.domain.nodes.plugins.claims.volume_binding import nodes_reaching_any
 from ganger.domain.scheduling.nominated_nodes import node_usage_for
 from ganger.domain.volumes.facts import claim_facts
-from ganger.domain.volumes.supply import DelayedClaim, VolumeSource, capacity_score
-from ganger.domain.volumes.topology import HOSTNAME, REGION, ZONE, Reach, ReachIndex, reaches
+from ganger.domain.volumes.supply import DelayedClaim, VolumeOffer, capacity_score
+from ganger.domain.volumes.topology import HOSTNAME, REGION, ZONE, Reach, ReachIndex, node_matches_terms
 from ganger.testing.manifests import Manifest, node, pod, priority_class
 from support.objects.books import MemoryCluster
 from support.objects.volumes import (
@@ -38,7 +38,9 @@ requirements = st.builds(
     st.sampled_from(["In", "NotIn", "Exists", "DoesNotExist"]),
     st.lists(st.sampled_from(["a", "b", "a1", "b1"]), max_size=2).map(tuple),
 )
-terms = st.builds(Term, st.lists(requirements, max_size=2).map(tuple), st.just(()) | st.tuples(requirements))
+terms = st.builds(
+    SelectorTerm, st.lists(requirements, max_size=2).map(tuple), st.just(()) | st.tuples(requirements)
+)
 
 
 def nodes_of(*manifests: Manifest) -> dict[str, str | None]:
@@ -49,9 +51,13 @@ def nodes_of(*manifests: Manifest) -> dict[str, str | None]:
 def test_the_fast_ways_agree_with_a_look_at_each_affinity(affinities: list[Reach]) -> None:
     columns = NodeColumns(map(node_facts, [host("a1"), host("a2"), host("b1"), node("bare")]))
     index = ReachIndex((affinity, number) for number, affinity in enumerate(affinities))
-    for facts, reached in zip(columns.facts, reaching_any(affinities, columns), strict=True):
-        expected = [number for number, each in enumerate(affinities) if reaches(each, facts.labels)]
-        assert sorted(number for found in index.groups_on(facts.labels) for number in found) == expected
+    for facts, reached in zip(columns.facts, nodes_reaching_any(affinities, columns), strict=True):
+        expected = [
+            number for number, each in enumerate(affinities) if node_matches_terms(each, facts.labels)
+        ]
+        assert (
+            sorted(number for found in index.reachable_groups(facts.labels) for number in found) == expected
+        )
         assert reached == bool(expected)
 
 
@@ -77,7 +83,7 @@ def test_kept_and_bulk_answers_equal_those_for_one_node(
         answers = usage.pre_filter(key)
         assert isinstance(answers, dict)
         refused = np.any(
-            [each.verdict(np.full(5, fill_value=True)).refused for each in answers.values()], axis=0
+            [each.verdict(np.full(5, fill_value=True)).refused_nodes for each in answers.values()], axis=0
         )
         assert (~refused).tolist() == [usage.fits(key, row) for row in range(5)]
         if not refused.all():
@@ -128,7 +134,7 @@ def test_inline_disks(source: str, one: Manifest, difference: Manifest, *, fits:
 )
 def test_score(classes: str, sources: list[tuple[str | None, int]], expected: int) -> None:
     claims = [DelayedClaim(claim_facts("default/x", claim("x", name)).request) for name in classes]
-    assert capacity_score(claims, [VolumeSource(name, size * 2**30) for name, size in sources]) == expected
+    assert capacity_score(claims, [VolumeOffer(name, size * 2**30) for name, size in sources]) == expected
 
 
 def test_a_volume_that_a_member_took_is_gone_on_all_nodes() -> None:

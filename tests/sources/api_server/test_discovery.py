@@ -21,7 +21,7 @@ SCHEDULING = "/apis/scheduling.k8s.io"
 def _served(server: ScriptedApiServer, groups=GROUPS) -> dict[str, Kind]:
     client = ApiClient(Access(name="prod", cluster=ClusterEntry(server=server.url)), environment={})
     try:
-        return {kind.qualified: kind for kind in served_kinds(client, groups)}
+        return {kind.qualified_name: kind for kind in served_kinds(client, groups)}
     finally:
         client.close()
 
@@ -60,9 +60,9 @@ def test_only_what_can_be_listed_is_served(server: ScriptedApiServer) -> None:
 
 
 def test_what_is_needed_is_read_in_the_version_that_ganger_knows(server: ScriptedApiServer) -> None:
-    needed = {kind.qualified: kind for kind in needed_kinds(_served(server).values())}
-    assert needed.keys() == {"Event", *(kind.qualified for kind in (*KINDS, *BUILT_IN))}
-    assert all(needed[kind.qualified].version == kind.version for kind in KINDS)
+    needed = {kind.qualified_name: kind for kind in needed_kinds(_served(server).values())}
+    assert needed.keys() == {"Event", *(kind.qualified_name for kind in (*KINDS, *BUILT_IN))}
+    assert all(needed[kind.qualified_name].version == kind.version for kind in KINDS)
 
 
 @pytest.mark.parametrize(

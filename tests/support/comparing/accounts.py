@@ -9,9 +9,9 @@ from prometheus_client.parser import text_string_to_metric_families
 
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.gpus.cards import as_number
-from ganger.domain.gpus.counts import total_of
-from ganger.domain.job_life import Stage
+from ganger.domain.gpus.cards import to_card_count
+from ganger.domain.gpus.counts import total_gpus
+from ganger.domain.job_life import JobState
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.workloads.jobs.reader import is_active
 from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
@@ -87,7 +87,7 @@ def _of_job(job: Job) -> Iterator[str]:
     if row is None:
         yield from () if _is_no_run(case) else ("it has no row",)
         return
-    gpus = listed.exact_gpus if listed else as_number(gpu_demand_of(case).gpus)
+    gpus = listed.exact_gpus if listed else to_card_count(gpu_demand_of(case).gpus)
     if gpus != row.exact_gpus and not _may_have_other_size(case, row):
         yield f"GPUs: {gpus} in why, and {row.exact_gpus} in report"
     if (row.started is None) if job.started else (row.started is not None and not _has_run(case, row)):
@@ -138,26 +138,28 @@ def _stages(job: Job) -> set[str]:
     case, view = job.case, job.case.job
     facts = view.parts[0].facts if view.parts else None
     codes = {each.code for each in job.listed.findings} if job.listed else set()
-    stage = Stage.RUNNING if runs_elsewhere(case) else life_stage_of_pods(case)
+    stage = JobState.RUNNING if runs_elsewhere(case) else life_stage_of_pods(case)
     if facts and facts.has_ended:  # its run lasts while it has Pods on nodes
-        stages = set(Stage) if view.bound else {Stage.ENDED}
+        stages = set(JobState) if view.bound else {JobState.ENDED}
     elif not (facts or view.bound or view.pending) and (
         view.pods or job.started or "queue.finished" in codes
     ):
-        stages = {Stage.ENDED}
+        stages = {JobState.ENDED}
     elif not (facts or view.bound) and view.pending and all(pod.deletion for pod in view.pending):
-        stages = {stage, Stage.ENDED}  # a Pod that is deleted without a node never runs
-    elif stage is not Stage.SCHEDULING:
+        stages = {stage, JobState.ENDED}  # a Pod that is deleted without a node never runs
+    elif stage is not JobState.SCHEDULING:
         stages = (
-            {stage, Stage.QUEUED} if view.pending and "queue.quotaExceeded" in codes else {stage}
+            {stage, JobState.QUEUED} if view.pending and "queue.quotaExceeded" in codes else {stage}
         )  # it grows
     elif facts and facts.suspended:
-        stages = {Stage.QUEUED}
+        stages = {JobState.QUEUED}
     else:
         is_gated = any(pod.spec.gates for pod in view.pending)
-        stages = {stage, Stage.QUEUED} if is_gated or any(each.foreign for each in view.groups) else {stage}
+        stages = (
+            {stage, JobState.QUEUED} if is_gated or any(each.foreign for each in view.groups) else {stage}
+        )
     if _counts_more_pods(case):
-        stages |= {each for each in Stage if stage < each < Stage.ENDED}
+        stages |= {each for each in JobState if stage < each < JobState.ENDED}
     return {each.name.lower() for each in stages}
 
 
@@ -182,11 +184,11 @@ def _counts_more_pods(case: Case) -> bool:
 def _of_sums(cluster: Cluster, jobs: list[Job]) -> Iterator[str]:
     metrics = metrics_of(cluster)
     last = with_gpus(cluster, timeline(cluster, points=LEAST_POINTS), is_asked=True).moments[-1].gpus
-    on_nodes = total_of(each for job in jobs for each in gpus_per_pod(job.case, job.case.job.bound))
+    on_nodes = total_gpus(each for job in jobs for each in gpus_per_pod(job.case, job.case.job.bound))
     unstarted = sum(job.listed.exact_gpus for job in jobs if job.listed)
     figures = {
         "allocatable": (last.allocatable, metrics["ganger_allocatable_gpus"]),
-        "in use": (last.in_use, metrics["ganger_allocated_gpus"], as_number(on_nodes)),
+        "in use": (last.in_use, metrics["ganger_allocated_gpus"], to_card_count(on_nodes)),
         "waiting": (last.waiting, metrics["ganger_waiting_gpus"]),
         "not started": (unstarted, metrics["ganger_unstarted_gpus"]),
     }

@@ -3,9 +3,9 @@
 import numpy as np
 
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.nodes.filter import evaluate, feasible, fits
+from ganger.domain.nodes.filter import feasible_nodes, fits_on_node, run_filters
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.score import score
+from ganger.domain.nodes.score import score_nodes
 from reference import filters as reference
 from reference import placed_pods
 from reference import scores as reference_scores
@@ -18,10 +18,10 @@ def place_plainly(usage: NodeUsage, shape: PodShape, count: int) -> list[int]:
     """One pod after the other: filter, score all feasible nodes, take the first of the best."""
     placed: list[int] = []
     while len(placed) < count:
-        rows = np.flatnonzero(evaluate(usage, shape).feasible)
+        rows = np.flatnonzero(run_filters(usage, shape).feasible)
         if not len(rows):
             break
-        row = int(rows[np.argmax(score(usage, shape, rows).total)])
+        row = int(rows[np.argmax(score_nodes(usage, shape, rows).total)])
         usage.assume(row, shape)
         placed.append(row)
     return placed
@@ -61,9 +61,9 @@ def open_hosts(cluster: Cluster, hosts: list[Host]) -> list[Host]:
 
 def check_filters(cluster: Cluster) -> None:
     """Each node is refused as by the rules, one by one."""
-    usage, shape = cluster.table().for_cycle(), cluster.shape
-    evaluation = evaluate(usage, shape)
-    assert np.array_equal(feasible(usage, shape), evaluation.feasible)
+    usage, shape = cluster.table().usage_for_cycle(), cluster.shape
+    evaluation = run_filters(usage, shape)
+    assert np.array_equal(feasible_nodes(usage, shape), evaluation.feasible)
     pinned = reference.pinned_nodes(cluster.pod)
     assert evaluation.prefilter == (reference.CONFLICT if pinned == set() else None)
     if evaluation.prefilter:
@@ -83,7 +83,7 @@ def check_filters(cluster: Cluster) -> None:
         ]
         assert set(reasons) == set(refusal.reasons if refusal else ())
         assert evaluation.unresolvable[row] == (refusal is not None and refusal.unresolvable_verdict)
-        assert evaluation.feasible[row] == (refusal is None) == fits(usage, shape, row)
+        assert evaluation.feasible[row] == (refusal is None) == fits_on_node(usage, shape, row)
 
 
 def check_scores(cluster: Cluster) -> None:
@@ -91,8 +91,8 @@ def check_scores(cluster: Cluster) -> None:
     candidates = open_hosts(cluster, hosts)
     if not candidates:
         return
-    usage, shape = cluster.table().for_cycle(), cluster.shape
-    scores = score(usage, shape, np.flatnonzero(feasible(usage, shape)))
+    usage, shape = cluster.table().usage_for_cycle(), cluster.shape
+    scores = score_nodes(usage, shape, np.flatnonzero(feasible_nodes(usage, shape)))
     points = scores.points
     assert points["NodeResourcesFit"].tolist() == reference_scores.least_allocated(cluster.pod, candidates)
     assert points["NodeResourcesBalancedAllocation"].tolist() == reference_scores.balanced_allocation(

@@ -12,7 +12,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from ganger.domain.admission.groups import PROTECTION
+from ganger.domain.admission.groups import PROTECTION_FINALIZER
 from ganger.domain.admission.priority import SYSTEM_CLASSES
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, PRIORITY_CLASS, Kind, kind_named
@@ -145,7 +145,7 @@ def _asked(kind: Kind, observation: Observation) -> dict[str, Any]:
         ours |= {"deletionTimestamp", "deletionGracePeriodSeconds"}
     metadata = {name: value for name, value in manifest["metadata"].items() if name not in ours}
     manifest["metadata"] = metadata
-    finalizers = [name for name in metadata.pop("finalizers", None) or () if name != PROTECTION]
+    finalizers = [name for name in metadata.pop("finalizers", None) or () if name != PROTECTION_FINALIZER]
     if finalizers:
         metadata["finalizers"] = finalizers
     if kind in (POD_GROUP, COMPOSITE_POD_GROUP):

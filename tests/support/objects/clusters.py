@@ -44,7 +44,7 @@ class Cluster:
         for node in self.nodes:
             table.put(node_facts(node))
         for name, pod in self.bound:
-            table.take(name, shape_of(pod["spec"], *_identity(pod)), the_peer(pod))
+            table.add_pods(name, shape_of(pod["spec"], *_identity(pod)), the_peer(pod))
         return table
 
 

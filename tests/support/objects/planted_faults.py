@@ -52,8 +52,8 @@ class TwoMinds(NodeFilter):
     def rules_out(self, node, shape):
         return node.name == "n1"
 
-    def refused(self, columns, shape):
-        return ~super().refused(columns, shape)
+    def refused_nodes(self, columns, shape):
+        return ~super().refused_nodes(columns, shape)
 
 
 def enabling(score):

@@ -3,10 +3,10 @@
 from ganger.domain.quota.objects import (
     ClusterQueue,
     Cohort,
+    FlavorResource,
     KueuePodSet,
     KueueWorkload,
     LocalQueue,
-    Pair,
     PairQuota,
     QuotaObjects,
     QuotaReservation,
@@ -14,7 +14,7 @@ from ganger.domain.quota.objects import (
     ResourceGroup,
 )
 
-GPU = Pair("h100", "gpu")
+GPU = FlavorResource("h100", "gpu")
 
 
 def queue(name, nominal, cohort="all", *, borrow=None, lend=None, flavors=("h100",), **fields):
@@ -22,7 +22,7 @@ def queue(name, nominal, cohort="all", *, borrow=None, lend=None, flavors=("h100
         name=name,
         cohort=cohort,
         groups=(ResourceGroup(("gpu",), tuple(flavors)),),
-        quotas={Pair(flavor, "gpu"): PairQuota(nominal, borrow, lend) for flavor in flavors},
+        quotas={FlavorResource(flavor, "gpu"): PairQuota(nominal, borrow, lend) for flavor in flavors},
         **{"namespace_selector": (), **fields},
     )
 

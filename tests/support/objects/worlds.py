@@ -44,7 +44,7 @@ class Objects:
             if kind == "PriorityClass"
         }
 
-    def active_pods_of(self, group: str) -> bool:
+    def has_active_pods(self, group: str) -> bool:
         namespace, _, name = group.partition("/")
         return any(
             kind == "Pod"
@@ -54,7 +54,7 @@ class Objects:
             for (kind, _), found in self.stored.items()
         )
 
-    def children_of(self, composite: str) -> bool:
+    def has_child_groups(self, composite: str) -> bool:
         namespace, _, name = composite.partition("/")
         return any(
             kind in ("PodGroup", "CompositePodGroup")

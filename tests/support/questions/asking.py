@@ -36,7 +36,7 @@ def report(name: str) -> list[Manifest]:
 def case_of(objects: Iterable[Manifest], subject: str) -> Iterator[Case]:
     """The Case of `subject`, such as `Job/team/train`, at the time of the newest object."""
     with TemporaryDirectory() as folder, observed(Path(folder), added(*objects), listed=True) as cluster:
-        yield Case(cluster, copy_state(cluster.state), cluster.state.at, Ref.of(subject))
+        yield Case(cluster, copy_state(cluster.state), cluster.state.at, Ref.parse(subject))
 
 
 def answer(objects: Iterable[Manifest], subject: str, *, forks: int = 0) -> Explanation:

@@ -38,5 +38,5 @@ def help_for(cluster, state, kind, key, *, now, budget):
 
 
 def changes_on(trial, kind, key, budget, **options):
-    case = Case(trial.cluster, trial.state, trial.now, Ref.of(f"{kind}/{key}"))
+    case = Case(trial.cluster, trial.state, trial.now, Ref.parse(f"{kind}/{key}"))
     return search_changes_on(trial, kind, key, budget, job_of=partial(other_job_of, case), **options)

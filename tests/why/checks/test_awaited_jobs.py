@@ -119,7 +119,7 @@ def test_the_wait_is_for_the_job_that_runs():
 
 def test_a_tenant_does_not_learn_why_a_job_of_another_namespace_cannot_start():
     other = json.loads(json.dumps(holder("secret", pod_status=NO_IMAGE)).replace('"team"', '"other"'))
-    told = asked([*on_full_node(), *other], sees=Audience.tenant("team").sees)
+    told = asked([*on_full_node(), *other], sees=Audience.for_tenant("team").sees)
     assert "a Job in another namespace cannot start" in told.findings[0].clauses
     assert "secret" not in repr((told.findings, told.would_help))
 

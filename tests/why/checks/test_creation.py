@@ -2,7 +2,7 @@
 
 import pytest
 
-from ganger.domain.creation.pod_security import ENFORCE
+from ganger.domain.creation.pod_security import ENFORCE_LABEL
 from ganger.domain.findings.finding import Effect
 from ganger.domain.findings.phrase import Audience
 from support.questions.creating import CREATED, case_of, creation_findings, job, spec_of, thing
@@ -11,7 +11,7 @@ GPU, GPUS = "nvidia.com/gpu", "requests.nvidia.com/gpu"
 TWO_GPUS = spec_of({GPU: "2"}, {GPU: "2"})
 EXCEEDED = f"exceeded quota: cap, requested: {GPUS}=2, used: {GPUS}=8, limited: {GPUS}=8"
 HOOK_DOWN = 'Internal error occurred: failed calling webhook "pods.example.com": connection refused'
-text = Audience("team").text
+text = Audience("team").render
 
 
 def quota(hard, used=None, *, name="cap", **spec):
@@ -24,7 +24,7 @@ def limit_range(kind="Container", **item):
 
 def namespace(level):
     made = thing("Namespace", "team", namespace="")
-    made["metadata"]["labels"] = {ENFORCE: level}
+    made["metadata"]["labels"] = {ENFORCE_LABEL: level}
     return made
 
 

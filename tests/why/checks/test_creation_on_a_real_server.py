@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from ganger.domain.creation.pod_security import ENFORCE, violations
+from ganger.domain.creation.pod_security import ENFORCE_LABEL, violations
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.finding import Quoted
 from ganger.domain.workloads.creation.refusals import parse_creation_refusal
@@ -237,7 +237,7 @@ def test_pod_security(server):
         *({"seLinuxOptions": each} for each in ({"type": "container_t"}, {"type": "spc_t"}, {"user": "u"})),
     ]
     for level in ("baseline", "restricted"):
-        _prepare(server, level, labels={ENFORCE: level})
+        _prepare(server, level, labels={ENFORCE_LABEL: level})
         for fields, context in [*((each, {}) for each in of_pods), *(({}, each) for each in contexts)]:
             spec = spec_of(securityContext=of_pod) | fields
             spec["containers"][0]["securityContext"] = safe | context

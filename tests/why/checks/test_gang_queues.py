@@ -5,7 +5,7 @@ import json
 import pytest
 
 from ganger.domain.quota.gang_queues import GangQueue, GangQueues, QueuedGang
-from ganger.domain.quota.volcano import shares
+from ganger.domain.quota.volcano import proportion_shares
 from ganger.why.quota.gang_queues import kai_queues, volcano_queues
 from support.paths import TESTS
 from support.questions.asking import answer, case_of, codes
@@ -156,7 +156,7 @@ def test_a_wrong_queue_is_not_judged(objects):
 def test_what_one_queue_does_not_want_goes_to_the_others_by_weight():
     queues = {name: GangQueue(name, weight=weight) for name, weight in (("a", 1), ("b", 2), ("c", 3))}
     gangs = {name: QueuedGang(name, name, name, pending={GPU: 1 if name == "c" else 99}) for name in queues}
-    assert shares(GangQueues(queues, gangs, {GPU: 10}), GPU) == {"a": 3, "b": 6, "c": 1}
+    assert proportion_shares(GangQueues(queues, gangs, {GPU: 10}), GPU) == {"a": 3, "b": 6, "c": 1}
 
 
 @pytest.mark.parametrize(

@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.cli.text.why import render_why
-from ganger.domain.describing.event_summaries import summary_of
+from ganger.domain.describing.event_summaries import summarize_event
 from ganger.domain.describing.queue_listing import list_queue
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.kinds import kind_named
@@ -74,7 +74,7 @@ def test_a_job_that_is_kept_off_is_told_for_whom(ask, sqlite_store):
 
 def test_a_tenant_is_not_told_the_name_of_the_holder(ask):
     def sees(subject):
-        return Audience.tenant("default").sees(subject) and "big" not in subject
+        return Audience.for_tenant("default").sees(subject) and "big" not in subject
 
     told = ask(holding().submit(job("small", 1)), "Pod/small", level=3, sees=sees)
     assert "reserved for a PodGroup in another namespace" in told.findings[0].text
@@ -132,7 +132,7 @@ def test_the_service_for_which_room_is_kept_is_named(ask):
 def test_the_pod_that_a_service_has_yet_to_make_has_the_kept_room(sqlite_store):
     spec = {"replicas": 1, "template": {"spec": pod("web", gpu=8)["spec"]}}
     cluster = observe(GpuCluster(*nodes(1)), "Deployment", spec).submit(replica("old")).end("old")
-    told = why_job(in_log(cluster, EventLog(sqlite_store, "a")), Ref.of("Deployment/default/web"))
+    told = why_job(in_log(cluster, EventLog(sqlite_store, "a")), Ref.parse("Deployment/default/web"))
     assert texts(told)["room"].endswith("1 Pod fits on n0")
 
 
@@ -145,7 +145,7 @@ def test_a_released_gang_was_not_preempted(ask):
         assert "released" in text.lower()
         assert "preempted" not in text.lower()
     (evicted,) = cluster.told(ev.PodEvicted)
-    assert summary_of(evicted, "Pod/default/g-0").startswith("released on n0 for PodGroup/default/other")
+    assert summarize_event(evicted, "Pod/default/g-0").startswith("released on n0 for PodGroup/default/other")
 
 
 def test_a_leader_says_what_its_followers_lack(ask):

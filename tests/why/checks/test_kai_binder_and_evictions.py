@@ -68,11 +68,13 @@ def test_the_request_of_an_earlier_pod_says_nothing():
 def test_a_reservation_pod_is_named_but_not_to_tenants():
     with case_of(saved("binder-reservation"), TRAIN) as case:
         sentence = findings_of(case)[0].sentence
-    assert "gpu-reservation-34b99a0abed5e25e, which did not start (ImagePullBackOff" in Audience().text(
+    assert "gpu-reservation-34b99a0abed5e25e, which did not start (ImagePullBackOff" in Audience().render(
         sentence
     )
     assert (
-        Audience.tenant("default").text(sentence).endswith("a Pod in another namespace, which did not start")
+        Audience.for_tenant("default")
+        .render(sentence)
+        .endswith("a Pod in another namespace, which did not start")
     )
 
 

@@ -7,7 +7,7 @@ from fractions import Fraction
 import pytest
 
 from ganger.domain.quota.gang_queues import GangQueue
-from ganger.domain.quota.kai import divided
+from ganger.domain.quota.kai import divide_among_siblings
 from ganger.why.quota.gang_queues import kai_queues
 from support.paths import TESTS
 from support.questions.asking import answer, case_of, codes
@@ -46,7 +46,9 @@ def test_two_queues_with_a_quota_of_2_get_what_the_tests_of_kai_expect(
         GangQueue(name, quota={"gpu": 2000}, weights={"gpu": Fraction(weight)}, priority=priority)
         for name, weight, priority in zip("ab", weights, priorities, strict=True)
     ]
-    shares = divided("gpu", total * 1000, queues, {"a": wanted[0] * 1000, "b": wanted[1] * 1000})
+    shares = divide_among_siblings(
+        "gpu", total * 1000, queues, {"a": wanted[0] * 1000, "b": wanted[1] * 1000}
+    )
     assert (shares["a"], shares["b"]) == (expected[0] * 1000, expected[1] * 1000)
 
 

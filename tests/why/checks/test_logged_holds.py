@@ -6,7 +6,7 @@ from io import BytesIO
 
 import pytest
 
-from ganger.domain.describing.difference import difference
+from ganger.domain.describing.difference import diff_states
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
@@ -119,7 +119,7 @@ def test_the_deadline_that_why_names_is_the_latest_that_starts_the_job(stored, d
 def test_a_tenant_is_not_told_which_gang_comes_first(stored):
     memory = behind(waited_s=3000, activeDeadlineSeconds=7200)
     cluster = stored(memory.submit([pod("p", gpu=8, namespace="team")]).run(60))
-    told = ask(cluster, "Pod/team/p", sees=Audience.tenant("team").sees)
+    told = ask(cluster, "Pod/team/p", sees=Audience.for_tenant("team").sees)
     assert "a PodGroup in another namespace comes first" in texts(told)["holdsLater"]
     assert "big" not in str(texts(told))
 
@@ -127,11 +127,11 @@ def test_a_tenant_is_not_told_which_gang_comes_first(stored):
 def test_diff_and_the_story_tell_of_a_hold(stored):
     memory = behind(waited_s=600, activeDeadlineSeconds=7200)
     before, then = copy_state(memory.state), memory.now
-    changes = difference(before, memory.run(2400).state, then=then, now=memory.now).objects
+    changes = diff_states(before, memory.run(2400).state, then=then, now=memory.now).objects
     assert [(each.object, [(one.field, one.after) for one in each.fields]) for each in changes] == [
         (BIG, [("heldNodes", "n[0-1]")])
     ]
-    story = build_story_page(Excerpt(stored(memory), Ref.of(BIG)), types=[ev.NodesHeld.__name__])
+    story = build_story_page(Excerpt(stored(memory), Ref.parse(BIG)), types=[ev.NodesHeld.__name__])
     assert [each.text for each in story.items] == [
         "reserves 2 nodes: n0, n1; expected to be free at 2026-01-01T02:00:00Z"
     ]

@@ -31,7 +31,7 @@ def test_a_gang_with_a_member_on_a_lost_node_has_not_started(sqlite_store, code)
         world.settle()
     else:
         staged.break_node("n1", Fault.DIES)
-    told = why_job(world.cluster, Ref.of("Job/red/train"))
+    told = why_job(world.cluster, Ref.parse("Job/red/train"))
     assert (told.started, told.job.bound, told.job.running) == (False, 2, 1)
     assert told.findings[0].code == f"startup.{code}"
     assert "node n1" in told.findings[0].text
@@ -43,7 +43,7 @@ def test_a_member_on_a_deleted_node_counts_as_one_lost_member(sqlite_store):
     staged = StagedFailures(EventLog(sqlite_store, "real"), 3).submit("red/train", 2).run(10)
     staged.world.server.remove("Node", "n1")
     staged.world.settle()
-    told = why_job(staged.world.cluster, Ref.of("Job/red/train"))
+    told = why_job(staged.world.cluster, Ref.parse("Job/red/train"))
     (kept,) = (each.text for each in told.findings if each.code == "scheduling.roomKept")
     assert "for a lost member on n2" in kept
 
@@ -74,4 +74,4 @@ def test_a_node_that_the_api_server_does_not_list_is_gone(tmp_path):
 
 def test_a_node_that_a_recording_has_never_seen_is_not_gone(tmp_path):
     with observed(tmp_path, added(node("n0"), RUNNING)) as cluster:
-        assert why_job(cluster, Ref.of("Pod/default/p")).started
+        assert why_job(cluster, Ref.parse("Pod/default/p")).started

@@ -3,7 +3,7 @@
 import pytest
 
 from ganger.domain.findings.phrase import Audience, Ref
-from ganger.domain.findings.shown import shown_finding
+from ganger.domain.findings.shown import render_finding
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.why.case.case import Case
 from ganger.why.checks.runner import findings_of
@@ -135,7 +135,7 @@ def ask(tmp_path):
                 remedies = next(each.remedies for each in found if each.code == then)
                 found = findings_of(case.after_edits(next(each.edits for each in remedies if each.edits)))
             shown = [
-                shown_finding(each, Audience("team"))
+                render_finding(each, Audience("team"))
                 for each in found
                 if each.is_blocking or each.needs_change
             ]

@@ -106,7 +106,7 @@ def test_a_tenant_sees_neither_the_operator_nor_its_namespaces():
         [*CLUSTER, TORCH, *installed("x9-training-operator", "--namespace=x9")], subject(TORCH)
     ) as case:
         assert "watches only namespace x9" in why_job(case.cluster, case.ref).findings[0].text
-        told = why_job(case.cluster, case.ref, sees=Audience.tenant("team").sees)
+        told = why_job(case.cluster, case.ref, sees=Audience.for_tenant("team").sees)
     assert "watches only other namespaces" in told.findings[0].text
     assert b"x9" not in msgspec.json.encode(told)
 

@@ -7,7 +7,7 @@ from failing_cluster.objects import DAY, HOUR
 from failing_cluster.run import Run
 from ganger.cli.text.short_answer import USUAL_LINES
 from ganger.cli.text.why import render_why
-from ganger.domain.describing.setbacks import setback_told
+from ganger.domain.describing.setbacks import describe_setback
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube import messages
 from ganger.domain.kube.kinds import kind_named
@@ -44,7 +44,7 @@ def simulated(sqlite_store):
 
 
 def ask(cluster, key="red/train", **how):
-    return short(why_job(cluster.world.cluster, Ref.of(f"Job/{key}"), budget=SearchBudget(200), **how))
+    return short(why_job(cluster.world.cluster, Ref.parse(f"Job/{key}"), budget=SearchBudget(200), **how))
 
 
 def short(told):
@@ -128,7 +128,7 @@ def test_no_remedy_is_tested_for_a_job_whose_bindings_are_refused_everywhere(sta
 
 def test_a_closed_node_is_named_but_not_the_jobs_that_closed_it(staged):
     cluster = close(staged(2).submit("blue/secret"), "n1").submit("red/train")
-    told = ask(cluster, level=3, sees=Audience.tenant("red").sees)
+    told = ask(cluster, level=3, sees=Audience.for_tenant("red").sees)
     assert told.findings[0].text == (
         "its Pod cannot use a node that has refused Pods: n1 is closed until 2026-01-01T00:01:00Z: "
         "its kubelet rejected Pods of 3 jobs (UnexpectedAdmissionError)"
@@ -201,7 +201,7 @@ def test_the_events_of_a_pod_are_not_also_those_of_its_gang(staged):
         world.server.put(event | {"lastTimestamp": "2026-01-01T00:00:05Z"})
     world.settle()
     warned = [ref for each in ask(cluster).warnings if each.reason == "Odd" for ref in each.objects]
-    assert [Ref.of(each).kind for each in warned] == ["Pod", "Pod"]
+    assert [Ref.parse(each).kind for each in warned] == ["Pod", "Pod"]
 
 
 def test_a_paused_preemption_says_until_when(staged):
@@ -252,7 +252,7 @@ def test_a_stuck_pod_in_the_way_is_the_cause(staged, fault, priority, seconds, r
     assert told.findings[0].code == "scheduling.heldByTerminating"
     assert f"Pod blue/old-0-1 on n0 {reason}" in told.findings[0].text
     assert {each.kind for each in told.would_help if each.proved} == {"addNodes"}
-    hidden = ask(cluster, level=3, sees=Audience.tenant("red").sees)
+    hidden = ask(cluster, level=3, sees=Audience.for_tenant("red").sees)
     assert "blue" not in render_why(hidden, level=3).plain
 
 
@@ -338,8 +338,8 @@ def test_affinity_among_members_is_told_as_one_rack(simulated, size, outlook):
     ("said", "code"),
     [
         (messages.AVOIDED_NODES_MESSAGE, "nodeAvoided"),
-        (f"preemption: {messages.preemption_paused('2026-01-01T00:02:00Z')}", "preemptionPaused"),
-        (f"preemption: {messages.preemption_in_vain('ResourceClaim a.b/c is odd')}", "wouldNotBind"),
+        (f"preemption: {messages.preemption_paused_text('2026-01-01T00:02:00Z')}", "preemptionPaused"),
+        (f"preemption: {messages.futile_preemption_text('ResourceClaim a.b/c is odd')}", "wouldNotBind"),
         (messages.NEEDED_MEMBER, "neededMember"),
         ("waiting for the minTaskMember pods of each task to appear in scheduling queue", "neededMember"),
     ],
@@ -358,7 +358,7 @@ def test_a_dry_run_does_not_contradict_the_condition(others, said, code):
 def test_a_refused_binding_is_read_from_the_condition(others):
     denial = "pods \"p\" is forbidden: ValidatingAdmissionPolicy 'frozen' with binding 'b' denied request: no"
     waiting = pod("p", gpu=8, schedulerName="ganger", priority=10)
-    waiting = refused(waiting, messages.binding_was_refused("default/p", "n1", denial))
+    waiting = refused(waiting, messages.binding_refused_text("default/p", "n1", denial))
     waiting["status"]["conditions"][0]["reason"] = "SchedulerError"
     told = short(answer([node("n1", gpu=8), *others, waiting], "Pod/default/p", forks=50))
     assert list(texts(told)) == ["binding.failed"]
@@ -379,7 +379,7 @@ def test_a_pause_is_read_from_its_event_until_it_ends(until, code):
         "involvedObject": {"kind": "Pod", "namespace": "default", "name": "p", "uid": "uid-p"},
         "type": "Warning",
         "reason": "PreemptionPaused",
-        "message": f"This job {setback_told(pause)}.",
+        "message": f"This job {describe_setback(pause)}.",
         "lastTimestamp": "2026-01-01T00:01:00Z",
     }
     waiting = refused(waiting, "0/1 nodes are available: 1 Insufficient nvidia.com/gpu.")
@@ -402,7 +402,7 @@ def test_no_job_of_a_failing_cluster_is_said_to_fit_while_it_waits(sqlite_store,
             if each.runs_since is not None or now < asked_at.get(key, 0) + HOUR:
                 continue
             asked_at[key] = now
-            found = texts(told := why_job(world.cluster, Ref.of(f"Job/{key}")))
+            found = texts(told := why_job(world.cluster, Ref.parse(f"Job/{key}")))
             assert found or told.started, run.description()  # a Pod on a dead node seems to run for a while
             assert not {"fits", "fitsNow", "nothingFound", "controller.nothingFound"} & found.keys()
             if not codes.issuperset(found):  # remedies take long, so each cause gets them once

@@ -45,7 +45,7 @@ def findings_with_tests(objects, subject):
 
 
 def words(phrase):
-    return Audience("lab").text(phrase)
+    return Audience("lab").render(phrase)
 
 
 def test_two_ray_jobs_without_their_heads_are_in_a_deadlock():

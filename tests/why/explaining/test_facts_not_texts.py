@@ -29,8 +29,8 @@ def told() -> dict[str, Any]:
 
 def test_a_refusal_is_explained_the_same_in_other_words(monkeypatch: pytest.MonkeyPatch) -> None:
     before = told()
-    monkeypatch.setattr(messages, "refused_with_parent", lambda *_, **__: "other words")
-    monkeypatch.setattr(messages, "with_preemption", lambda *_: "other words")
+    monkeypatch.setattr(messages, "parent_refused_text", lambda *_, **__: "other words")
+    monkeypatch.setattr(messages, "with_preemption_text", lambda *_: "other words")
     after = told()
     assert before["cause"] is not None
     assert after != before

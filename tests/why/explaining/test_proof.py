@@ -7,7 +7,7 @@ from hypothesis import event, given
 from hypothesis import strategies as st
 
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.nodes.filter import fits
+from ganger.domain.nodes.filter import fits_on_node
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.why.explaining.proofs.infeasibility import infeasibility_reason
 from support.objects.build import MemoryLog, group, node, pod
@@ -23,7 +23,7 @@ def can_place(usage: NodeUsage, shapes: Sequence[PodShape], needed: int) -> bool
         return False
     first, rest = shapes[0], shapes[1:]
     for row in range(len(usage)):
-        if fits(usage, first, row):
+        if fits_on_node(usage, first, row):
             usage.assume(row, first)
             found = can_place(usage, rest, needed - 1)
             usage.forget(row, first)
@@ -69,7 +69,7 @@ def placeable(story: MemoryLog) -> bool:
     """Whether the gang could start, by a search through all placements."""
     state = story.state
     shapes = [waiting.spec.shape for waiting in state.pending_of(state.queue.entities[GANG])]
-    return can_place(state.nodes.for_cycle(), shapes, state.groups["default/trainer"].min_count)
+    return can_place(state.nodes.usage_for_cycle(), shapes, state.groups["default/trainer"].min_count)
 
 
 @given(gangs())

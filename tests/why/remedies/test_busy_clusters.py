@@ -55,7 +55,7 @@ def test_where_ganger_schedules_new_nodes_start_the_job_or_one_of_its_rivals(num
         ).settle()
         assert (live.cluster.state.policy is not None) == (policy == "gpu")
         waiting = list(live.cluster.state.queue.entities)
-        ref = Ref.of(waiting[len(waiting) // 2])
+        ref = Ref.parse(waiting[len(waiting) // 2])
         case = Case(live.cluster, copy_state(live.cluster.state), live.clock.now(), ref)
         (nodes,) = (
             each
@@ -121,12 +121,12 @@ def test_each_long_wait_under_a_real_kueue_gets_a_remedy_in_its_middle(recorded_
     for key in sample(long_waits, every=8):
         now = recorded_day.event(jobs[key].arrival).at + int(waits[key] * SECOND / 2)
         at = {"position": recorded_day.log.position_at(now), "now": now}
-        told = why_job(recorded_day, Ref.of(f"Job/{key}"), budget=SearchBudget(None), **at)
+        told = why_job(recorded_day, Ref.parse(f"Job/{key}"), budget=SearchBudget(None), **at)
         assert harmless(told) or told.would_help[0].change.startswith("wait for the jobs ahead"), key
 
 
 def test_quota_and_nodes_are_one_remedy(recorded_day):
-    told = why_job(recorded_day, Ref.of("Job/speech/j136"), position=3677, budget=SearchBudget(None))
+    told = why_job(recorded_day, Ref.parse("Job/speech/j136"), position=3677, budget=SearchBudget(None))
     assert told.findings[0].summary == "it waits, and 7 later jobs overtook it; its queue lacks quota"
     strict, wait, more, *_ = told.would_help
     assert strict.change.startswith("set queueingStrategy of ClusterQueue speech to StrictFIFO")
@@ -136,14 +136,14 @@ def test_quota_and_nodes_are_one_remedy(recorded_day):
 
 def test_quota_that_has_just_become_free_is_no_dispute_with_kueue(recorded_day):
     """Kueue admitted the job half a second later. A minute later, its old message would be a dispute."""
-    job, at = Ref.of("Job/vision/j067"), recorded_day.event(1308).at
+    job, at = Ref.parse("Job/vision/j067"), recorded_day.event(1308).at
     assert why_job(recorded_day, job, position=1308).findings[0].code == "queue.hasQuota"
     later = why_job(recorded_day, job, position=1308, now=at + 60 * SECOND)
     assert later.findings[0].code == "queue.quotaExceeded"
 
 
 def test_quota_that_a_queue_may_borrow_is_not_called_free(recorded_day):
-    told = why_job(recorded_day, Ref.of("Job/vision/j055"), position=1308)
+    told = why_job(recorded_day, Ref.parse("Job/vision/j055"), position=1308)
     figures = "ClusterQueue vision uses 30 of its nominalQuota of 24: it has 0 free, and may borrow 13 more"
     assert told.findings[0].clauses[0].endswith(figures)
 

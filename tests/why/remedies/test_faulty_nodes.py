@@ -80,7 +80,7 @@ def test_one_repair_is_enough_where_each_of_many_racks_has_faults(policy, log):
         each["spec"]["taints"] = [XID]
     memory = GpuCluster(*every, policy=policy).submit(job("train", 8, 4, of_group=within("rack")))
     told = why_job(
-        in_log(memory, log), Ref.of("PodGroup/default/train"), now=memory.now, budget=SearchBudget(12)
+        in_log(memory, log), Ref.parse("PodGroup/default/train"), now=memory.now, budget=SearchBudget(12)
     )
     assert "in rack r29, n117 has the taint" in told.findings[0].text
     assert told.would_help[0].change.startswith("repair node n117, then remove the taint")

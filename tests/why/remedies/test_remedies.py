@@ -7,7 +7,7 @@ import pytest
 from ganger.domain.errors import BadRequest
 from ganger.domain.findings.edits import ChangeObject, DeleteObject
 from ganger.domain.findings.finding import Effect, Finding, Loss, Remedy
-from ganger.domain.findings.harm import SMALLER, ranked_remedies
+from ganger.domain.findings.harm import SHRINKING_KINDS, ranked_remedies
 from ganger.domain.findings.phrase import Audience
 from ganger.whatif.applying import apply_any
 from ganger.whatif.whatif import whatif
@@ -254,7 +254,7 @@ def test_the_default_answer_leaves_out_what_no_colleague_would_say():
     nodes, smaller, rival = remedy("addNodes"), remedy("lowerRequest"), ("Job/a/rival",)
     not_enough, in_vain = remedy("uncordon", remains=("x",)), remedy("delete", (1, 1, 0), rivals=rival)
     assert shown(smaller, not_enough, in_vain, nodes) == ["addNodes"]
-    assert shown(nodes, smaller, fitting=SMALLER) == ["lowerRequest", "addNodes"]
+    assert shown(nodes, smaller, fitting=SHRINKING_KINDS) == ["lowerRequest", "addNodes"]
     assert shown(not_enough, in_vain) == ["uncordon"]
     assert shown(nodes, remedy("delete", (1, 1, 0), rivals=rival, stops_no_work=True)) == [
         "delete",

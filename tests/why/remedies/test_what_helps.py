@@ -55,7 +55,7 @@ def offered(live: Live, subject: str, budget: SearchBudget | None = None) -> Hel
 
 
 def texts(help_: HelpfulChanges) -> list[str]:
-    return [Audience().text(proved.phrase) for proved in help_.changes]
+    return [Audience().render(proved.phrase) for proved in help_.changes]
 
 
 def gang(members: int, **spec: object) -> list[Manifest]:
@@ -428,7 +428,7 @@ def test_what_is_offered(store: Store, make: Make, subject: str, expected: list[
     kind, _, key = subject.partition("/")
     for proved in help_.changes:
         again = a_cluster(store, make)
-        assert starts(again.cluster, again.clock, kind, key, proved), Audience().text(proved.phrase)
+        assert starts(again.cluster, again.clock, kind, key, proved), Audience().render(proved.phrase)
 
 
 @pytest.mark.sampled(every=9)
@@ -562,12 +562,12 @@ def crowded(draw: st.DrawFn) -> list[list[Manifest]]:
 def test_whatever_is_offered_is_true(store: Store, batches: list[list[Manifest]]) -> None:
     make = then(*batches)
     live = a_cluster(store, make)
-    case = Case(live.cluster, copy_state(live.cluster.state), live.clock.now(), Ref.of(GANG))
+    case = Case(live.cluster, copy_state(live.cluster.state), live.clock.now(), Ref.parse(GANG))
     remedies = findings_with_advice(case, SearchBudget(None)).remedies
     changes = [each for each in remedies if each.proved and each.edits and not each.rivals]
     event(f"{len(changes)} changes")
     for proved in changes:
         again = a_cluster(store, make)
-        assert starts(again.cluster, again.clock, "PodGroup", "default/trainer", proved), Audience().text(
+        assert starts(again.cluster, again.clock, "PodGroup", "default/trainer", proved), Audience().render(
             proved.phrase
         )

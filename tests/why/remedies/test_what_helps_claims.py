@@ -160,7 +160,7 @@ def test_what_is_offered(
 
     live = refused()
     found = help_for(live.cluster, live.cluster.state, *GANG, now=live.clock.now(), budget=SearchBudget())
-    texts = [Audience().text(proved.phrase) for proved in found.changes]
+    texts = [Audience().render(proved.phrase) for proved in found.changes]
     assert len(texts) == len(beginnings), texts
     assert all(map(str.startswith, texts, beginnings)), texts
     for proved in found.changes:

@@ -64,5 +64,7 @@ def test_what_is_offered_starts_it(store: Store, path: Path) -> None:
         offers += len(help_.changes)
         for number, proved in enumerate(help_.changes):
             stream = f"{scenario.name}: {kind} {key} {number}"
-            assert starts(*ended(store, scenario, stream), kind, key, proved), Audience().text(proved.phrase)
+            assert starts(*ended(store, scenario, stream), kind, key, proved), Audience().render(
+                proved.phrase
+            )
     assert bool(offers) != (scenario.path.stem in HOPELESS) or not waiting(cluster)

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from ganger.domain.errors import GangerError
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.ages import exact_duration
+from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
@@ -53,7 +53,7 @@ class World:
 
     def story(self, subject=GANG):
         self.apply(node("elsewhere", cpu="0"))  # a story ends with the last event of the log
-        return build_story_page(Excerpt(self.cluster, Ref.of(subject)))
+        return build_story_page(Excerpt(self.cluster, Ref.parse(subject)))
 
     def texts(self, subject=GANG):
         story = self.story(subject)
@@ -143,7 +143,7 @@ def test_a_composite_has_the_groups_and_pods_below_it(world):
         "3 Pods were created (in 2 rounds over 1m); waited 1m: it has too few Pods",
         "3 Pods were bound to n",
     ]
-    events = Excerpt(world.cluster, Ref.of("CompositePodGroup/default/top")).entries()
+    events = Excerpt(world.cluster, Ref.parse("CompositePodGroup/default/top")).entries()
     assert [each.summary for each in events][-1] == "attempt 1: Scheduled, 3 placed"
 
 
@@ -238,7 +238,7 @@ def test_each_count_in_a_story_is_that_of_its_events(tmp_path_factory, actions):
     ]
     assert [each.uid for each in story.items if each.type == "PodGroupAdded"] == uids
     if len({each.uid for each in story.items}) == 1 and (ran := _time_on_nodes(own, now)):
-        assert re.search(f"for (at least )?{exact_duration(ran)}\\b", story.summary)
+        assert re.search(f"for (at least )?{format_two_units(ran)}\\b", story.summary)
 
 
 def _check_pod_counts(items, own):
@@ -277,7 +277,7 @@ def _check_waits(items, own, log):
             elif isinstance(event.payload, ev.PodBound) and created[event.payload.pod] > own[0].at:
                 later.add(event.payload.uid)
         assert _number(r"(\d+) later job", row.text) == len(later), row.text
-        assert end.at == begin.at or row.text.startswith(f"waited {exact_duration(end.at - begin.at)}:")
+        assert end.at == begin.at or row.text.startswith(f"waited {format_two_units(end.at - begin.at)}:")
 
 
 def _number(pattern, text):

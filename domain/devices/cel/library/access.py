@@ -14,12 +14,12 @@ from ganger.domain.devices.cel.values import (
     Value,
     equal,
     map_key,
-    some,
+    optional_of,
     type_name,
 )
 
 
-def index(target: Value, key: Value) -> Value:
+def index_value(target: Value, key: Value) -> Value:
     """`target[key]` and `target.key`. Behind an optional, every further key is optional too."""
     found = optional_index(target, key)
     if isinstance(target, CelOptional):
@@ -37,33 +37,33 @@ def optional_index(target: Value, key: Value) -> CelOptional:
         return optional_index(target.value, key)
     if isinstance(target, dict):
         stored: Value = map_key(key)
-        return some(target[stored]) if stored in target or type(target) is ByDomain else ABSENT
+        return optional_of(target[stored]) if stored in target or type(target) is ByDomain else ABSENT
     if not isinstance(target, list):
         return ABSENT
     if type(key) not in NUMBERS or not float(key).is_integer():
         raise SelectorRuntimeError(f"unsupported index type '{type_name(key)}' in list")
-    return some(target[int(key)]) if 0 <= key < len(target) else ABSENT
+    return optional_of(target[int(key)]) if 0 <= key < len(target) else ABSENT
 
 
 def has_field(target: Value, name: str) -> bool:
     return name in target if type(target) is dict else optional_index(target, name).present
 
 
-def is_in(run: CelRun, item: Value, container: Value) -> bool:
+def is_in_container(run: CelRun, item: Value, container: Value) -> bool:
     if isinstance(container, dict):
         return map_key(item) in container
     if not isinstance(container, list):
         raise SelectorRuntimeError(NO_OVERLOAD)
-    return any(equal(item, run.pay_for(each)) for each in container)
+    return any(equal(item, run.charge_size(each)) for each in container)
 
 
-def _value(optional: CelOptional) -> Value:
+def _optional_value(optional: CelOptional) -> Value:
     if not optional.present:
         raise SelectorRuntimeError("optional.none() dereference")
     return optional.value
 
 
-def _unwrap(items: list[Value]) -> list[Value]:
+def _unwrap_optionals(items: list[Value]) -> list[Value]:
     if not all(isinstance(item, CelOptional) for item in items):
         raise SelectorRuntimeError(NO_OVERLOAD)
     return [item.value for item in items if item.present]
@@ -80,12 +80,14 @@ SIGNATURES: Signatures = {
     ".or optional:A optional:A -> optional:A": None,
     ".orValue optional:A A -> A": None,
     ".hasValue optional:A -> bool": lambda optional: optional.present,
-    ".value optional:A -> A": _value,
-    "optional.of A -> optional:A": some,
-    "optional.ofNonZeroValue A -> optional:A": lambda x: some(x) if x and x != CelDuration(0) else ABSENT,
+    ".value optional:A -> A": _optional_value,
+    "optional.of A -> optional:A": optional_of,
+    "optional.ofNonZeroValue A -> optional:A": lambda x: (
+        optional_of(x) if x and x != CelDuration(0) else ABSENT
+    ),
     "optional.none -> optional:A": lambda: ABSENT,
-    "optional.unwrap|.unwrapOpt list:optional:A -> list:A": _unwrap,
-    ".first list:A -> optional:A": lambda items: some(items[0]) if items else ABSENT,
-    ".last list:A -> optional:A": lambda items: some(items[-1]) if items else ABSENT,
+    "optional.unwrap|.unwrapOpt list:optional:A -> list:A": _unwrap_optionals,
+    ".first list:A -> optional:A": lambda items: optional_of(items[0]) if items else ABSENT,
+    ".last list:A -> optional:A": lambda items: optional_of(items[-1]) if items else ABSENT,
     "size|.size string|bytes|list:A|map:A:B -> int": len,
 }

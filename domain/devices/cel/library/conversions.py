@@ -13,8 +13,8 @@ from ganger.domain.devices.cel.values import (
     TypeValue,
     UInt,
     Value,
+    checked_uint64,
     type_name,
-    uint64,
 )
 
 _BOOLS = dict.fromkeys("1 t T true TRUE True".split(), True) | dict.fromkeys(
@@ -30,7 +30,7 @@ def to_string(value: Value) -> str:
         case bool():
             return str(value).lower()
         case float():
-            return _double_text(value)
+            return _format_double(value)
         case CelDuration(nanos=nanos):
             return f"{Decimal(repr(nanos / NANO)).normalize():f}s"
         case bytes():
@@ -42,11 +42,11 @@ def to_string(value: Value) -> str:
             return str(value)
 
 
-def not_convertible(target: str) -> SelectorRuntimeError:
+def conversion_error(target: str) -> SelectorRuntimeError:
     return SelectorRuntimeError(f"type conversion error from 'string' to '{target}'")
 
 
-def _double_text(number: float) -> str:
+def _format_double(number: float) -> str:
     if not math.isfinite(number):
         return {"inf": "+Inf", "-inf": "-Inf", "nan": "NaN"}[repr(number)]
     shortest = Decimal(repr(number)).normalize()
@@ -57,31 +57,31 @@ def _double_text(number: float) -> str:
 def _parse_int(text: str) -> int:
     found = re.fullmatch("([+-]?)0*([0-9]{1,19})", text)
     if found is None or (number := int(found[1] + found[2])) not in INT_RANGE:
-        raise not_convertible("int")
+        raise conversion_error("int")
     return number
 
 
 def _parse_uint(text: str) -> UInt:
     found = re.fullmatch("0*([0-9]{1,20})", text)
     if found is None or int(found[1]) >= 2**64:
-        raise not_convertible("uint")
+        raise conversion_error("uint")
     return UInt(found[1])
 
 
 def _parse_double(text: str) -> float:
     found = _DOUBLE.fullmatch(text)
     if found is None or not (any(found.groups()) or math.isfinite(float(text))):
-        raise not_convertible("double")
+        raise conversion_error("double")
     return float(text)
 
 
 def _parse_bool(text: str) -> bool:
     if text not in _BOOLS:
-        raise not_convertible("bool")
+        raise conversion_error("bool")
     return _BOOLS[text]
 
 
-def _truncate(number: float) -> int:
+def _truncate_to_int(number: float) -> int:
     if not abs(number) < 2**63:
         raise SelectorRuntimeError("integer overflow")
     return int(number)
@@ -93,9 +93,9 @@ SIGNATURES: Signatures = {
     "bool bool -> bool": bool,
     "bool string -> bool": _parse_bool,
     "int int -> int": int,
-    "int uint|double -> int": _truncate,
+    "int uint|double -> int": _truncate_to_int,
     "int string -> int": _parse_int,
-    "uint int|uint|double -> uint": uint64,
+    "uint int|uint|double -> uint": checked_uint64,
     "uint string -> uint": _parse_uint,
     "double int|uint|double -> double": float,
     "double string -> double": _parse_double,

@@ -1,15 +1,15 @@
 """Durations, such as `1h30m`."""
 
-from ganger.domain.devices.cel.library.conversions import not_convertible
+from ganger.domain.devices.cel.library.conversions import conversion_error
 from ganger.domain.devices.cel.library.operators import quotient
 from ganger.domain.devices.cel.library.overloads import Signatures
-from ganger.domain.devices.cel.values import NANO, TYPE_NAMES, CelDuration, int64
-from ganger.domain.kube.times import nanoseconds_in
+from ganger.domain.devices.cel.values import NANO, TYPE_NAMES, CelDuration, checked_int64
+from ganger.domain.kube.times import parse_duration_nanos
 
 
 def parse_duration(text: str) -> CelDuration:
-    if (nanos := nanoseconds_in(text)) is None:
-        raise not_convertible(TYPE_NAMES[CelDuration])
+    if (nanos := parse_duration_nanos(text)) is None:
+        raise conversion_error(TYPE_NAMES[CelDuration])
     return CelDuration(nanos)
 
 
@@ -17,8 +17,8 @@ SIGNATURES: Signatures = {
     "duration string -> duration": parse_duration,
     "duration duration -> duration": lambda duration: duration,
     "int duration -> int": lambda duration: duration.nanos,
-    "_+_ duration duration -> duration": lambda a, b: CelDuration(int64(a.nanos + b.nanos)),
-    "_-_ duration duration -> duration": lambda a, b: CelDuration(int64(a.nanos - b.nanos)),
+    "_+_ duration duration -> duration": lambda a, b: CelDuration(checked_int64(a.nanos + b.nanos)),
+    "_-_ duration duration -> duration": lambda a, b: CelDuration(checked_int64(a.nanos - b.nanos)),
     ".getHours duration -> int": lambda duration: quotient(duration.nanos, 3600 * NANO),
     ".getMinutes duration -> int": lambda duration: quotient(duration.nanos, 60 * NANO),
     ".getSeconds duration -> int": lambda duration: quotient(duration.nanos, NANO),

@@ -6,13 +6,13 @@ from typing import TypeAlias
 
 from ganger.domain.devices.cel.errors import SelectorRuntimeError
 from ganger.domain.devices.cel.library.formatting import quote
-from ganger.domain.devices.cel.library.overloads import Signatures, succeeds
+from ganger.domain.devices.cel.library.overloads import Signatures, success_predicate
 
 _Address: TypeAlias = IPv4Address | IPv6Address
 _Cidr: TypeAlias = IPv4Interface | IPv6Interface
 
 
-def _ip(text: str) -> _Address:
+def _parse_ip(text: str) -> _Address:
     try:
         address = ip_address(text)
     except ValueError:
@@ -26,9 +26,9 @@ def _ip(text: str) -> _Address:
     return address
 
 
-def _cidr(text: str) -> _Cidr:
+def _parse_cidr(text: str) -> _Cidr:
     address, _, bits = text.partition("/")
-    if not re.fullmatch("0|[1-9][0-9]{0,2}", bits) or int(bits) > _ip(address).max_prefixlen:
+    if not re.fullmatch("0|[1-9][0-9]{0,2}", bits) or int(bits) > _parse_ip(address).max_prefixlen:
         raise SelectorRuntimeError(
             f"network address parse error during conversion from string: {quote(text)}"
         )
@@ -51,21 +51,21 @@ def _is_global_unicast(address: _Address) -> bool:
 
 
 SIGNATURES: Signatures = {
-    "ip string -> ip": _ip,
-    "isIP string -> bool": succeeds(_ip),
-    "ip.isCanonical string -> bool": lambda text: str(_ip(text)) == text,
+    "ip string -> ip": _parse_ip,
+    "isIP string -> bool": success_predicate(_parse_ip),
+    "ip.isCanonical string -> bool": lambda text: str(_parse_ip(text)) == text,
     ".family ip -> int": lambda address: address.version,
     ".isUnspecified ip -> bool": lambda address: address.is_unspecified,
     ".isLoopback ip -> bool": lambda address: address.is_loopback,
     ".isLinkLocalUnicast ip -> bool": lambda address: address.is_link_local,
     ".isLinkLocalMulticast ip -> bool": _is_link_local_multicast,
     ".isGlobalUnicast ip -> bool": _is_global_unicast,
-    "cidr string -> cidr": _cidr,
-    "isCIDR string -> bool": succeeds(_cidr),
+    "cidr string -> cidr": _parse_cidr,
+    "isCIDR string -> bool": success_predicate(_parse_cidr),
     ".containsIP cidr ip -> bool": lambda cidr, address: address in cidr.network,
-    ".containsIP cidr string -> bool": lambda cidr, text: _ip(text) in cidr.network,
+    ".containsIP cidr string -> bool": lambda cidr, text: _parse_ip(text) in cidr.network,
     ".containsCIDR cidr cidr -> bool": _contains_cidr,
-    ".containsCIDR cidr string -> bool": lambda cidr, text: _contains_cidr(cidr, _cidr(text)),
+    ".containsCIDR cidr string -> bool": lambda cidr, text: _contains_cidr(cidr, _parse_cidr(text)),
     ".ip cidr -> ip": lambda cidr: cidr.ip,
     ".masked cidr -> cidr": lambda cidr: ip_interface(str(cidr.network)),
     ".prefixLength cidr -> int": lambda cidr: cidr.network.prefixlen,

@@ -12,18 +12,18 @@ from ganger.domain.devices.cel.values import (
     CelDuration,
     UInt,
     Value,
+    checked_int64,
+    checked_uint64,
     equal,
-    int64,
     type_name,
-    uint64,
 )
 
 ORDERED = ("int", "uint", "double", "bool", "string", "bytes", "duration")
 _RELATIONS = {"<": operator.lt, "<=": operator.le, ">": operator.gt, ">=": operator.ge}
 
 
-def equals(a: Value, b: Value) -> bool:
-    """`==`. It fails if a value of one of Kubernetes' types stands left of a value of another type."""
+def equals_operator(a: Value, b: Value) -> bool:
+    """Evaluate `==`. Raises if a value of a Kubernetes type stands left of a value of another type."""
     name = type_name(a)
     if name != type_name(b) and b is not None and name.startswith(("kubernetes.", "net.")):
         raise SelectorRuntimeError(NO_OVERLOAD)
@@ -43,7 +43,7 @@ def compare(a: Value, b: Value) -> int:
 
 
 def quotient(a: int, b: int) -> int:
-    """Rounded towards zero."""
+    """Divide integers, rounding towards zero."""
     if b == 0:
         raise SelectorRuntimeError("division by zero")
     return abs(a) // abs(b) * (1 if (a < 0) == (b < 0) else -1)
@@ -52,18 +52,20 @@ def quotient(a: int, b: int) -> int:
 def _remainder(a: int, b: int) -> int:
     if b == 0:
         raise SelectorRuntimeError("modulus by zero")
-    return a % b if type(a) is UInt else a - int64(quotient(a, b)) * b
+    return a % b if type(a) is UInt else a - checked_int64(quotient(a, b)) * b
 
 
-def _divide(a: float, b: float) -> float:
+def _divide_doubles(a: float, b: float) -> float:
     return a / b if b else a * math.copysign(math.inf, b)
 
 
-def _checked(in_range: Callable[[int], int], operation: Callable[[int, int], int], a: int, b: int) -> int:
+def _with_overflow_check(
+    in_range: Callable[[int], int], operation: Callable[[int, int], int], a: int, b: int
+) -> int:
     return in_range(operation(a, b))
 
 
-def _related(relation: Callable[[int, int], bool], a: Value, b: Value) -> bool:
+def _compare_with(relation: Callable[[int, int], bool], a: Value, b: Value) -> bool:
     return relation(compare(a, b), 0)
 
 
@@ -78,19 +80,25 @@ _ON_INTEGERS: dict[str, Callable[[int, int], int]] = {
 SIGNATURES: Signatures = {
     "!_ bool -> bool": None,
     "_?_:_ bool A A -> A": None,
-    "_==_ A A -> bool": equals,
+    "_==_ A A -> bool": equals_operator,
     "_!=_ A A -> bool": lambda a, b: not equal(a, b),
     **{f"_{sign}_ {t} {t} -> bool": f for sign, f in _RELATIONS.items() for t in ORDERED if t != "double"},
     **{
-        f"_{sign}_ int|uint|double int|uint|double -> bool": partial(_related, f)
+        f"_{sign}_ int|uint|double int|uint|double -> bool": partial(_compare_with, f)
         for sign, f in _RELATIONS.items()
     },
-    **{f"_{sign}_ int int -> int": partial(_checked, int64, f) for sign, f in _ON_INTEGERS.items()},
-    **{f"_{sign}_ uint uint -> uint": partial(_checked, uint64, f) for sign, f in _ON_INTEGERS.items()},
+    **{
+        f"_{sign}_ int int -> int": partial(_with_overflow_check, checked_int64, f)
+        for sign, f in _ON_INTEGERS.items()
+    },
+    **{
+        f"_{sign}_ uint uint -> uint": partial(_with_overflow_check, checked_uint64, f)
+        for sign, f in _ON_INTEGERS.items()
+    },
     **{f"_+_ {t} {t} -> {t}": operator.add for t in ("double", "string", "bytes", "list:A")},
     "_-_ double double -> double": operator.sub,
     "_*_ double double -> double": operator.mul,
-    "_/_ double double -> double": _divide,
-    "-_ int -> int": lambda number: int64(-number),
+    "_/_ double double -> double": _divide_doubles,
+    "-_ int -> int": lambda number: checked_int64(-number),
     "-_ double -> double": operator.neg,
 }

@@ -8,14 +8,14 @@ from typing import TypeAlias
 from msgspec import Struct
 
 from ganger.domain.devices.cel.errors import SelectorRuntimeError
-from ganger.domain.devices.cel.static_types import CelType, named_type, substitute, unify
+from ganger.domain.devices.cel.static_types import CelType, parse_type, substitute_variables, unify
 from ganger.domain.devices.cel.values import Value
 
 Function: TypeAlias = Callable[..., Value]
 
 
 class Metered(Struct, frozen=True):
-    """A function whose work can exceed the size of its arguments. It gets the run first, and pays itself."""
+    """A function whose work can exceed the size of its arguments. It gets the run, and spends steps."""
 
     function: Function
 
@@ -32,15 +32,15 @@ class CelOverload(Struct, frozen=True):
     result: CelType
     function: Function | Metered | None
 
-    def result_for(self, types: Sequence[CelType]) -> CelType | None:
-        """None if arguments of these types do not fit."""
+    def result_type_for(self, types: Sequence[CelType]) -> CelType | None:
+        """Return the type of the result; None if arguments of these types do not fit."""
         bound: dict[str, CelType] = {}
         fits = len(types) == len(self.parameters) and all(
             map(partial(unify, bound=bound), self.parameters, types)
         )
-        return substitute(self.result, bound) if fits else None
+        return substitute_variables(self.result, bound) if fits else None
 
-    def takes(self, names: Sequence[str]) -> bool:
+    def accepts_types(self, names: Sequence[str]) -> bool:
         """Whether values of these types fit. The function itself checks the items of a list."""
         return len(names) == len(self.parameters) and all(
             parameter.is_variable or parameter.name in ("dyn", name)
@@ -49,24 +49,24 @@ class CelOverload(Struct, frozen=True):
 
 
 def overloads_by_name(tables: Iterable[Signatures]) -> dict[str, list[CelOverload]]:
-    """A function that is only a method, or is no method, has an empty list under its other name."""
-    found: dict[str, list[CelOverload]] = {}
+    """Index all overloads by name. Each name also has a list, maybe empty, with or without its dot."""
+    by_name: dict[str, list[CelOverload]] = {}
     for signature, function in (row for table in tables for row in table.items()):
         for name, *parameters, _, result in product(*(word.split("|") for word in signature.split())):
-            overload = CelOverload(tuple(map(named_type, parameters)), named_type(result), function)
-            found.setdefault(name, []).append(overload)
-            found.setdefault(name[1:] if name.startswith(".") else f".{name}", [])
-    return found
+            overload = CelOverload(tuple(map(parse_type, parameters)), parse_type(result), function)
+            by_name.setdefault(name, []).append(overload)
+            by_name.setdefault(name[1:] if name.startswith(".") else f".{name}", [])
+    return by_name
 
 
-def succeeds(function: Function) -> Function:
-    """A function that says whether `function` accepts its arguments."""
+def success_predicate(function: Function) -> Function:
+    """Return a function that returns True if `function` accepts its arguments."""
 
-    def test(*arguments: Value) -> bool:
+    def call_succeeds(*arguments: Value) -> bool:
         try:
             function(*arguments)
         except SelectorRuntimeError:
             return False
         return True
 
-    return test
+    return call_succeeds

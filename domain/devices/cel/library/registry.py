@@ -25,11 +25,11 @@ _WITHOUT_DETAILS = (".contains", ".startsWith", ".endsWith", ".matches", ".find"
 
 
 @lru_cache(maxsize=4096)
-def dispatch(name: str, *classes: type) -> tuple[Function, bool]:
+def resolve_overload(name: str, *classes: type) -> tuple[Function, bool]:
     """The function for values of these classes, and whether it is metered. Raises SelectorRuntimeError."""
     names = [TYPE_NAMES[each] for each in classes]
     for overload in OVERLOADS[name]:
-        if (function := overload.function) is not None and overload.takes(names):
+        if (function := overload.function) is not None and overload.accepts_types(names):
             return (function.function, True) if isinstance(function, Metered) else (function, False)
     lacks_operator = name.endswith("_") and all(
         each.parameters[0].name != names[0] for each in OVERLOADS[name]

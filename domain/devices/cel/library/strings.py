@@ -14,7 +14,7 @@ _UPPER = str.maketrans(ascii_lowercase, ascii_uppercase)
 _SPACES = "\t\n\v\f\r \x85\xa0\u1680\u2028\u2029\u202f\u205f\u3000" + "".join(map(chr, range(0x2000, 0x200B)))
 
 
-def _position(text: str, at: int) -> int:
+def _checked_index(text: str, at: int) -> int:
     if not 0 <= at <= len(text):
         raise SelectorRuntimeError(f"index out of range: {at}")
     return at
@@ -23,24 +23,24 @@ def _position(text: str, at: int) -> int:
 def _substring(text: str, start: int, end: int) -> str:
     if start > end:
         raise SelectorRuntimeError(f"invalid substring range. start: {start}, end: {end}")
-    return text[_position(text, start) : _position(text, end)]
+    return text[_checked_index(text, start) : _checked_index(text, end)]
 
 
 def _index_of(text: str, part: str, start: int = 0) -> int:
-    return text.find(part, _position(text, min(start, len(text))))
+    return text.find(part, _checked_index(text, min(start, len(text))))
 
 
 def _last_index_of(run: CelRun, text: str, part: str, start: int | None = None) -> int:
-    run.spend(len(text) * len(part) // 1000)  # Python's search from the right can be quadratic.
+    run.spend_steps(len(text) * len(part) // 1000)  # Python's search from the right can be quadratic.
     if start is None:
         return text.rfind(part)
     if start >= len(text):
         return -1 if part else len(text)
-    return text.rfind(part, 0, _position(text, start) + len(part))
+    return text.rfind(part, 0, _checked_index(text, start) + len(part))
 
 
 def _replace(run: CelRun, text: str, old: str, new: str, count: int = -1) -> str:
-    run.spend(text.count(old) * len(new) // CHARACTERS_PER_STEP)
+    run.spend_steps(text.count(old) * len(new) // CHARACTERS_PER_STEP)
     return text.replace(old, new, count)
 
 
@@ -55,7 +55,7 @@ def _split(text: str, separator: str, count: int = -1) -> list[str]:
 def _join(run: CelRun, items: list[Value], separator: str = "") -> str:
     if not all(isinstance(item, str) for item in items):
         raise SelectorRuntimeError(NO_OVERLOAD)
-    run.spend(len(items) * len(separator) // CHARACTERS_PER_STEP)
+    run.spend_steps(len(items) * len(separator) // CHARACTERS_PER_STEP)
     return separator.join(items)
 
 
@@ -70,8 +70,8 @@ SIGNATURES: Signatures = {
     ".lowerAscii string -> string": lambda text: text.lower() if text.isascii() else text.translate(_LOWER),
     ".upperAscii string -> string": lambda text: text.upper() if text.isascii() else text.translate(_UPPER),
     ".trim string -> string": lambda text: text.strip(_SPACES),
-    ".charAt string int -> string": lambda text, at: text[_position(text, at) : at + 1],
-    ".substring string int -> string": lambda text, start: text[_position(text, start) :],
+    ".charAt string int -> string": lambda text, at: text[_checked_index(text, at) : at + 1],
+    ".substring string int -> string": lambda text, start: text[_checked_index(text, start) :],
     ".substring string int int -> string": _substring,
     ".indexOf string string -> int": _index_of,
     ".indexOf string string int -> int": _index_of,

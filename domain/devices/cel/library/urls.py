@@ -4,7 +4,7 @@ import re
 
 from ganger.domain.devices.cel.errors import SelectorRuntimeError
 from ganger.domain.devices.cel.library.formatting import quote
-from ganger.domain.devices.cel.library.overloads import Signatures, succeeds
+from ganger.domain.devices.cel.library.overloads import Signatures, success_predicate
 from ganger.domain.devices.cel.values import CelUrl
 
 _URL = re.compile(
@@ -17,7 +17,7 @@ _PORT = re.compile(r":([0-9]*)\Z")
 _BAD_ESCAPE = re.compile("%(?![0-9a-fA-F]{2})")
 
 
-def _url(text: str) -> CelUrl:
+def _parse_url(text: str) -> CelUrl:
     found = _URL.fullmatch(text)
     if found and not re.search(r"[\x00-\x1f\x7f]", text):
         scheme, *rest = found.groups("")
@@ -35,27 +35,27 @@ def _escaped_path(url: CelUrl) -> str:
     return re.sub(rb"[^\w!$%&'()*+,./:;=@\[\]~-]", lambda found: b"%%%02X" % found[0][0], path).decode()
 
 
-def _query(url: CelUrl) -> dict[str, list[str]]:
+def _parse_query(url: CelUrl) -> dict[str, list[str]]:
     values: dict[str, list[str]] = {}
     for pair in url.query.split("&"):
         if pair and ";" not in pair and not _BAD_ESCAPE.search(pair):
             key, _, value = pair.partition("=")
-            values.setdefault(_unescaped(key), []).append(_unescaped(value))
+            values.setdefault(_percent_decode(key), []).append(_percent_decode(value))
     return values
 
 
-def _unescaped(text: str) -> str:
+def _percent_decode(text: str) -> str:
     octets = text.replace("+", " ").encode(errors="replace")
     return re.sub(b"%(..)", lambda found: bytes([int(found[1], 16)]), octets).decode(errors="replace")
 
 
 SIGNATURES: Signatures = {
-    "url string -> url": _url,
-    "isURL string -> bool": succeeds(_url),
+    "url string -> url": _parse_url,
+    "isURL string -> bool": success_predicate(_parse_url),
     ".getScheme url -> string": lambda url: url.scheme,
     ".getHost url -> string": lambda url: url.host,
     ".getHostname url -> string": lambda url: _PORT.sub("", url.host).strip("[]"),
     ".getPort url -> string": lambda url: "".join(_PORT.findall(url.host)),
     ".getEscapedPath url -> string": _escaped_path,
-    ".getQuery url -> map:string:list:string": _query,
+    ".getQuery url -> map:string:list:string": _parse_query,
 }

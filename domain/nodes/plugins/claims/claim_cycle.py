@@ -1,8 +1,8 @@
-"""What a plugin about volumes or devices reads of a Pod and of the cluster, and does in one scheduling cycle.
+"""The interface of a volume or device plugin within one scheduling cycle, and its inputs.
 
 Other filters see only the shape of a Pod. These see the Pod itself, since each can have claims of its own.
 Most members of a gang still ask for the same. So PreFilter turns a Pod into a *demand*, and Filter sees only
-that. The cycle keeps the answer for each demand and node, until a Pod is placed there or taken off.
+that. The cycle caches the answer for each demand and node, until a Pod is placed there or taken off.
 
 The methods are named for the extension points of kube-scheduler.
 """
@@ -19,7 +19,7 @@ from ganger.domain.nodes.node_columns import Mask, NodeColumns
 from ganger.domain.volumes.facts import VolumeNeeds
 from ganger.domain.volumes.objects import VolumeObjects
 
-Generated: TypeAlias = tuple[tuple[str, str | None], ...]
+ClaimStatuses: TypeAlias = tuple[tuple[str, str | None], ...]
 """`status.resourceClaimStatuses`: names of entries, each with the claim that was made for it, if any."""
 
 D = TypeVar("D", bound=Hashable)
@@ -57,7 +57,7 @@ class Claimant(NamedTuple):
     uid: str
     volumes: VolumeNeeds | None = None
     entries: tuple[ClaimEntry, ...] = ()
-    generated: Generated = ()
+    generated: ClaimStatuses = ()
     extended: tuple[ContainerRequest, ...] = ()
     group: "Claimant | None" = None
 
@@ -73,7 +73,7 @@ class Claimant(NamedTuple):
 
 
 class ClaimCluster(NamedTuple):
-    """The objects of a State. No plugin changes them.
+    """The volume and device objects of a State. No plugin changes them.
 
     `pods_on` has the Pods with volumes, by node and key. `users` has the keys of the Pods on nodes that use a
     PersistentVolumeClaim, by its key. The order in both means nothing.
@@ -89,8 +89,8 @@ class PodRefused(Exception):
     """PreFilter refuses a Pod for all nodes, or PreBind has failed. The message is Kubernetes' text."""
 
 
-class NodeAnswer(NamedTuple):
-    """What Filter and Score say of one node. It fits if there are no `reasons` and no `error`.
+class NodeResult(NamedTuple):
+    """The result of Filter and Score for one node. It fits if there are no `reasons` and no `error`.
 
     `resolvable` is whether preemption may help. An `error` ends the whole attempt.
     """
@@ -101,11 +101,11 @@ class NodeAnswer(NamedTuple):
     error: str | None = None
 
 
-FITS = NodeAnswer()
+FITS = NodeResult()
 
 
-class Reservation(NamedTuple):
-    """What Reserve took, as the `events` that record it if the decision is made.
+class ReserveResult(NamedTuple):
+    """The result of Reserve, with the `events` that record it if the decision is made.
 
     It is `local` if Filter answers as before for all other nodes and equal demands. The Pod `waits` if it
     cannot be bound in the same batch.
@@ -123,33 +123,33 @@ class ClaimCycle(ABC, Generic[D]):
 
     @abstractmethod
     def pre_filter(self, pod: Claimant) -> D | None:
-        """All that `filter` must know of `pod` now; None if there is nothing to check. Raises PodRefused."""
+        """Return the demand of `pod`, for `filter`; None if there is nothing to check. Raises PodRefused."""
 
     @abstractmethod
-    def filter(self, demand: D, node: NodeFacts) -> NodeAnswer:
-        """Asked only about nodes that all earlier filters allow."""
+    def filter(self, demand: D, node: NodeFacts) -> NodeResult:
+        """Check `demand` against `node`. Called only for nodes that all earlier filters allow."""
 
     @abstractmethod
     def copy(self) -> Self:
         """An independent copy. One is made for each topology domain that is tried."""
 
-    def in_bulk(self, demand: D, columns: NodeColumns) -> Iterable[tuple[Mask, NodeAnswer]]:
-        """A fast way: sets of nodes, each with what `filter` would answer. It is asked about the others."""
+    def filter_in_bulk(self, demand: D, columns: NodeColumns) -> Iterable[tuple[Mask, NodeResult]]:
+        """Return sets of nodes, each with its `filter` result. `filter` is called for the other nodes."""
         return ()
 
     def error_text(self, pod: Claimant, node: NodeFacts, error: str) -> str:
         """The text for an `error` of `filter`, with the names that the demand of `pod` leaves out."""
         return error
 
-    def reserve(self, pod: Claimant, node: NodeFacts) -> Reservation:
+    def reserve(self, pod: Claimant, node: NodeFacts) -> ReserveResult:
         """Take what `pod` needs on `node`. It has a demand, and `filter` allows the node."""
-        return Reservation()
+        return ReserveResult()
 
     def unreserve(self, pod: Claimant, node: NodeFacts) -> None:
         """Undo the last `reserve` that is not undone yet, which was that of `pod`."""
 
     def add_pod(self, pod: Claimant, node: NodeFacts) -> None:
-        """A Pod with volumes is on `node` now: it was placed, is nominated, or is a victim that can stay.
+        """Count a Pod with volumes on `node`: it was placed, is nominated, or is a reprieved victim.
 
         That may change demands, and the answers for this node.
         """
@@ -158,5 +158,5 @@ class ClaimCycle(ABC, Generic[D]):
         """Undo `add_pod`, or take off a Pod that was on `node` when the cycle began."""
 
     def post_filter(self, pod: Claimant, refused: Iterable[NodeFacts]) -> DevicesDeallocated | None:
-        """What to give back for `pod`, which fits on no node. This plugin has `refused` some of them."""
+        """Return the devices to deallocate for `pod`, which fits nowhere; this plugin `refused` nodes."""
         return None

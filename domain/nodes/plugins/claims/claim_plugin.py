@@ -1,4 +1,4 @@
-"""What a plugin about volumes or devices is to the rest of ganger. `claim_cycle.py` has its cycle."""
+"""The base classes of the volume and device plugins. `claim_cycle.py` has their state in a cycle."""
 
 from abc import abstractmethod
 from typing import ClassVar, Generic
@@ -17,11 +17,11 @@ class ClaimPlugin(Filter, Generic[D]):
     """Kubernetes' text if a Pod has waited in PreBind for too long."""
 
     def pre_enqueue(self, pod: Claimant, cluster: ClaimCluster) -> str | None:
-        """Why `pod` may not be tried yet. That may depend only on its group and the claims that they name."""
+        """Return why `pod` is gated, or None. That may depend only on its group and on their claims."""
         return None
 
     @abstractmethod
-    def begin(self, cluster: ClaimCluster) -> ClaimCycle[D]:
+    def begin_cycle(self, cluster: ClaimCluster) -> ClaimCycle[D]:
         """Begin a cycle, in which nothing is reserved yet."""
 
     def waits_for(self, pod: Claimant, node: NodeFacts, cluster: ClaimCluster) -> str | None:

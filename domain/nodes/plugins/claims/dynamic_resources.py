@@ -12,15 +12,15 @@ from typing import NamedTuple, Self, TypeAlias
 import msgspec
 from msgspec.structs import replace
 
-from ganger.domain.devices.allocations import Allocation, allocation_manifest
+from ganger.domain.devices.allocations import Allocation, dump_allocation
 from ganger.domain.devices.allocator import (
     TIMED_OUT,
     AllocationError,
     DeviceSearch,
     Unallocatable,
-    attributes_read,
-    node_key,
-    why_unallocatable,
+    attributes_read_by,
+    diagnose_allocation,
+    node_equivalence_key,
 )
 from ganger.domain.devices.device_objects import DeviceObjects, DeviceUsage
 from ganger.domain.devices.picks import allocation_for
@@ -37,16 +37,16 @@ from ganger.domain.nodes.plugins.claims.claim_cycle import (
     ClaimCluster,
     ClaimCycle,
     ContainerRequest,
-    NodeAnswer,
+    NodeResult,
     PodRefused,
-    Reservation,
+    ReserveResult,
 )
 from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimPlugin, ClaimScore
 from ganger.domain.nodes.plugins.claims.extended_resources import (
-    extended_claim,
+    devices_to_claim,
+    existing_extended_claims,
     extended_claim_manifest,
-    extended_devices,
-    made_claims,
+    find_or_make_claim,
 )
 
 CANNOT_ALLOCATE = "cannot allocate all claims"
@@ -80,7 +80,7 @@ class UsedClaim(NamedTuple):
 
 def used_claims(pod: Claimant, claims: Mapping[str, ResourceClaimFacts]) -> list[UsedClaim]:
     """The claims of `pod` in its order, each once. Raises PodRefused if one of them cannot be used."""
-    found: dict[str, UsedClaim] = {}
+    by_key: dict[str, UsedClaim] = {}
     names = pod.claim_names()
     for entry in pod.entries:
         kind, user = (POD_GROUP, pod.group) if pod.group and entry in pod.group.entries else (POD, pod)
@@ -98,8 +98,8 @@ def used_claims(pod: Claimant, claims: Mapping[str, ResourceClaimFacts]) -> list
             raise PodRefused(f"ResourceClaim {key} was not created for pod {pod.key} (pod is not owner)")
         if claim.owner is not None and claim.owner.uid == pod.uid:  # as without DRAWorkloadResourceClaims
             kind, user = POD, pod
-        found.setdefault(key, UsedClaim(claim, kind, user))
-    return list(found.values())
+        by_key.setdefault(key, UsedClaim(claim, kind, user))
+    return list(by_key.values())
 
 
 _Specs: TypeAlias = tuple[ClaimedDevices, ...]
@@ -114,10 +114,13 @@ class DeviceDemand(NamedTuple):
 
 
 @dataclass
-class _Searches:
-    """What claims read, and the `answers` to them by `node_key`. They stay true for all copies of a cycle."""
+class _SearchCache:
+    """Search results by `node_equivalence_key`, with the attributes that the claims read.
 
-    answers: dict[_Specs, tuple[AttributeNames, dict[Hashable, NodeAnswer]]] = field(default_factory=dict)
+    Copies of a cycle share it.
+    """
+
+    answers: dict[_Specs, tuple[AttributeNames, dict[Hashable, NodeResult]]] = field(default_factory=dict)
     steps: int = 0
 
 
@@ -130,7 +133,7 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
         self._changed: dict[str, ResourceClaimFacts] = {}
         self._undo: list[list[ResourceClaimFacts]] = []
         """For each `reserve`, the claims of the Pod as they were before."""
-        self._searches = _Searches()
+        self._searches = _SearchCache()
         self.claims = ChainMap(self._changed, objects.claims)
 
     def copy(self) -> Self:
@@ -149,105 +152,118 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
             if len(claim.reserved_for) >= MAX_CONSUMERS and not used.is_reserved:
                 raise PodRefused(f"resourceclaim {claim.key} cannot have more than {MAX_CONSUMERS} consumers")
             if claim.allocation is None:
-                self._check_classes(claim.spec)
+                self._check_classes_exist(claim.spec)
                 unallocated.append(claim.spec)
             else:
                 allocated.append(replace(claim, key="", reserved_for=(), owner=None))
         demand = DeviceDemand(tuple(unallocated), tuple(allocated), pod.extended)
         return demand if any(demand) else None
 
-    def _check_classes(self, spec: ClaimedDevices) -> None:
+    def _check_classes_exist(self, spec: ClaimedDevices) -> None:
         for request in (one for alternatives in spec.requests for one in alternatives):
             if request.device_class not in self._objects.classes:
                 raise PodRefused(
                     f"request {request.name}: device class {request.device_class} does not exist"
                 )
 
-    def filter(self, demand: DeviceDemand, node: NodeFacts) -> NodeAnswer:
+    def filter(self, demand: DeviceDemand, node: NodeFacts) -> NodeResult:
         specs = demand.unallocated
-        if demand.extended and (extended := extended_devices(demand.extended, node, self._objects)):
+        if demand.extended and (extended := devices_to_claim(demand.extended, node, self._objects)):
             specs += (extended,)
-        answer = self._answer_for_equal_nodes(specs, node) if specs else FITS
+        answer = self._cached_search(specs, node) if specs else FITS
         if answer.reasons or answer.error or not demand.allocated:
             return answer
         if not all(claim.is_available_on(node) for claim in demand.allocated):
-            return NodeAnswer((NOT_AVAILABLE,))
-        scores = (_score(claim.spec, {one.request for one in claim.devices}) for claim in demand.allocated)
-        return NodeAnswer(score=answer.score + sum(scores))
+            return NodeResult((NOT_AVAILABLE,))
+        scores = (
+            _first_available_score(claim.spec, {one.request for one in claim.devices})
+            for claim in demand.allocated
+        )
+        return NodeResult(score=answer.score + sum(scores))
 
-    def _answer_for_equal_nodes(self, specs: _Specs, node: NodeFacts) -> NodeAnswer:
-        """The text of an error may be that of another node. `error_text` gives the right one."""
+    def _cached_search(self, specs: _Specs, node: NodeFacts) -> NodeResult:
+        """Search once for equal nodes. An error's text may be of another node: see `error_text`."""
         if specs not in self._searches.answers:
-            self._searches.answers[specs] = attributes_read(specs, self._objects), {}
+            self._searches.answers[specs] = attributes_read_by(specs, self._objects), {}
         read, answers = self._searches.answers[specs]
-        key = node_key(node, read, self._objects, self._usage)
+        key = node_equivalence_key(node, read, self._objects, self._usage)
         if key not in answers:
-            answers[key] = self._search(specs, node)
+            answers[key] = self._search_devices(specs, node)
         return answers[key]
 
-    def _search(self, specs: _Specs, node: NodeFacts) -> NodeAnswer:
+    def _search_devices(self, specs: _Specs, node: NodeFacts) -> NodeResult:
         if self._searches.steps > MAX_STEPS_OF_CYCLE:
-            return NodeAnswer(error=TIMED_OUT)
+            return NodeResult(error=TIMED_OUT)
         claims = [ResourceClaimFacts(key=str(number), spec=spec) for number, spec in enumerate(specs)]
         search = DeviceSearch(self._objects, self._usage, claims, node)
         try:
             picks = search.run()
         except AllocationError as error:
-            return NodeAnswer(error=str(error))
+            return NodeResult(error=str(error))
         finally:
             self._searches.steps += search.steps
         if picks is None:
-            return NodeAnswer((INVALID_POOLS if search.invalid_pools else CANNOT_ALLOCATE,))
+            return NodeResult((INVALID_POOLS if search.invalid_pools else CANNOT_ALLOCATE,))
         score = 0
         for claim in claims:
-            score += _score(claim.spec, {pick.request.name for pick in picks if pick.claim is claim})
-        return NodeAnswer(score=score)
+            score += _first_available_score(
+                claim.spec, {pick.request.name for pick in picks if pick.claim is claim}
+            )
+        return NodeResult(score=score)
 
     def error_text(self, pod: Claimant, node: NodeFacts, error: str) -> str:
         try:
-            DeviceSearch(self._objects, self._usage, _unallocated(self._used_on(pod, node)), node).run()
+            DeviceSearch(
+                self._objects, self._usage, _unallocated_claims(self._claims_needed_on(pod, node)), node
+            ).run()
         except AllocationError as named:
             return str(named)
         return f"node {node.name}: {error}"
 
-    def why_not(self, pod: Claimant, node: NodeFacts) -> Unallocatable | None:
-        """Why `pod`, which has a demand, gets no new devices on `node`; None if it gets them."""
-        return why_unallocatable(self._objects, self._usage, _unallocated(self._used_on(pod, node)), node)
+    def explain_unallocatable(self, pod: Claimant, node: NodeFacts) -> Unallocatable | None:
+        """Return why `pod`, which has a demand, gets no new devices on `node`; None if it gets them."""
+        return diagnose_allocation(
+            self._objects, self._usage, _unallocated_claims(self._claims_needed_on(pod, node)), node
+        )
 
-    def _used_on(self, pod: Claimant, node: NodeFacts) -> list[UsedClaim]:
+    def _claims_needed_on(self, pod: Claimant, node: NodeFacts) -> list[UsedClaim]:
         """The claims of `pod`, and last the one for the extended resources which `node` lacks."""
         used = used_claims(pod, self.claims)
-        if extended := extended_devices(pod.extended, node, self._objects):
-            used.append(UsedClaim(extended_claim(pod, extended, self.claims), POD, pod))
+        if extended := devices_to_claim(pod.extended, node, self._objects):
+            used.append(UsedClaim(find_or_make_claim(pod, extended, self.claims), POD, pod))
         return used
 
-    def reserve(self, pod: Claimant, node: NodeFacts) -> Reservation:
-        used = self._used_on(pod, node)
-        picks = DeviceSearch(self._objects, self._usage, _unallocated(used), node).run()
+    def reserve(self, pod: Claimant, node: NodeFacts) -> ReserveResult:
+        used = self._claims_needed_on(pod, node)
+        picks = DeviceSearch(self._objects, self._usage, _unallocated_claims(used), node).run()
         assert picks is not None, f"Filter has not allowed {node.name} for {pod.key}"
         self._undo.append([one.facts for one in used])
         events: list[ev.ClaimPayload] = []
         for one in used:
-            events += self._take(one, one.facts.allocation or allocation_for(one.facts.key, picks, node.name))
-        return Reservation(
+            events += self._allocate_and_reserve(
+                one, one.facts.allocation or allocation_for(one.facts.key, picks, node.name)
+            )
+        return ReserveResult(
             events=tuple(events),
             local=all(
-                self._objects.pools.get(pick.device.id.pool_id).is_only_for(node.name) for pick in picks
+                self._objects.pools.get(pick.device.id.pool_id).is_local_to(node.name) for pick in picks
             ),
             waits=any(self.claims[one.facts.key].pending_condition for one in used),
         )
 
-    def _take(self, used: UsedClaim, allocation: Allocation) -> list[ev.ClaimPayload]:
+    def _allocate_and_reserve(self, used: UsedClaim, allocation: Allocation) -> list[ev.ClaimPayload]:
         claim, user = used.facts, used.user
         events: list[ev.ClaimPayload] = []
         if claim.key not in self._objects.claims:
             events.append(
-                ev.ResourceClaimAdded(key=claim.key, object=_raw(extended_claim_manifest(user, claim)))
+                ev.ResourceClaimAdded(
+                    key=claim.key, object=_to_raw_json(extended_claim_manifest(user, claim))
+                )
             )
         if claim.allocation is None:
             self._usage.add(claim.key, allocation)
             events.append(
-                ev.DevicesAllocated(claim=claim.key, allocation=_raw(allocation_manifest(allocation)))
+                ev.DevicesAllocated(claim=claim.key, allocation=_to_raw_json(dump_allocation(allocation)))
             )
         if not used.is_reserved:
             claim = replace(claim, reserved_for=(*claim.reserved_for, used.consumer))
@@ -265,7 +281,7 @@ class DeviceCycle(ClaimCycle[DeviceDemand]):
             self._changed[before.key] = before
 
     def post_filter(self, pod: Claimant, refused: Iterable[NodeFacts]) -> ev.DevicesDeallocated | None:
-        """The first claim which no other Pod uses, and whose devices kept `pod` off a node.
+        """Deallocate the first claim that no other Pod uses, and whose devices bar `pod` from a node.
 
         Members which were placed in this cycle do not count as users: their group is refused.
         """
@@ -293,13 +309,13 @@ class DynamicResources(ClaimPlugin[DeviceDemand]):
             return str(refusal)
         return None
 
-    def begin(self, cluster: ClaimCluster) -> DeviceCycle:
+    def begin_cycle(self, cluster: ClaimCluster) -> DeviceCycle:
         return DeviceCycle(cluster.devices)
 
     def waits_for(self, pod: Claimant, node: NodeFacts, cluster: ClaimCluster) -> str | None:
         """The first binding condition of its devices which the driver has not set to True."""
         claims = [used.facts for used in used_claims(pod, cluster.devices.claims)]
-        claims += (one for one in made_claims(pod, cluster.devices.claims) if one.reserved_for)
+        claims += (one for one in existing_extended_claims(pod, cluster.devices.claims) if one.reserved_for)
         for claim in claims:
             if claim.allocation is None or not claim.is_available_on(node):
                 raise PodRefused(f"claim {claim.key} failed to bind")
@@ -317,7 +333,7 @@ class FirstAvailableScore(ClaimScore):
         return raw * 100 // int(raw.max(initial=1))
 
 
-def _score(spec: ClaimedDevices, served: set[str]) -> int:
+def _first_available_score(spec: ClaimedDevices, served: set[str]) -> int:
     return sum(
         MAX_ALTERNATIVES - number
         for alternatives in spec.requests
@@ -326,9 +342,9 @@ def _score(spec: ClaimedDevices, served: set[str]) -> int:
     )
 
 
-def _unallocated(used: Sequence[UsedClaim]) -> list[ResourceClaimFacts]:
+def _unallocated_claims(used: Sequence[UsedClaim]) -> list[ResourceClaimFacts]:
     return [one.facts for one in used if one.facts.allocation is None]
 
 
-def _raw(manifest: object) -> msgspec.Raw:
+def _to_raw_json(manifest: object) -> msgspec.Raw:
     return msgspec.Raw(canonical_json(manifest))

@@ -9,32 +9,34 @@ from ganger.domain.devices.device_objects import DeviceObjects
 from ganger.domain.devices.resource_claims import (
     EXTENDED_RESOURCE_ANNOTATION,
     ClaimedDevices,
-    DeviceRequest,
+    RequestFacts,
     ResourceClaimFacts,
 )
 from ganger.domain.kube.kinds import POD, RESOURCE_CLAIM
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.uids import uid_text
+from ganger.domain.kube.uids import unpack_uid
 from ganger.domain.nodes.plugins.claims.claim_cycle import Claimant, ContainerRequest, ExtendedClaim
 
 _MAX_PREFIX = 58
-_SUFFIX = 5
+_SUFFIX_LENGTH = 5
 """The lengths of the two parts of a name that the API server generates."""
 
 
-def extended_devices(
+def devices_to_claim(
     requests: Sequence[ContainerRequest], node: NodeFacts, objects: DeviceObjects
 ) -> ClaimedDevices | None:
-    """What a Pod must claim on `node`; None if the node has all these resources from device plugins."""
-    made = [
-        DeviceRequest(name=_request_name(one), device_class=serving.name, count=one.amount)
+    """Return the devices that a Pod must claim on `node`; None if device plugins serve all `requests`."""
+    device_requests = [
+        RequestFacts(name=_request_name(one), device_class=serving.name, count=one.amount)
         for resource in dict.fromkeys(one.resource for one in requests)
-        if not node.allocatable.get(resource) and (serving := objects.class_for(resource))
-        for one in _with_own_devices([one for one in requests if one.resource == resource])
+        if not node.allocatable.get(resource) and (serving := objects.class_for_resource(resource))
+        for one in _requests_needing_devices([one for one in requests if one.resource == resource])
         if one.amount > 0
     ]
-    made.sort(key=lambda request: request.name)
-    return ClaimedDevices(requests=tuple((request,) for request in made)) if made else None
+    device_requests.sort(key=lambda request: request.name)
+    return (
+        ClaimedDevices(requests=tuple((request,) for request in device_requests)) if device_requests else None
+    )
 
 
 def _request_name(one: ContainerRequest) -> str:
@@ -42,7 +44,7 @@ def _request_name(one: ContainerRequest) -> str:
 
 
 def extended_claim_status(requests: Sequence[ContainerRequest], claim: ExtendedClaim) -> dict[str, Any]:
-    """`status.extendedResourceClaimStatus` of a Pod: which requests of `claim` each container can use."""
+    """Build a Pod's `status.extendedResourceClaimStatus`, which maps containers to requests of `claim`."""
     made = [one for one in requests if _request_name(one) in claim.requests]
     mappings = [
         {"containerName": user.container, "requestName": _request_name(one), "resourceName": one.resource}
@@ -54,7 +56,7 @@ def extended_claim_status(requests: Sequence[ContainerRequest], claim: ExtendedC
     return {"requestMappings": mappings, "resourceClaimName": claim.name}
 
 
-def _with_own_devices(requests: Sequence[ContainerRequest]) -> list[ContainerRequest]:
+def _requests_needing_devices(requests: Sequence[ContainerRequest]) -> list[ContainerRequest]:
     """An init container uses the devices of later containers. One request covers the most that one lacks."""
     lasting = [one for one in requests if not one.ends_early]
     lacking = [
@@ -65,28 +67,32 @@ def _with_own_devices(requests: Sequence[ContainerRequest]) -> list[ContainerReq
     return [*lasting, max(lacking, key=lambda one: one.amount)] if lacking else lasting
 
 
-def extended_claim(
+def find_or_make_claim(
     pod: Claimant, spec: ClaimedDevices, claims: Mapping[str, ResourceClaimFacts]
 ) -> ResourceClaimFacts:
     """An unallocated claim for `spec`: one that is left from a failed binding of `pod`, or a new one."""
-    candidates = (claims.get(key) or ResourceClaimFacts(key=key, spec=spec) for key in _keys(pod))
+    candidates = (
+        claims.get(key) or ResourceClaimFacts(key=key, spec=spec) for key in _candidate_claim_keys(pod)
+    )
     return next(one for one in candidates if one.spec == spec and one.allocation is None and not one.deleting)
 
 
-def made_claims(pod: Claimant, claims: Mapping[str, ResourceClaimFacts]) -> list[ResourceClaimFacts]:
+def existing_extended_claims(
+    pod: Claimant, claims: Mapping[str, ResourceClaimFacts]
+) -> list[ResourceClaimFacts]:
     """The claims that were made for the extended resources of `pod`."""
-    return [claims[key] for key in takewhile(claims.__contains__, _keys(pod))]
+    return [claims[key] for key in takewhile(claims.__contains__, _candidate_claim_keys(pod))]
 
 
-def _keys(pod: Claimant) -> Iterator[str]:
-    """Kubernetes ends a name with random letters. These follow from the uid of the Pod."""
+def _candidate_claim_keys(pod: Claimant) -> Iterator[str]:
+    """Yield keys for the claim of `pod`. Their suffix, random in Kubernetes, derives from its uid."""
     namespace, _, name = pod.key.partition("/")
     prefix = f"{name}-extended-resources-"[:_MAX_PREFIX]
-    return (f"{namespace}/{prefix}{_derived(pod, str(number))[:_SUFFIX]}" for number in count())
+    return (f"{namespace}/{prefix}{_derive_uid(pod, str(number))[:_SUFFIX_LENGTH]}" for number in count())
 
 
-def _derived(pod: Claimant, purpose: str) -> str:
-    return uid_text(hashlib.sha256(f"{pod.uid}/{purpose}".encode()).digest()[:16])
+def _derive_uid(pod: Claimant, purpose: str) -> str:
+    return unpack_uid(hashlib.sha256(f"{pod.uid}/{purpose}".encode()).digest()[:16])
 
 
 def extended_claim_manifest(pod: Claimant, claim: ResourceClaimFacts) -> dict[str, Any]:
@@ -114,7 +120,7 @@ def extended_claim_manifest(pod: Claimant, claim: ResourceClaimFacts) -> dict[st
         "metadata": {
             "name": name,
             "namespace": namespace,
-            "uid": _derived(pod, name),
+            "uid": _derive_uid(pod, name),
             "annotations": {EXTENDED_RESOURCE_ANNOTATION: "true"},
             "ownerReferences": [{**owner, "controller": True}],
         },

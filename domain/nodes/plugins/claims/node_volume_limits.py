@@ -9,14 +9,14 @@ from ganger.domain.nodes.plugins.claims.claim_cycle import (
     Claimant,
     ClaimCluster,
     ClaimCycle,
-    NodeAnswer,
+    NodeResult,
 )
 from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimPlugin
-from ganger.domain.nodes.plugins.claims.volume_users import CycleWithUsers
+from ganger.domain.nodes.plugins.claims.volume_users import VolumeUsersCycle
 from ganger.domain.volumes.facts import VolumeClaimFacts, VolumeNeeds
 from ganger.domain.volumes.objects import VolumeObjects
 
-TOO_MANY = "node(s) exceed max volume count"
+TOO_MANY_VOLUMES = "node(s) exceed max volume count"
 
 
 class AttachedVolume(NamedTuple):
@@ -40,62 +40,66 @@ class NodeVolumeLimits(ClaimPlugin[Attachments]):
     name = "NodeVolumeLimits"
     cause = "volumes"
 
-    def begin(self, cluster: ClaimCluster) -> ClaimCycle[Attachments]:
+    def begin_cycle(self, cluster: ClaimCluster) -> ClaimCycle[Attachments]:
         return _LimitsCycle(cluster)
 
 
-class _LimitsCycle(CycleWithUsers[Attachments]):
+class _LimitsCycle(VolumeUsersCycle[Attachments]):
     def pre_filter(self, pod: Claimant) -> Attachments | None:
         objects = self.cluster.volumes
         if pod.volumes is None or not (objects.csi_nodes or objects.drivers):
             return None
-        volumes = attached(objects, {pod.key: pod.volumes})
+        volumes = attached_volumes(objects, {pod.key: pod.volumes})
         shared = tuple(
             volume
             for volume, claim in volumes.items()
-            if self.is_used(claim) or objects.handles[volume.driver, volume.handle] > 1
+            if self.is_claim_used(claim) or objects.handles[volume.driver, volume.handle] > 1
         )
         others = tuple(volume.driver for volume in volumes if volume not in shared)
         return Attachments(shared, others) if volumes else None
 
-    def filter(self, demand: Attachments, node: NodeFacts) -> NodeAnswer:
+    def filter(self, demand: Attachments, node: NodeFacts) -> NodeResult:
         objects = self.cluster.volumes
-        limits = objects.limits_on(node.name)
+        limits = objects.attach_limits_on(node.name)
         drivers = sorted({*demand.drivers_of_others, *(volume.driver for volume in demand.shared)})
         for driver in drivers:
             if lacks_driver(objects, node.name, driver):
-                return NodeAnswer((f"{driver} CSI driver is not installed on the node",), resolvable=True)
+                return NodeResult((f"{driver} CSI driver is not installed on the node",), resolvable=True)
         if all(limits.get(driver) is None for driver in drivers):
             return FITS
-        there = attached(objects, self.pods_on(node.name))
+        there = attached_volumes(objects, self.pods_on(node.name))
         new = [*demand.drivers_of_others, *(volume.driver for volume in demand.shared if volume not in there)]
-        there |= left_attached(objects, node.name, there)
-        return NodeAnswer((TOO_MANY,), resolvable=True) if over_limit(limits, there, new) else FITS
+        there |= leftover_attachments(objects, node.name, there)
+        return (
+            NodeResult((TOO_MANY_VOLUMES,), resolvable=True)
+            if first_driver_over_limit(limits, there, new)
+            else FITS
+        )
 
 
 def lacks_driver(objects: VolumeObjects, node: str, driver: str) -> bool:
     """Whether `driver` must be installed on the nodes of its Pods, and is not on this one."""
     facts = objects.drivers.get(driver)
-    return facts is not None and facts.required_on_node and driver not in objects.limits_on(node)
+    return facts is not None and facts.required_on_node and driver not in objects.attach_limits_on(node)
 
 
-def over_limit(
-    limits: Mapping[str, int | None], there: Iterable[AttachedVolume], new: list[str]
+def first_driver_over_limit(
+    limits: Mapping[str, int | None], on_node: Iterable[AttachedVolume], new: list[str]
 ) -> str | None:
     """The first driver that would have too many volumes. `new` has the driver of each further volume."""
-    drivers = [*new, *(volume.driver for volume in there)]
+    drivers = [*new, *(volume.driver for volume in on_node)]
     return next(
         (one for one in new if (most := limits.get(one)) is not None and drivers.count(one) > most), None
     )
 
 
-def attached(objects: VolumeObjects, pods: Mapping[str, VolumeNeeds]) -> dict[AttachedVolume, str]:
+def attached_volumes(objects: VolumeObjects, pods: Mapping[str, VolumeNeeds]) -> dict[AttachedVolume, str]:
     """The distinct CSI volumes of `pods`, each with the key of a claim for it."""
     claims = (objects.claims.get(key) for pod, needs in pods.items() for key in needs.claim_keys(pod))
-    return {volume: claim.key for claim in claims if claim and (volume := _volume_for(objects, claim))}
+    return {volume: claim.key for claim in claims if claim and (volume := _csi_volume_of(objects, claim))}
 
 
-def left_attached(
+def leftover_attachments(
     objects: VolumeObjects, node: str, used: Container[AttachedVolume]
 ) -> dict[AttachedVolume, str]:
     """The CSI volumes on `node` which are not `used` there, each with the name of its VolumeAttachment."""
@@ -107,7 +111,7 @@ def left_attached(
     return {volume: name for volume, name in volumes.items() if volume not in used}
 
 
-def _volume_for(objects: VolumeObjects, claim: VolumeClaimFacts) -> AttachedVolume | None:
+def _csi_volume_of(objects: VolumeObjects, claim: VolumeClaimFacts) -> AttachedVolume | None:
     if (volume := objects.volume_of(claim)) is not None:
         return AttachedVolume(volume.driver, volume.handle) if volume.driver else None
     storage_class = objects.class_of(claim)

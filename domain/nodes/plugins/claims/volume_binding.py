@@ -10,17 +10,17 @@ from typing import NamedTuple, Self
 import numpy as np
 
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.node_selectors import Term
+from ganger.domain.kube.node_selectors import SelectorTerm
 from ganger.domain.log.events import VolumeChosen
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
-from ganger.domain.nodes.node_selection import matching
+from ganger.domain.nodes.node_selection import nodes_matching_term
 from ganger.domain.nodes.plugins.claims.claim_cycle import (
     Claimant,
     ClaimCluster,
     ClaimCycle,
-    NodeAnswer,
+    NodeResult,
     PodRefused,
-    Reservation,
+    ReserveResult,
 )
 from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimPlugin, ClaimScore
 from ganger.domain.nodes.plugins.claims.volume_users import existing_claim
@@ -31,13 +31,13 @@ from ganger.domain.volumes.supply import (
     UnservedClaim,
     VolumeLack,
     capacity_score,
+    claim_sort_key,
     delayed_claim,
-    labels_read,
-    serving_order,
-    supply,
-    volume_set_aside,
+    find_volumes_on_node,
+    prebound_volume,
+    relevant_node_labels,
 )
-from ganger.domain.volumes.topology import Reach, reaches
+from ganger.domain.volumes.topology import Reach, node_matches_terms
 
 UNBOUND_IMMEDIATE = "pod has unbound immediate PersistentVolumeClaims"
 OUT_OF_REACH = "node(s) didn't match PersistentVolume's node affinity"
@@ -62,28 +62,28 @@ class VolumeBinding(ClaimPlugin[VolumeDemand], ClaimScore):
     weight = "volume_binding"
     timeout = "binding volumes: context deadline exceeded"
 
-    def begin(self, cluster: ClaimCluster) -> ClaimCycle[VolumeDemand]:
+    def begin_cycle(self, cluster: ClaimCluster) -> ClaimCycle[VolumeDemand]:
         return _BindingCycle(cluster.volumes)
 
     def waits_for(self, pod: Claimant, node: NodeFacts, cluster: ClaimCluster) -> str | None:
         keys = [] if pod.volumes is None else pod.volumes.claim_keys(pod.key)
         try:
-            awaited = [_awaited(cluster.volumes, key, node) for key in keys]
+            awaited = [_describe_pending_binding(cluster.volumes, key, node) for key in keys]
         except PodRefused as failure:
             raise PodRefused(f"binding volumes: {failure}") from failure
         return next(filter(None, awaited), None)
 
 
-def _awaited(objects: VolumeObjects, key: str, node: NodeFacts) -> str | None:
+def _describe_pending_binding(objects: VolumeObjects, key: str, node: NodeFacts) -> str | None:
     claim = existing_claim(objects, key)
-    volume = objects.volume_of(claim) or volume_set_aside(objects, claim)
+    volume = objects.volume_of(claim) or prebound_volume(objects, claim)
     if volume is None:
         if claim.selected_node != node.name:
             raise PodRefused(f'provisioning failed for PVC "{claim.name}"')
         storage_class = objects.class_of(claim)
         maker = "a provisioner" if storage_class is None else storage_class.provisioner
         return f"{maker} to make a volume for PersistentVolumeClaim {claim.name}"
-    if not reaches(volume.affinity, node.labels):
+    if not node_matches_terms(volume.affinity, node.labels):
         mismatch = f'pv "{volume.name}" node affinity doesn\'t match node "{node.name}"'
         raise PodRefused(f"{mismatch}: no matching NodeSelectorTerms")
     return (
@@ -92,7 +92,7 @@ def _awaited(objects: VolumeObjects, key: str, node: NodeFacts) -> str | None:
 
 
 class _BindingCycle(ClaimCycle[VolumeDemand]):
-    """Later members of a gang see the volumes and nodes that were chosen for the claims of earlier ones."""
+    """VolumeBinding in one cycle. Later members of a gang see the choices made for earlier ones."""
 
     def __init__(self, objects: VolumeObjects) -> None:
         self._objects = objects
@@ -102,55 +102,55 @@ class _BindingCycle(ClaimCycle[VolumeDemand]):
         """The names of the volumes that were chosen."""
 
     def pre_filter(self, pod: Claimant) -> VolumeDemand | None:
-        claims = self._claims(pod)
-        if not all(claim.is_bound or self._objects.is_delayed(claim) for claim in claims):
+        claims = self._usable_claims(pod)
+        if not all(claim.is_bound or self._objects.has_delayed_binding(claim) for claim in claims):
             raise PodRefused(UNBOUND_IMMEDIATE)
         volumes = [self._objects.volume_of(claim) for claim in claims if claim.is_bound]
         demand = VolumeDemand(
             affinities=tuple(volume.affinity for volume in volumes if volume and volume.affinity is not None),
-            delayed=tuple(self._delayed(claims).values()),
+            delayed=tuple(self._unbound_claims(claims).values()),
             volume_missing=None in volumes,
         )
         return demand if any(demand) else None
 
-    def _claims(self, pod: Claimant) -> list[VolumeClaimFacts]:
+    def _usable_claims(self, pod: Claimant) -> list[VolumeClaimFacts]:
         uses = () if pod.volumes is None else pod.volumes.claims
         return [_usable_claim(self._objects, pod, use) for use in uses]
 
-    def _delayed(self, claims: Iterable[VolumeClaimFacts]) -> dict[str, DelayedClaim]:
-        """Those of `claims` that are not bound, by key and in serving order."""
-        delayed = [(claim.key, self._with_choice(claim)) for claim in claims if not claim.is_bound]
-        return dict(sorted(delayed, key=lambda item: serving_order(item[1])))
+    def _unbound_claims(self, claims: Iterable[VolumeClaimFacts]) -> dict[str, DelayedClaim]:
+        """Return the unbound `claims` by key, in serving order."""
+        delayed = [(claim.key, self._to_delayed_claim(claim)) for claim in claims if not claim.is_bound]
+        return dict(sorted(delayed, key=lambda item: claim_sort_key(item[1])))
 
-    def _with_choice(self, claim: VolumeClaimFacts) -> DelayedClaim:
+    def _to_delayed_claim(self, claim: VolumeClaimFacts) -> DelayedClaim:
         if (chosen := self._by_claim.get(claim.key)) is not None:
             return DelayedClaim(claim.request, None if chosen.volume else chosen.node, chosen.volume)
         return delayed_claim(self._objects, claim)
 
-    def filter(self, demand: VolumeDemand, node: NodeFacts) -> NodeAnswer:
+    def filter(self, demand: VolumeDemand, node: NodeFacts) -> NodeResult:
         reasons: tuple[str, ...] = ()
-        if not all(reaches(affinity, node.labels) for affinity in demand.affinities):
+        if not all(node_matches_terms(affinity, node.labels) for affinity in demand.affinities):
             reasons = (OUT_OF_REACH,)
         elif demand.volume_missing:
             reasons = (VOLUME_MISSING,)
-        found = supply(self._objects, demand.delayed, node, self._taken)
-        if isinstance(found, UnservedClaim):
-            return NodeAnswer((*reasons, NO_STORAGE if found.lack is VolumeLack.CAPACITY else NO_VOLUME))
-        return NodeAnswer(reasons, score=capacity_score(demand.delayed, found))
+        sources = find_volumes_on_node(self._objects, demand.delayed, node, self._taken)
+        if isinstance(sources, UnservedClaim):
+            return NodeResult((*reasons, NO_STORAGE if sources.lack is VolumeLack.CAPACITY else NO_VOLUME))
+        return NodeResult(reasons, score=capacity_score(demand.delayed, sources))
 
-    def in_bulk(self, demand: VolumeDemand, columns: NodeColumns) -> Iterator[tuple[Mask, NodeAnswer]]:
+    def filter_in_bulk(self, demand: VolumeDemand, columns: NodeColumns) -> Iterator[tuple[Mask, NodeResult]]:
         """Nodes get one answer if they reach the same bound volumes and agree in the labels that matter."""
-        marks = [reaching_all(demand.affinities, columns)]
+        marks = [nodes_reaching_all(demand.affinities, columns)]
         marks += [
             columns.mask([one.selected_node]) for one in demand.delayed if one.selected_node is not None
         ]
-        keys = {key for claim in demand.delayed for key in labels_read(self._objects, claim)}
-        for nodes in _alike_nodes(columns, sorted(keys), marks):
+        keys = {key for claim in demand.delayed for key in relevant_node_labels(self._objects, claim)}
+        for nodes in _group_equivalent_nodes(columns, sorted(keys), marks):
             yield nodes, self.filter(demand, columns.facts[int(nodes.argmax())])
 
-    def reserve(self, pod: Claimant, node: NodeFacts) -> Reservation:
-        delayed = self._delayed(self._claims(pod))
-        sources = supply(self._objects, list(delayed.values()), node, self._taken)
+    def reserve(self, pod: Claimant, node: NodeFacts) -> ReserveResult:
+        delayed = self._unbound_claims(self._usable_claims(pod))
+        sources = find_volumes_on_node(self._objects, list(delayed.values()), node, self._taken)
         assert not isinstance(sources, UnservedClaim), f"Filter has allowed {node.name} for {pod.key}"
         choices = self._by_pod[pod.key] = tuple(
             VolumeChosen(claim=key, node=node.name, volume=source.volume)
@@ -161,8 +161,8 @@ class _BindingCycle(ClaimCycle[VolumeDemand]):
         volumes = [choice.volume for choice in choices if choice.volume is not None]
         self._taken.update(volumes)
         affinities = [self._objects.volumes[name].affinity for name in volumes]
-        changed = partial(reaching_any, affinities) if volumes else None
-        return Reservation(choices, changed=changed, waits=bool(delayed))
+        changed = partial(nodes_reaching_any, affinities) if volumes else None
+        return ReserveResult(choices, changed=changed, waits=bool(delayed))
 
     def unreserve(self, pod: Claimant, node: NodeFacts) -> None:
         for choice in self._by_pod.pop(pod.key):
@@ -195,28 +195,32 @@ def _usable_claim(objects: VolumeObjects, pod: Claimant, use: ClaimUse) -> Volum
     return claim
 
 
-# Which nodes reach a volume, for all nodes at once. `domain/volumes/topology.py` says it for one.
+# Which nodes reach a volume, for all nodes at once. `domain/volumes/topology.py` determines it for one.
 
 
-def reaching_any(affinities: Iterable[Reach], columns: NodeColumns) -> Mask:
+def nodes_reaching_any(affinities: Iterable[Reach], columns: NodeColumns) -> Mask:
     """The nodes that at least one of `affinities` allows."""
     nodes = np.zeros(len(columns), dtype=np.bool_)
     for terms in affinities:
         nodes |= terms is None
         for term in terms or ():
-            nodes |= matching(columns, Term(term.labels, ())) if term.labels else bool(term.fields)
+            nodes |= (
+                nodes_matching_term(columns, SelectorTerm(term.labels, ()))
+                if term.labels
+                else bool(term.fields)
+            )
     return nodes
 
 
-def reaching_all(affinities: Iterable[Reach], columns: NodeColumns) -> Mask:
+def nodes_reaching_all(affinities: Iterable[Reach], columns: NodeColumns) -> Mask:
     """The nodes that each of `affinities` allows."""
     nodes = np.ones(len(columns), dtype=np.bool_)
     for terms in affinities:
-        nodes &= reaching_any([terms], columns)
+        nodes &= nodes_reaching_any([terms], columns)
     return nodes
 
 
-def _alike_nodes(columns: NodeColumns, keys: Iterable[str], marks: Iterable[Mask]) -> list[Mask]:
+def _group_equivalent_nodes(columns: NodeColumns, keys: Iterable[str], marks: Iterable[Mask]) -> list[Mask]:
     """The sets of two or more nodes that agree in the labels `keys` and in all `marks`."""
     sets = np.zeros(len(columns), dtype=np.intp)
     for codes in (

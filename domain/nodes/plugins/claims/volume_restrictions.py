@@ -9,10 +9,14 @@ from ganger.domain.nodes.plugins.claims.claim_cycle import (
     Claimant,
     ClaimCluster,
     ClaimCycle,
-    NodeAnswer,
+    NodeResult,
 )
 from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimPlugin
-from ganger.domain.nodes.plugins.claims.volume_users import CycleWithUsers, existing_claim, named_claims
+from ganger.domain.nodes.plugins.claims.volume_users import (
+    VolumeUsersCycle,
+    existing_claim,
+    non_ephemeral_claim_keys,
+)
 from ganger.domain.volumes.facts import InlineDisk, VolumeNeeds
 
 DISK_IN_USE = "node(s) had no available disk"
@@ -33,22 +37,22 @@ class VolumeRestrictions(ClaimPlugin[ExclusiveUse]):
     name = "VolumeRestrictions"
     cause = "volumes"
 
-    def begin(self, cluster: ClaimCluster) -> ClaimCycle[ExclusiveUse]:
+    def begin_cycle(self, cluster: ClaimCluster) -> ClaimCycle[ExclusiveUse]:
         return _RestrictionsCycle(cluster)
 
 
-class _RestrictionsCycle(CycleWithUsers[ExclusiveUse]):
+class _RestrictionsCycle(VolumeUsersCycle[ExclusiveUse]):
     def pre_filter(self, pod: Claimant) -> ExclusiveUse | None:
         if pod.volumes is None:
             return None
-        claims = [existing_claim(self.cluster.volumes, key) for key in named_claims(pod)]
-        in_use = any(claim.is_for_one_pod and self.is_used(claim.key) for claim in claims)
+        claims = [existing_claim(self.cluster.volumes, key) for key in non_ephemeral_claim_keys(pod)]
+        in_use = any(claim.is_read_write_once_pod and self.is_claim_used(claim.key) for claim in claims)
         return ExclusiveUse(pod.volumes.disks, in_use) if in_use or pod.volumes.disks else None
 
-    def filter(self, demand: ExclusiveUse, node: NodeFacts) -> NodeAnswer:
+    def filter(self, demand: ExclusiveUse, node: NodeFacts) -> NodeResult:
         if disk_conflicts(demand.disks, self.pods_on(node.name)):
-            return NodeAnswer((DISK_IN_USE,), resolvable=True)
-        return NodeAnswer((CLAIM_IN_USE,), resolvable=True) if demand.claim_in_use else FITS
+            return NodeResult((DISK_IN_USE,), resolvable=True)
+        return NodeResult((CLAIM_IN_USE,), resolvable=True) if demand.claim_in_use else FITS
 
 
 def disk_conflicts(disks: Iterable[InlineDisk], pods: Mapping[str, VolumeNeeds]) -> list[tuple[str, str]]:

@@ -9,8 +9,8 @@ from ganger.domain.volumes.facts import VolumeClaimFacts, VolumeNeeds
 from ganger.domain.volumes.objects import VolumeObjects
 
 
-class CycleWithUsers(ClaimCycle[D]):
-    """The cycle of a plugin that reads the volumes of other Pods. It keeps what differs from `cluster`."""
+class VolumeUsersCycle(ClaimCycle[D]):
+    """The cycle of a plugin that reads the volumes of other Pods. It stores only changes to `cluster`."""
 
     def __init__(self, cluster: ClaimCluster) -> None:
         self.cluster = cluster
@@ -20,23 +20,23 @@ class CycleWithUsers(ClaimCycle[D]):
     def pods_on(self, node: str) -> Mapping[str, VolumeNeeds]:
         return self._pods_on[node] if node in self._pods_on else self.cluster.pods_on.get(node, {})
 
-    def is_used(self, claim: str) -> bool:
+    def is_claim_used(self, claim: str) -> bool:
         """Whether a Pod on a node uses the claim with this key."""
         return len(self.cluster.users.get(claim, ())) + self._more_users.get(claim, 0) > 0
 
     def add_pod(self, pod: Claimant, node: NodeFacts) -> None:
         if pod.volumes is not None:
             self._pods_on[node.name] = {**self.pods_on(node.name), pod.key: pod.volumes}
-            self._count(pod.volumes.claim_keys(pod.key), 1)
+            self._adjust_user_counts(pod.volumes.claim_keys(pod.key), 1)
 
     def remove_pod(self, pod: Claimant, node: NodeFacts) -> None:
         if pod.volumes is not None:
             self._pods_on[node.name] = {
                 key: each for key, each in self.pods_on(node.name).items() if key != pod.key
             }
-            self._count(pod.volumes.claim_keys(pod.key), -1)
+            self._adjust_user_counts(pod.volumes.claim_keys(pod.key), -1)
 
-    def _count(self, claims: list[str], step: int) -> None:
+    def _adjust_user_counts(self, claims: list[str], step: int) -> None:
         for claim in claims:
             self._more_users[claim] = self._more_users.get(claim, 0) + step
 
@@ -46,14 +46,13 @@ class CycleWithUsers(ClaimCycle[D]):
         return copy
 
 
-def named_claims(pod: Claimant) -> list[str]:
-    """The keys of the claims that `pod` names itself: not those of its ephemeral volumes."""
+def non_ephemeral_claim_keys(pod: Claimant) -> list[str]:
     uses = () if pod.volumes is None else pod.volumes.claims
     return [use.key_for(pod.key) for use in uses if not use.ephemeral]
 
 
 def existing_claim(objects: VolumeObjects, key: str) -> VolumeClaimFacts:
-    """Raises PodRefused if there is no claim with this key."""
+    """Return the claim with this key. Raises PodRefused if there is none."""
     if key not in objects.claims:
         raise PodRefused(f'persistentvolumeclaim "{key.partition("/")[2]}" not found')
     return objects.claims[key]

@@ -10,13 +10,13 @@ from ganger.domain.nodes.plugins.claims.claim_cycle import (
     Claimant,
     ClaimCluster,
     ClaimCycle,
-    NodeAnswer,
+    NodeResult,
     PodRefused,
 )
 from ganger.domain.nodes.plugins.claims.claim_plugin import ClaimPlugin
-from ganger.domain.nodes.plugins.claims.volume_users import existing_claim, named_claims
+from ganger.domain.nodes.plugins.claims.volume_users import existing_claim, non_ephemeral_claim_keys
 from ganger.domain.volumes.objects import VolumeObjects
-from ganger.domain.volumes.topology import in_zones, zones_of
+from ganger.domain.volumes.topology import is_node_in_zones, zone_requirements
 
 OTHER_ZONE = "node(s) had no available volume zone"
 
@@ -29,7 +29,7 @@ class VolumeZone(ClaimPlugin[Zones]):
     name = "VolumeZone"
     cause = "volumes"
 
-    def begin(self, cluster: ClaimCluster) -> ClaimCycle[Zones]:
+    def begin_cycle(self, cluster: ClaimCluster) -> ClaimCycle[Zones]:
         return _ZoneCycle(cluster.volumes)
 
 
@@ -38,20 +38,22 @@ class _ZoneCycle(ClaimCycle[Zones]):
         self._objects = objects
 
     def pre_filter(self, pod: Claimant) -> Zones | None:
-        return tuple(zone for key in named_claims(pod) for zone in self._zones(key)) or None
+        return (
+            tuple(zone for key in non_ephemeral_claim_keys(pod) for zone in self._zones_of_claim(key)) or None
+        )
 
-    def _zones(self, key: str) -> Iterable[Requirement]:
+    def _zones_of_claim(self, key: str) -> Iterable[Requirement]:
         claim = existing_claim(self._objects, key)
-        if self._objects.is_delayed(claim):
+        if self._objects.has_delayed_binding(claim):
             return ()
         if claim.volume is None:
             raise PodRefused("PersistentVolume had no name")
         if (volume := self._objects.volume_of(claim)) is None:
             raise PodRefused(f'persistentvolume "{claim.volume}" not found')
-        return zones_of(volume)
+        return zone_requirements(volume)
 
-    def filter(self, demand: Zones, node: NodeFacts) -> NodeAnswer:
-        return FITS if in_zones(demand, node.labels) else NodeAnswer((OTHER_ZONE,))
+    def filter(self, demand: Zones, node: NodeFacts) -> NodeResult:
+        return FITS if is_node_in_zones(demand, node.labels) else NodeResult((OTHER_ZONE,))
 
     def copy(self) -> Self:
         return self  # nothing in it changes

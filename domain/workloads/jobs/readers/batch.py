@@ -7,7 +7,7 @@ from ganger.domain.admission import faults
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.job_indexes import JOB_NAME, count_indexes
 from ganger.domain.kube.kinds import Kind
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.job_pod_group import (
     GROUP_TEMPLATE,
@@ -132,7 +132,7 @@ class BatchJobReader(JobReader):
         number = parallel_pod_count(spec, status.number("succeeded", 0), _count_failed_indexes(status))
         suspended = spec.path_if_true("suspend")
         manager, ready = spec.other_manager(*self.managers), status.number("ready", 0)
-        runs = OperatorStatus(OperatorProgress.RUNS, f"its status counts {so_many(ready, 'ready Pod')}")
+        runs = OperatorStatus(OperatorProgress.RUNS, f"its status counts {count_noun(ready, 'ready Pod')}")
         role = spec.pod_role("main", number, {}, {JOB_NAME: name, "job-name": name})
         is_sweep = spec.number("completions", 0) > spec.number("parallelism", 1)  # its Pods never all meet
         return JobFacts(

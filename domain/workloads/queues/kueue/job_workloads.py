@@ -7,7 +7,7 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.admission.priority import SYSTEM_CLASSES, default_class
+from ganger.domain.admission.priority import SYSTEM_CLASSES, default_priority_class
 from ganger.domain.quota.answers import QueueStop
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload
 from ganger.domain.state.state import State
@@ -177,7 +177,7 @@ def _workload_priority(
         return reading.priorities.get(named, 0)
     specs = (Section(role.template or {}).at("spec") for role in (top.facts.roles if top.facts else ()))
     name = next(filter(None, (spec.text("priorityClassName") for spec in specs)), None)
-    name = name or default_class(state.priority_classes) or ""
+    name = name or default_priority_class(state.priority_classes) or ""
     found = state.priority_classes.get(name) or SYSTEM_CLASSES.get(name)
     if name and found is None:
         stops.append(QueueStop("missing" if state.priority_classes else "unread", "PriorityClass", name))

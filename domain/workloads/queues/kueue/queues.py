@@ -4,15 +4,20 @@ from collections.abc import Mapping
 from fractions import Fraction
 from typing import Final
 
-from ganger.domain.kube.node_selectors import LabelSelector, Requirement, conjunction, equality
+from ganger.domain.kube.node_selectors import (
+    LabelSelector,
+    Requirement,
+    equals_requirement,
+    normalize_requirements,
+)
 from ganger.domain.kube.quantities import parse_quantity
-from ganger.domain.kube.resources import amounts_of
+from ganger.domain.kube.resources import parse_amounts
 from ganger.domain.kube.taints import Taint, Toleration
 from ganger.domain.quota.objects import (
     ClusterQueue,
     Cohort,
+    FlavorResource,
     LocalQueue,
-    Pair,
     PairQuota,
     ResourceFlavor,
     ResourceGroup,
@@ -140,11 +145,11 @@ def requirements_in(section: Section, name: str) -> tuple[Requirement, ...]:
 
 
 def _read_label_selector(section: Section) -> LabelSelector:
-    equal = (equality(key, value) for key, value in labels_in(section.at("matchLabels")).items())
-    return conjunction((*equal, *requirements_in(section, "matchExpressions")))
+    equal = (equals_requirement(key, value) for key, value in labels_in(section.at("matchLabels")).items())
+    return normalize_requirements((*equal, *requirements_in(section, "matchExpressions")))
 
 
-def _read_quotas(spec: Section) -> Mapping[Pair, PairQuota]:
+def _read_quotas(spec: Section) -> Mapping[FlavorResource, PairQuota]:
     quotas = {}
     for flavor in (each for group in spec.items_of("resourceGroups") for each in group.items_of("flavors")):
         for each in flavor.items_of("resources"):
@@ -155,7 +160,7 @@ def _read_quotas(spec: Section) -> Mapping[Pair, PairQuota]:
                 _read_amount(each, "borrowingLimit", resource),
                 _read_amount(each, "lendingLimit", resource),
             )
-            quotas[Pair(flavor.text("name"), resource)] = PairQuota(nominal, *limits)
+            quotas[FlavorResource(flavor.text("name"), resource)] = PairQuota(nominal, *limits)
     return quotas
 
 
@@ -167,7 +172,7 @@ def _read_fair_share_weight(spec: Section) -> Fraction:
 def _read_amount(section: Section, name: str, resource: str) -> int | None:
     if _read_quantity(section, name) is None:
         return None
-    return amounts_of({resource: section.fields[name]})[resource]
+    return parse_amounts({resource: section.fields[name]})[resource]
 
 
 def _read_quantity(section: Section, name: str) -> Fraction | None:

@@ -14,7 +14,7 @@ from ganger.domain.kube.kinds import NAMESPACE
 from ganger.domain.kube.resources import CPU, MEMORY
 from ganger.domain.quota.answers import QueueStop
 from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, QuotaObjects
-from ganger.domain.quota.order import Place, place_of
+from ganger.domain.quota.order import QueueSortKey, queue_sort_key
 from ganger.domain.state.state import State
 from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity_message
 from ganger.domain.workloads.jobs.manifests import Section
@@ -207,10 +207,10 @@ def _parse_object(
     return value, None if is_known else QueueStop("unknownPolicy", kind, key, "apiVersion", version)
 
 
-def _workload_sort_key(stored: StoredWorkload) -> tuple[bool, bool, Place]:
+def _workload_sort_key(stored: StoredWorkload) -> tuple[bool, bool, QueueSortKey]:
     """Sort last the Workload that stands for a job with several, such as slices: the last that waits."""
     workload = stored.workload
-    return not workload.finished, workload.reservation is None, place_of(workload)
+    return not workload.finished, workload.reservation is None, queue_sort_key(workload)
 
 
 def _has_fair_sharing_status(whole: Section) -> bool:

@@ -10,12 +10,12 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.creation.containers import SIDES, containers_of, stated
-from ganger.domain.creation.defaults import defaults_of, with_defaults
-from ganger.domain.kube.node_selectors import Term
+from ganger.domain.creation.containers import SIDES, containers_of, stated_resources
+from ganger.domain.creation.defaults import limit_range_defaults, with_pod_defaults
+from ganger.domain.kube.node_selectors import SelectorTerm
 from ganger.domain.kube.pod_affinity import REQUIRED
 from ganger.domain.kube.resources import PODS, effective_requests
-from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, Pair, QuotaReservation
+from ganger.domain.quota.objects import FlavorResource, KueuePodSet, KueueWorkload, QuotaReservation
 from ganger.domain.workloads.jobs.manifests import Section, format_path
 from ganger.domain.workloads.queues.kueue.queues import (
     amounts_in,
@@ -132,7 +132,7 @@ def pod_set_of(name: str, count: int, spec: Section) -> KueuePodSet:
         requests=pod_requests(spec.fields, (), None),
         node_selector=labels_in(spec.at("nodeSelector")),
         affinity=tuple(
-            Term(requirements_in(each, "matchExpressions"), requirements_in(each, "matchFields"))
+            SelectorTerm(requirements_in(each, "matchExpressions"), requirements_in(each, "matchFields"))
             for each in terms
         ),
         tolerations=tolerations_in(spec),
@@ -149,9 +149,12 @@ def pod_requests(
         spec = deepcopy(spec)
     for limit_range in limit_ranges:
         for container in containers_of(spec):
-            sides = {side: {**defaults_of(limit_range, side), **stated(container, side)} for side in SIDES}
+            sides = {
+                side: {**limit_range_defaults(limit_range, side), **stated_resources(container, side)}
+                for side in SIDES
+            }
             container["resources"] = sides
-    return effective_requests(with_defaults(spec, (), runtime_class))
+    return effective_requests(with_pod_defaults(spec, (), runtime_class))
 
 
 def _read_pod_set(name: str, written: Section, reclaimable: int) -> KueuePodSet:
@@ -180,14 +183,14 @@ def _pod_set_assignments(
 def _read_quota_reservation(status: Section, sets: Mapping[str, KueuePodSet]) -> QuotaReservation | None:
     if not (queue := status.at("admission").text("clusterQueue")):
         return None
-    usage: dict[Pair, int] = {}
+    usage: dict[FlavorResource, int] = {}
     flavors, counts = {}, {}
     for pods, count, assignment in _pod_set_assignments(status, sets):
         chosen = flavors[pods.name] = labels_in(assignment.at("flavors"))
         counts[pods.name] = count
         for resource, amount in amounts_in(assignment.at("resourceUsage")).items():
             if resource in chosen:
-                pair = Pair(chosen[resource], resource)
+                pair = FlavorResource(chosen[resource], resource)
                 used = amount // count * pods.count if pods.count < count else amount
                 usage[pair] = usage.get(pair, 0) + used
     reserved = status.first_true_condition("", "QuotaReserved")

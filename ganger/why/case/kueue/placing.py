@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Sequence
 
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.resources import PODS, at_rest
+from ganger.domain.kube.resources import PODS, to_stored_amount
 from ganger.domain.log.events import PodDeleted
-from ganger.domain.quota.answers import FlavorGrade, Grade
+from ganger.domain.quota.answers import FitGrade, FlavorGrade
 from ganger.domain.quota.objects import KueuePodSet, ResourceFlavor, ResourceGroup
 from ganger.domain.workloads.read_kinds.kueue import RESOURCE_FLAVOR
 from ganger.domain.workloads.read_kinds.objects import object_of
@@ -53,7 +53,7 @@ def _best_candidate_flavor(queued: QueuedWorkload, pod_set: str, group: Resource
 
     def distance(each: FlavorGrade) -> tuple[bool, ...]:
         """Return a sort key. Of the flavors that a job must wait for, it gets the first once all are free."""
-        is_given = each.chosen and (each.grade >= Grade.PREEMPTS or not each.can_serve)
+        is_given = each.chosen and (each.grade >= FitGrade.PREEMPTS or not each.can_serve)
         return not each.can_serve, not is_given, each.out is not None
 
     best = min(tried, key=distance, default=None)
@@ -85,7 +85,9 @@ def shape_in_flavors(pods: KueuePodSet, flavors: Sequence[ResourceFlavor]) -> Po
     """Return the shape that a Pod of `pods` has once Kueue has given it `flavors`."""
     labels = {label: value for each in flavors for label, value in each.node_labels.items()}
     requests = (
-        (name, at_rest(each)) for name, each in sorted(pods.requests.items()) if each and name != PODS
+        (name, to_stored_amount(each))
+        for name, each in sorted(pods.requests.items())
+        if each and name != PODS
     )
     return PodShape(
         requests=tuple(requests),

@@ -8,15 +8,15 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Quoted
-from ganger.domain.findings.phrase import MOST_SHOWN, Phrase, Ref, few_of
+from ganger.domain.findings.phrase import MAX_SHOWN, Phrase, Ref, join_first_few
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.times import SECOND, parse_rfc3339
-from ganger.domain.observing.gangs.memberships import also_called
-from ganger.domain.quota.admission import Admissions
-from ganger.domain.quota.answers import Admission, FlavorGrade, Grade, QueueStop, ResourceGrade, Settlement
-from ganger.domain.quota.cycles import settle
-from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaNode, QuotaObjects
-from ganger.domain.quota.stops import queue_of
+from ganger.domain.observing.gangs.memberships import suffixed_gang_key
+from ganger.domain.quota.admission import AdmissionPredictor
+from ganger.domain.quota.answers import Admission, FitGrade, FlavorGrade, QueueStop, ResourceGrade, Settlement
+from ganger.domain.quota.cycles import run_until_settled
+from ganger.domain.quota.objects import ClusterQueue, FlavorResource, KueueWorkload, QuotaNode, QuotaObjects
+from ganger.domain.quota.stops import cluster_queue_of
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.workloads.jobs.job_view import view_of
@@ -52,11 +52,11 @@ class KueueSnapshot:
         return QuotaTree(self.objects)
 
     @cached_property
-    def admissions(self) -> Admissions:
-        return Admissions(self.tree, self.room.fits)
+    def admissions(self) -> AdmissionPredictor:
+        return AdmissionPredictor(self.tree, self.room.fits)
 
     def cohort_root_of(self, queue: ClusterQueue) -> QuotaNode:
-        return self.tree.path(queue.node)[-1]
+        return self.tree.path_to_root(queue.node)[-1]
 
     def nodes_of_flavor(self, flavor: str) -> list[NodeFacts]:
         """The nodes with the nodeLabels of `flavor`."""
@@ -67,13 +67,13 @@ class KueueSnapshot:
             self._nodes[flavor] = [each for each in every if labels.items() <= each.labels.items()]
         return self._nodes[flavor]
 
-    def quota_users(self, queue: ClusterQueue, pair: Pair, limit: QuotaNode) -> list[KueueWorkload]:
+    def quota_users(self, queue: ClusterQueue, pair: FlavorResource, limit: QuotaNode) -> list[KueueWorkload]:
         """Return Workloads with quota in `queue`, or in queues that borrow under `limit`; largest first."""
         tree = self.tree
-        queues = tree.queues(limit)
+        queues = tree.queues_under(limit)
         near = [each for each in queues if each == queue.node or tree.borrowed(each, pair)]
-        found = [one for each in near for one in tree.holders(each, pair)]
-        found = found or [one for each in queues for one in tree.holders(each, pair)]
+        found = [one for each in near for one in tree.workloads_with_quota(each, pair)]
+        found = found or [one for each in queues for one in tree.workloads_with_quota(each, pair)]
         return sorted(found, key=lambda each: -each.reservation.usage[pair] if each.reservation else 0)
 
     @cached_property
@@ -83,7 +83,7 @@ class KueueSnapshot:
 
     def _quota_releases(self) -> Iterator[tuple[int, QuotaNode]]:
         for key, each in self.objects.workloads.items():
-            if (each.finished or each.evicted) and (queue := queue_of(self.objects, each)):
+            if (each.finished or each.evicted) and (queue := cluster_queue_of(self.objects, each)):
                 manifest = object_of(self._case.state, KUEUE_WORKLOAD, key) or {}
                 ended = condition_of(manifest, "Finished" if each.finished else "QuotaReserved")
                 if "lastTransitionTime" in ended:
@@ -94,7 +94,7 @@ class KueueSnapshot:
         if key not in self._jobs:
             case, group = self._case, self._group_of(key)
             ref = None if group is None else case.job_of(group)
-            own = Ref.of(f"{KUEUE_WORKLOAD.kind.name}/{key}")
+            own = Ref.parse(f"{KUEUE_WORKLOAD.kind.name}/{key}")
             self._jobs[key] = own if ref is None or ref.kind in SCHEDULED_KINDS else ref
         return self._jobs[key]
 
@@ -110,7 +110,7 @@ class KueueSnapshot:
 
     def _group_of(self, key: str) -> Group | None:
         groups = self._case.state.groups
-        group = groups.get(also_called(key, "Kueue")) or groups.get(key)
+        group = groups.get(suffixed_gang_key(key, "Kueue")) or groups.get(key)
         return group if group is not None and group.foreign else None
 
 
@@ -138,7 +138,7 @@ class QueuedWorkload:
 
     @cached_property
     def admission(self) -> Admission:
-        found = self.queues.admissions.of(self.workload)
+        found = self.queues.admissions.predict(self.workload)
         if not self.stops or (self.workload.reservation and found.outcome == "admitted"):
             return found
         stops = (*self.stops, *found.stops)
@@ -155,19 +155,19 @@ class QueuedWorkload:
     @cached_property
     def settlement(self) -> Settlement:
         """What Kueue would do now with all Workloads."""
-        return settle(self.objects_with_workload, self.room.fits)
+        return run_until_settled(self.objects_with_workload, self.room.fits)
 
     @cached_property
     def settlement_of_others(self) -> Settlement:
         """What Kueue would do now if this Workload did not exist."""
         others = {key: each for key, each in self.objects.workloads.items() if key != self.workload.key}
-        return settle(replace(self.objects, workloads=others), self.room.fits)
+        return run_until_settled(replace(self.objects, workloads=others), self.room.fits)
 
     def would_get_quota(self, **changed: Any) -> bool:
         """Whether the Workload would get quota with these fields."""
         if not self.wants_remedies:
             return False
-        found = self.queues.admissions.of(replace(self.workload, **changed))
+        found = self.queues.admissions.predict(replace(self.workload, **changed))
         return found.outcome in ("admitted", "preempts")
 
     @property
@@ -229,14 +229,14 @@ class QueuedWorkload:
 
     def usable_flavors(self, workload: KueueWorkload) -> set[str] | None:
         """Return the flavors whose quota can ever serve the waiting `workload`; None if that is not known."""
-        grades = self.queues.admissions.of(workload).grades
+        grades = self.queues.admissions.predict(workload).grades
         if not grades or any(each.min_count for each in workload.pod_sets):
             return None
         return {each.flavor for each in grades if each.can_serve}
 
     def shares_quota_with(self, other: KueueWorkload) -> bool:
         """Whether `other` is in the same ClusterQueue, or in the same tree of cohorts."""
-        own, theirs = self.queue, queue_of(self.objects, other)
+        own, theirs = self.queue, cluster_queue_of(self.objects, other)
         return bool(own and theirs and self.queues.cohort_root_of(own) == self.queues.cohort_root_of(theirs))
 
     @property
@@ -293,7 +293,9 @@ class QueuedWorkload:
         for each in self.admission.grades:
             searches.setdefault((each.pod_set, group_of.get(each.flavor)), []).append(each)
         # Each pair alone may have victims, although all together have none.
-        for enough in (Grade.PREEMPTS, Grade.FITS) if self.admission.protected else (Grade.PREEMPTS,):
+        for enough in (
+            (FitGrade.PREEMPTS, FitGrade.FITS) if self.admission.protected else (FitGrade.PREEMPTS,)
+        ):
             for tried in searches.values():
                 if not any(each.chosen and each.grade >= enough for each in tried):
                     return tried
@@ -336,7 +338,7 @@ class QueuedWorkload:
 
     def describe_first_jobs(self, keys: Sequence[str]) -> Phrase:
         """The jobs of the first few Workloads, and how many more there are. Only these are looked up."""
-        return few_of((self.job_of(key),) if n < MOST_SHOWN else () for n, key in enumerate(keys))
+        return join_first_few((self.job_of(key),) if n < MAX_SHOWN else () for n, key in enumerate(keys))
 
 
 def build_queued_workload(case: Case) -> QueuedWorkload | None:

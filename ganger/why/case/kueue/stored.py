@@ -16,10 +16,10 @@ def stored_workload(case: Case) -> dict[str, Any] | None:
 def _find_stored_workload(case: Case) -> dict[str, Any] | None:
     if KUEUE_WORKLOAD.name not in case.state.read_objects:
         return None
-    from ganger.domain.observing.gangs.memberships import also_called
+    from ganger.domain.observing.gangs.memberships import suffixed_gang_key
 
     groups = case.job.groups or (case.unit.group if case.unit else None,)
-    keys = (each.key.removesuffix(also_called("", "Kueue")) for each in groups if each and each.foreign)
+    keys = (each.key.removesuffix(suffixed_gang_key("", "Kueue")) for each in groups if each and each.foreign)
     found = [manifest for key in keys if (manifest := object_of(case.state, KUEUE_WORKLOAD, key))]
     return min(
         found, key=lambda each: (has_finished(each), not _is_pending_elastic_slice(each)), default=None

@@ -8,9 +8,9 @@ from typing import Final, TypeAlias
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import WAIT_FOR_JOBS, Finding, Remedy
-from ganger.domain.findings.phrase import Ref, few_of
+from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.kube.resources import PODS
-from ganger.domain.kube.wording import number_of
+from ganger.domain.kube.wording import by_count
 from ganger.domain.state.deadlines import deadline_sort_key
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.reader import is_active
@@ -55,8 +55,8 @@ def with_quota_user_analysis(
     idle = [job for job in lasting if needs_more_bound_pods(case.for_other_job(job))]
     if idle and is_enough([*ending_jobs, *(job for job in idle if job_will_run_later(case, job))]):
         return finding
-    verb = number_of(len(lasting), "does", "do")
-    clause = (*few_of((job,) for job in lasting), f" {verb} not {'run yet' if idle else 'end'}")
+    verb = by_count(len(lasting), "does", "do")
+    clause = (*join_first_few((job,) for job in lasting), f" {verb} not {'run yet' if idle else 'end'}")
     clauses = (*finding.clauses[:3], clause, *finding.clauses[3:])  # after the figures and the users
     return replace(finding, clauses=clauses, is_used_by_others=None if idle else False)
 
@@ -64,7 +64,7 @@ def with_quota_user_analysis(
 def wait_for_jobs_remedy(case: Case, jobs: Sequence[Ref]) -> Remedy:
     return Remedy(
         kind=WAIT_FOR_JOBS,
-        phrase=("wait for the end of ", *few_of((job,) for job in jobs)),
+        phrase=("wait for the end of ", *join_first_few((job,) for job in jobs)),
         edits=job_end_edits(case, jobs),
         subjects=tuple(job.subject for job in jobs),
     )
@@ -88,7 +88,7 @@ def with_stalled_jobs(
     relevant = enough or list(stalled.values())
     clauses = [each.clause for each in relevant[:_MAX_JOBS_DESCRIBED]]
     steps = list(_stalled_job_remedies(relevant)) if enough or not can_wait else []
-    other_remedies = (finding if can_wait else finding.without_wait()).remedies
+    other_remedies = (finding if can_wait else finding.without_wait_remedy()).remedies
     may_end = None if all(each.has_time_limit for each in relevant) else False
     return replace(
         finding.with_early_clauses(clauses),
@@ -103,7 +103,7 @@ def _stalled_job_remedies(stalled: Sequence[StalledJob]) -> Iterator[Remedy]:
     if len(deletions) == len(stalled):
         yield Remedy(
             kind="delete" if any(each.kind == "delete" for each in deletions) else "deleteObject",
-            phrase=("delete ", *few_of(each.phrase[1:] for each in deletions)),
+            phrase=("delete ", *join_first_few(each.phrase[1:] for each in deletions)),
             edits=tuple(edit for each in deletions for edit in each.edits),
             subjects=tuple(subject for each in deletions for subject in each.subjects),
             commands=tuple(command for each in deletions for command in each.commands),

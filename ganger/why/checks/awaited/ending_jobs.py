@@ -70,7 +70,7 @@ def _pod_ends_by_owner_kind(case: Case) -> dict[str, bool]:
         key=lambda each: bool(each.ends),
     ):
         for key in state.read_objects.get(reader.declared.name, ()):
-            ref = Ref.of(f"{reader.declared.kind.name}/{key}")
+            ref = Ref.parse(f"{reader.declared.kind.name}/{key}")
             job = ownership_in(state, case.makers, ref.namespace).jobs.get(ref)
             records = (record for part in (job.subtree() if job else ()) for record in part.records)
             ends |= {each.key: bool(reader.ends) for each in records if isinstance(each, Pod)}
@@ -88,7 +88,7 @@ def running_job_of(case: Case, pod: Pod) -> Ref:
         and case.state.groups[job.key].foreign
         and len(case.for_other_job(job).job.pods) == 1
     ):
-        return Ref.of(pod.subject)
+        return Ref.parse(pod.subject)
     if job.kind not in REPEATING_KINDS:
         return job
     *_, run, _ = ownership_in(case.state, case.makers, pod.namespace).node_of[pod.subject].owner_chain
@@ -230,8 +230,8 @@ def strict_fifo_blocker(queued: "QueuedWorkload") -> tuple[str | None, bool | No
     The second value is False, or None if that is not known. Without such a Workload, return `(None,
     True)`.
     """
-    from ganger.domain.quota.order import place_of
-    from ganger.domain.quota.stops import queue_of
+    from ganger.domain.quota.order import queue_sort_key
+    from ganger.domain.quota.stops import cluster_queue_of
 
     objects, queue = queued.objects, queued.queue
     if queue is None or queue.queueing_strategy != "StrictFIFO":
@@ -239,8 +239,10 @@ def strict_fifo_blocker(queued: "QueuedWorkload") -> tuple[str | None, bool | No
 
     def first_without_quota(_: Case) -> tuple["KueueWorkload | None", bool | None]:
         waiting = (each for each in objects.workloads.values() if not (each.reservation or each.finished))
-        for each in sorted((each for each in waiting if queue_of(objects, each) is queue), key=place_of):
-            admission, flavors = queued.queues.admissions.of(each), queued.usable_flavors(each)
+        for each in sorted(
+            (each for each in waiting if cluster_queue_of(objects, each) is queue), key=queue_sort_key
+        ):
+            admission, flavors = queued.queues.admissions.predict(each), queued.usable_flavors(each)
             if flavors is None or admission.outcome != "waits":
                 continue
             if not (has_quota := bool(flavors) and _has_quota_when_jobs_end(queued, admission.grades)):
@@ -248,7 +250,9 @@ def strict_fifo_blocker(queued: "QueuedWorkload") -> tuple[str | None, bool | No
         return None, True
 
     first, has_quota = queued.case.cached_for_all_jobs(first_without_quota, (strict_fifo_blocker, queue.name))
-    is_ahead = first and first.key != queued.workload.key and place_of(first) < place_of(queued.workload)
+    is_ahead = (
+        first and first.key != queued.workload.key and queue_sort_key(first) < queue_sort_key(queued.workload)
+    )
     return (first.key, has_quota) if first and is_ahead else (None, True)
 
 
@@ -265,8 +269,8 @@ def _has_quota_when_jobs_end(queued: "QueuedWorkload", grades: Sequence["FlavorG
         return all(pod_will_end(case, case.state.pods[key]) for key in members.bound)
 
     def free_quota(with_idle: bool) -> Mapping[object, int]:
-        holders = tree.holders(tree.path(queue.node)[-1])
-        with tree.without([each for each in holders if will_end(each.key, with_idle)]):
+        holders = tree.workloads_with_quota(tree.path_to_root(queue.node)[-1])
+        with tree.without_usage_of([each for each in holders if will_end(each.key, with_idle)]):
             return {pair: tree.free(queue.node, pair) for pair in queue.quotas}
 
     def has_enough_quota(*, with_idle: bool) -> bool:

@@ -11,11 +11,11 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl, kubectl_delete
 from ganger.domain.findings.edits import DeleteObject, Edit
 from ganger.domain.findings.finding import Finding, Outlook, Remedy, Stage
-from ganger.domain.findings.headline import headline_first
-from ganger.domain.findings.phrase import Audience, Phrase, Private, Ref, few_of, refs_in
+from ganger.domain.findings.headline import sort_headline_first
+from ganger.domain.findings.phrase import Audience, Phrase, Private, Ref, join_first_few, refs_in
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
-from ganger.domain.kube.wording import number_of
+from ganger.domain.kube.wording import by_count
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.reader import is_active
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP, KUEUE_WORKLOAD
@@ -93,7 +93,7 @@ def diagnose_leftovers(case: Case) -> StalledJob | None:
         return None
     has_ended = (case.ref, f" has {'succeeded' if facts.succeeded else 'failed'}, but ")
     if pods := list(filter(is_active, case.job.pods)):
-        left = (*_list_pod_names(pods), f" {number_of(len(pods), 'is', 'are')} left over")
+        left = (*_list_pod_names(pods), f" {by_count(len(pods), 'is', 'are')} left over")
         return StalledJob(case.ref, (*has_ended, *left), _delete_pods_remedy(case, pods))
     if (workload := _unfinished_workload(case)) is not None and not case.job.bound:
         return _leftover_workload_stall(case, workload, (*has_ended, workload, " is left over"))
@@ -215,7 +215,7 @@ def _has_running_pods(case: Case) -> bool:
 def _persistent_main_cause(case: Case) -> Finding | None:
     """The job's main cause, if time cannot remove it. Absent Pods prove nothing: they may be unread."""
     checks = (each for stage in Stage for each in checks_of(stage) if not each.is_last_resort)
-    findings = headline_first(found for each in checks if each.applies(case) for found in each.run(case))
+    findings = sort_headline_first(found for each in checks if each.applies(case) for found in each.run(case))
     if not findings or outlook_of(case, findings) is not Outlook.STUCK:
         return None
     main = findings[0]
@@ -240,7 +240,7 @@ def _persistent_main_cause(case: Case) -> Finding | None:
 
 def _unstartable_job_stall(case: Case, cause: Finding) -> StalledJob:
     ref = case.ref
-    why = Audience.tenant(ref.namespace).text(cause.summary)
+    why = Audience.for_tenant(ref.namespace).render(cause.summary)
     why += ", even if all other jobs end" if cause.never else ""
     inquiry = Remedy(
         kind="repairOtherJob",
@@ -303,4 +303,4 @@ def _delete_workload_remedy(workload: Ref) -> Remedy:
 
 
 def _list_pod_names(pods: Iterable[Pod]) -> Phrase:
-    return few_of((Ref.of(pod.subject),) for pod in pods)
+    return join_first_few((Ref.parse(pod.subject),) for pod in pods)

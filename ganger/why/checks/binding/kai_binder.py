@@ -12,7 +12,7 @@ from typing import Any, Final
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl, kubectl_on
+from ganger.domain.findings.commands import kubectl, kubectl_on_object
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Private, Ref
 from ganger.domain.kube.times import SECOND, parse_rfc3339
@@ -121,11 +121,13 @@ def _binder_failed_fault(case: Case, error: Quoted) -> PodFault:
         "fixBinding", "fix what the binder reports; its log has more details", _FIND_BINDER
     )
     if found := _RESERVATION_POD_PATTERN.search(error.message):
-        reserver, is_lasting = Ref.of(f"Pod/{found[1]}"), True
+        reserver, is_lasting = Ref.parse(f"Pod/{found[1]}"), True
         state = Private(reserver, _container_waiting_suffix(case, reserver), "")
         why = ("KAI's binder reserves a shared GPU with ", reserver, ", which did not start", state)
         remedy = ("make KAI's reservation Pods start: see the Events of ", reserver)
-        remedies = (Remedy(kind="fixBinding", phrase=remedy, commands=(kubectl_on("describe", reserver),)),)
+        remedies = (
+            Remedy(kind="fixBinding", phrase=remedy, commands=(kubectl_on_object("describe", reserver),)),
+        )
     status = Effect.BLOCKS if is_lasting else Effect.WAITS
     return PodFault(KaiBinder.codes[0], "could not be bound", (why,), remedies, error, status)
 

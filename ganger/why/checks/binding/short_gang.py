@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from typing import Final
 
 from ganger.domain.findings.finding import Effect, Finding, Stage
-from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.workloads.jobs.owners import owning_job_of
 from ganger.why.case.absent_members import Shortfall, gang_shortfall
@@ -28,8 +28,8 @@ class ShortGang(Check):
         root = case.state.group_of(entity.name) if entity is not None and entity.is_short else None
         if root is None:
             return
-        bound = so_many(len(case.state.bound_below(root.kind, root.key)), "member")
-        needs = root.min_count if root.kind == POD_GROUP else so_many(root.min_count, "whole group")
+        bound = count_noun(len(case.state.bound_below(root.kind, root.key)), "member")
+        needs = root.min_count if root.kind == POD_GROUP else count_noun(root.min_count, "whole group")
         yield Finding(
             code=self.codes[0],
             status=Effect.WAITS,
@@ -50,8 +50,8 @@ def _missing_members_finding(case: Case, short: Shortfall) -> Finding:
     needs, noun = short.group.min_count, "Pod" if short.group.kind == POD_GROUP else "group"
     lacking = needs - short.counted
     stands = "are bound or have succeeded" if short.has_succeeded else "are bound"
-    has = f"{short.counted} of {so_many(needs, noun)} {stands}, and it lacks {so_many(lacking, noun)}"
-    missing = number_of(lacking, "the missing Pod", f"the {lacking} missing Pods")
+    has = f"{short.counted} of {count_noun(needs, noun)} {stands}, and it lacks {count_noun(lacking, noun)}"
+    missing = by_count(lacking, "the missing Pod", f"the {lacking} missing Pods")
     if short.group.kind != POD_GROUP:
         missing = "the missing Pods"
     manifests = case.manifests_at([pod.manifest for pod in case.job.pods]).values()

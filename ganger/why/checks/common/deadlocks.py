@@ -7,8 +7,8 @@ from msgspec import structs
 
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Effect, Finding, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, few_of
-from ganger.domain.kube.wording import number_of
+from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
+from ganger.domain.kube.wording import by_count
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import OperatorProgress
 from ganger.domain.workloads.jobs.registry import READERS, kind_names
@@ -32,14 +32,14 @@ def deadlock_finding(
     victims: Sequence[JobView],
 ) -> Finding:
     """Return the finding that `job` `needs` what `rivals` use, which is `theirs`. The `victims` must go."""
-    names = few_of((each.ref,) for each in rivals)
+    names = join_first_few((each.ref,) for each in rivals)
     return Finding(
         code=code,
         status=Effect.BLOCKS,
         summary=(job, " is in a deadlock with ", *names),
         clauses=(
             (job, *needs),
-            (*names, f" {number_of(len(rivals), 'uses', 'use')} {theirs} and cannot get all Pods either"),
+            (*names, f" {by_count(len(rivals), 'uses', 'use')} {theirs} and cannot get all Pods either"),
             ("no job can end if its Pods wait for each other",),
         ),
         remedies=(

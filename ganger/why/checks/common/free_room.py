@@ -8,12 +8,12 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 
 import numpy as np
 
-from ganger.domain.findings.harm import SMALLER
+from ganger.domain.findings.harm import SHRINKING_KINDS
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.kube.resources import PODS
-from ganger.domain.nodes.eligibility import eligibility
-from ganger.domain.nodes.node_columns import Whole
+from ganger.domain.nodes.eligibility import node_eligibility
+from ganger.domain.nodes.node_columns import AmountArray
 from ganger.domain.nodes.pods_that_fit import pods_that_fit_each
 from ganger.domain.scheduling.gpu.rack import affinity_topology_key
 from ganger.domain.state.asks import count_missing_pods, demand_of
@@ -39,15 +39,15 @@ class FreeRoom:
     def __init__(self, state: State, *, is_empty: bool = False, on_all_nodes: bool = False) -> None:
         self._on_all_nodes = on_all_nodes
         self._nodes = state.nodes
-        self._usage = state.nodes.for_cycle()
+        self._usage = state.nodes.usage_for_cycle()
         self._is_empty = is_empty
-        self._free: dict[str, Whole] = {}
+        self._free: dict[str, AmountArray] = {}
         self._rows = {name: row for row, name in enumerate(self._usage.names)}
 
     def eligible_nodes(self, pod: Pod) -> list[str]:
         """The nodes that the taints and selectors allow."""
         names = self._usage.names
-        return [names[row] for row in np.flatnonzero(eligibility(self._usage, pod.spec.shape).allowed)]
+        return [names[row] for row in np.flatnonzero(node_eligibility(self._usage, pod.spec.shape).allowed)]
 
     def add_free_amount(self, node: str, resource: str, amount: int) -> None:
         if node in self._rows:
@@ -92,17 +92,17 @@ class FreeRoom:
 
     def _fit_counts_per_node(
         self, counts: Mapping[PodShape, int], only: str | None
-    ) -> Iterator[tuple[Whole, int]]:
+    ) -> Iterator[tuple[AmountArray, int]]:
         """For each shape: how many of its Pods fit on each node, and how many there are."""
         for shape, count in counts.items():
             asked = ((PODS, 1), *shape.requests)
             resources = (
                 (self._free_per_node(name), int(amount)) for name, amount in asked if only in (None, name)
             )
-            allowed = eligibility(self._usage, shape).allowed | self._on_all_nodes
+            allowed = node_eligibility(self._usage, shape).allowed | self._on_all_nodes
             yield pods_that_fit_each(resources, np.where(allowed, count, 0)), count
 
-    def _free_per_node(self, resource: str) -> Whole:
+    def _free_per_node(self, resource: str) -> AmountArray:
         """Return the free `resource` of each node as Python ints, since a request can exceed 64 bits."""
         if resource not in self._free:
             usage, column = self._usage, self._usage.columns.column.get(resource)
@@ -179,21 +179,22 @@ def shrinking_remedy_kinds(state: State, pods: Sequence[Pod], job: JobView) -> f
         return (
             frozenset()
             if any(pod.spec.entries or state.requests_served_by_devices(pod.spec) for pod in others)
-            else SMALLER
+            else SHRINKING_KINDS
         )
     totals, room = state.nodes.totals(), FreeRoom(state, is_empty=True, on_all_nodes=True)
     shapes = {pod.spec.shape: pod for pod in pods}
     if not pods or not all(totals.get(name) for shape in shapes for name, amount in shape.requests if amount):
         return frozenset()
     if not all(room.count_fitting_pods([pod]) for pod in shapes.values()):
-        return SMALLER
+        return SHRINKING_KINDS
     entity = state.entity_of(pods[0])
     demand = None if entity is None else demand_of(state, entity)
     if room.count_fitting_pods([*job.bound, *pods]) >= len(job.bound) + (
         len(pods) if demand is None else demand.needed
     ):
         return frozenset()
-    return SMALLER - {"lowerRequest"} if job.bound else SMALLER  # running Pods retain their requests
+    # Running Pods retain their requests.
+    return SHRINKING_KINDS - {"lowerRequest"} if job.bound else SHRINKING_KINDS
 
 
 def pods_end_one_by_one(case: Case) -> bool:

@@ -5,7 +5,7 @@ from functools import reduce
 from operator import getitem
 from typing import Any, Final
 
-from ganger.domain.findings.commands import kubectl_on, kubectl_set
+from ganger.domain.findings.commands import kubectl_on_object, kubectl_set_field
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
@@ -66,7 +66,7 @@ def last_readiness_failure(case: Case) -> tuple[Phrase, Quoted] | None:
     others = len({each.key for _, each in failures}) - 1
     return (
         "the readiness probe of ",
-        Ref.of(pod.subject),
+        Ref.parse(pod.subject),
         f" and {others} more" if others else "",
         " has failed",
     ), said
@@ -110,7 +110,7 @@ def set_field_remedy(
         subjects=(part.ref.subject,),
         before=str(old).lower(),
         after=str(new).lower(),
-        commands=(kubectl_set(named, path, new, group=part.declared.kind.group),),
+        commands=(kubectl_set_field(named, path, new, group=part.declared.kind.group),),
     )
 
 
@@ -122,5 +122,7 @@ def has_generic_status(part: JobPart) -> bool:
 def kubectl_describe_remedy(part: JobPart, *phrase: str) -> Remedy:
     group = "" if part.declared is None else part.declared.kind.group
     return Remedy(
-        kind="checkController", phrase=phrase, commands=(kubectl_on("describe", part.ref, group=group),)
+        kind="checkController",
+        phrase=phrase,
+        commands=(kubectl_on_object("describe", part.ref, group=group),),
     )

@@ -7,9 +7,9 @@ from typing import Any, Final
 from ganger.advising.unread_objects import gone_nodes
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Quoted, Remedy
-from ganger.domain.findings.phrase import Listed, Phrase, Ref
+from ganger.domain.findings.phrase import Phrase, Ref, RefList
 from ganger.domain.kube import node_facts
-from ganger.domain.kube.wording import named, number_of
+from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.state.gpu.stuck_pods import is_node_unreachable
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
@@ -26,7 +26,7 @@ _PROVIDER_NAME: Final = re.compile(r"driver|plugin|toolkit")
 def is_node_ready(case: Case, node: str) -> bool:
     if case.state.observed is None:
         return True  # the simulated kubelet starts Pods on every node
-    return node_facts.is_ready(_node_conditions(case, node), case.state.nodes.facts(node).taints)
+    return node_facts.is_node_ready(_node_conditions(case, node), case.state.nodes.facts(node).taints)
 
 
 def is_node_lost(case: Case, node: str) -> bool:
@@ -78,7 +78,7 @@ def is_pod_running_well(case: Case, pod: Pod) -> bool:
 def read_pod_log_remedy(pod: Pod) -> Remedy:
     return Remedy(
         kind="readLogs",
-        phrase=("read the log of ", Ref.of(pod.subject)),
+        phrase=("read the log of ", Ref.parse(pod.subject)),
         subjects=(pod.subject,),
         commands=(kubectl("logs", pod.name, "--all-containers", namespace=pod.namespace),),
     )
@@ -121,10 +121,10 @@ _IF_SHUT_DOWN: Final = "delete a Node or taint it out-of-service only once its m
 def describe_stuck_pods(state: State, pods: Sequence[Pod]) -> Phrase:
     """Describe which terminating Pods have not ended, and on which nodes."""
     nodes, count = sorted({str(pod.node) for pod in pods}), len(pods)
-    which = Listed.of(*(pod.subject for pod in pods))
-    what = f" on {named(nodes)} {number_of(count, 'has', 'have')} not ended"
+    which = RefList.of(*(pod.subject for pod in pods))
+    what = f" on {first_few(nodes)} {by_count(count, 'has', 'have')} not ended"
     if all(is_node_unreachable(state, node) for node in nodes):
-        return which, f"{what}: {number_of(len(nodes), 'the node is', 'the nodes are')} unreachable"
+        return which, f"{what}: {by_count(len(nodes), 'the node is', 'the nodes are')} unreachable"
     return which, f"{what} within the grace period"
 
 
@@ -133,10 +133,10 @@ def stuck_pod_remedies(state: State, pods: Sequence[Pod]) -> tuple[Remedy, ...]:
     nodes = sorted({str(pod.node) for pod in pods})
     # A simulated kubelet stops every Pod.
     if state.observed is None and all(pod.has_finalizers for pod in pods):
-        phrase = ("check the finalizers of ", Listed.of(*(pod.subject for pod in pods)))
+        phrase = ("check the finalizers of ", RefList.of(*(pod.subject for pod in pods)))
         return (Remedy(kind="checkPod", phrase=phrase),)
-    look = f"check the kubelet and the container runtime of {named(nodes)}"
+    look = f"check the kubelet and the container runtime of {first_few(nodes)}"
     if all(is_node_unreachable(state, node) for node in nodes):
-        look = f"bring {named(nodes)} back; {_IF_SHUT_DOWN}"
+        look = f"bring {first_few(nodes)} back; {_IF_SHUT_DOWN}"
     commands = () if state.observed is None else (kubectl("describe", "node", nodes[0]),)
     return untested_remedy("repairNode", look, *commands)

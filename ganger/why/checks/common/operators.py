@@ -7,10 +7,10 @@ from typing import Any, Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.advising.unread_objects import has_read_pods
-from ganger.domain.findings.commands import kubectl, kubectl_on
+from ganger.domain.findings.commands import kubectl, kubectl_on_object
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Private, Ref
-from ganger.domain.kube.wording import named, number_of
+from ganger.domain.kube.wording import by_count, first_few
 from ganger.domain.redaction.pseudonyms import is_like_pseudonym
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
@@ -81,7 +81,7 @@ def lacks_operator(case: Case) -> bool:
 def operator_pod(case: Case, operator: Operator) -> Ref | None:
     """Return the operator's Pod whose log is most useful for the job; None if no Pod was found."""
     found = _best_installation(case, operator)
-    return Ref.of(_preferred_operator_pod(case, found).subject) if found and found.pods else None
+    return Ref.parse(_preferred_operator_pod(case, found).subject) if found and found.pods else None
 
 
 def kubectl_logs_command(pod: Ref) -> str:
@@ -164,7 +164,8 @@ def _diagnose_installed_operator(case: Case, operator: Operator, installation: _
         return _Diagnosis(clauses, remedies)
     if installation.watched and installation.ignores_namespace(place):
         names = (
-            f"{number_of(len(installation.watched), 'namespace', 'namespaces')} {named(installation.watched)}"
+            f"{by_count(len(installation.watched), 'namespace', 'namespaces')} "
+            f"{first_few(installation.watched)}"
         )
         watched = Private(ref, names, "other namespaces")
         widen = Remedy(
@@ -184,7 +185,7 @@ def _diagnose_installed_operator(case: Case, operator: Operator, installation: _
 
 
 def _diagnose_operator_pod(case: Case, pod: Pod) -> _Diagnosis:
-    ref = Ref.of(pod.subject)
+    ref = Ref.parse(pod.subject)
     ends = [end for each in failing_containers(case, pod) if (end := each.failure or each.before)]
     if is_pod_running(case, pod):
         return _build_diagnosis(ref, "runs", "read the log of ", kubectl_logs_command(ref))
@@ -194,17 +195,17 @@ def _diagnose_operator_pod(case: Case, pod: Pod) -> _Diagnosis:
         )
     if ends:
         return _build_diagnosis(ref, "crashes", "read the log of ", kubectl_logs_command(ref))
-    return _build_diagnosis(ref, "does not run", "find out what stops ", kubectl_on("describe", ref))
+    return _build_diagnosis(ref, "does not run", "find out what stops ", kubectl_on_object("describe", ref))
 
 
 def _diagnose_podless_operator(case: Case, installation: _Installation) -> _Diagnosis:
     ref = installation.ref
     if installation.is_scaled_to_zero:
         return _build_diagnosis(
-            ref, "is scaled to zero", "scale up ", kubectl_on("scale", ref, "--replicas=1")
+            ref, "is scaled to zero", "scale up ", kubectl_on_object("scale", ref, "--replicas=1")
         )
     if _were_all_pods_read(case):
-        return _build_diagnosis(ref, "has no Pod", "find out what stops ", kubectl_on("describe", ref))
+        return _build_diagnosis(ref, "has no Pod", "find out what stops ", kubectl_on_object("describe", ref))
     logs = kubectl("logs", f"deployment/{ref.name}", "--all-containers", namespace=ref.namespace)
     return _build_diagnosis(ref, "exists, but its Pods were not read", "read the log of ", logs)
 
@@ -231,13 +232,13 @@ def _operator_installations(state: State) -> list[_Installation]:
     deployments = state.read_objects.get(DeploymentReader.declared.name, {})
     found = []
     for key in sorted(deployments, reverse=True):  # `a-b` takes its Pods before `a` can
-        if looks_like_operator((ref := Ref.of(f"Deployment/{key}")).name):
+        if looks_like_operator((ref := Ref.parse(f"Deployment/{key}")).name):
             start = f"{ref.namespace}/{f'{ref.name}-'[:58]}"  # a generated name retains 58 characters
             own = (pods.pop(each) for each in sorted(pods) if each.startswith(start))
             found.append(_deployment_installation(ref, deployments[key].manifest, own))
     return [
         *reversed(found),
-        *(_Installation(Ref.of(pods[key].subject), [pods[key]]) for key in sorted(pods)),
+        *(_Installation(Ref.parse(pods[key].subject), [pods[key]]) for key in sorted(pods)),
     ]
 
 

@@ -4,10 +4,10 @@ from collections.abc import Iterable, Iterator
 from typing import Final, NamedTuple
 
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, few_of
-from ganger.domain.kube.ages import duration
+from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
+from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND
-from ganger.domain.kube.wording import named, number_of, of_its
+from ganger.domain.kube.wording import by_count, first_few, its_pods_clause
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.why.case.case import Case
@@ -45,18 +45,20 @@ def findings_from_pod_faults(case: Case, faults: Iterable[tuple[Pod, PodFault]])
     for fault, pods in sorted(equal.values(), key=lambda each: -len(each[1])):
         nodes = sorted({pod.node for pod in pods if pod.node}) if fault.names_nodes else []
         since = min(filter(None, times[fault.code, fault.clauses]), default=0)
-        place = f" on {number_of(len(nodes), 'node', 'nodes')} {named(nodes)}" if nodes else ""
-        whence = f"this has been so{place} for {duration(case.now - since)}" if since else f"this is{place}"
+        place = f" on {by_count(len(nodes), 'node', 'nodes')} {first_few(nodes)}" if nodes else ""
+        whence = (
+            f"this has been so{place} for {format_duration(case.now - since)}" if since else f"this is{place}"
+        )
         where: list[Phrase] = [(whence,)] if nodes or since else []
         if fault.names_pods:
-            names = few_of((Ref.of(pod.subject),) for pod in pods)
-            where = [(number_of(len(pods), "this is ", "these are "), *names, place)]
+            names = join_first_few((Ref.parse(pod.subject),) for pod in pods)
+            where = [(by_count(len(pods), "this is ", "these are "), *names, place)]
         yield Finding(
             code=fault.code,
             status=fault.status,
             summary=(f"{describe_pod_count(case, len(pods))} {fault.happens}",),
             clauses=(*fault.clauses, *where),
-            objects=tuple(Ref.of(pod.subject) for pod in pods[:3]),
+            objects=tuple(Ref.parse(pod.subject) for pod in pods[:3]),
             said=fault.said,
             remedies=fault.remedies,
         )
@@ -65,7 +67,7 @@ def findings_from_pod_faults(case: Case, faults: Iterable[tuple[Pod, PodFault]])
 def describe_pod_count(case: Case, count: int) -> str:
     """Return a subject such as `2 of its 4 Pods`, `its 4 Pods` or `its Pod`."""
     total = case.job.wanted or len(case.job.pods)
-    return "it" if case.ref.kind == "Pod" and count >= total else of_its(count, total)
+    return "it" if case.ref.kind == "Pod" and count >= total else its_pods_clause(count, total)
 
 
 def untested_remedy(kind: str, text: str, *commands: str) -> tuple[Remedy, ...]:

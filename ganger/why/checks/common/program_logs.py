@@ -115,7 +115,7 @@ def _find_program_pod(case: Case, program: Program) -> Ref | None:
         return operator
     pods = (pod for pod in _pods_of_other_programs(case.state) if program.pods.matches_name(pod.name))
     found = min(pods, key=lambda pod: (pod.phase != "Running", pod.key), default=None)
-    return None if found is None else Ref.of(found.subject)
+    return None if found is None else Ref.parse(found.subject)
 
 
 @once_per_state

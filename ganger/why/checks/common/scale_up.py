@@ -2,9 +2,9 @@
 
 from typing import Final
 
-from ganger.domain.kube.ages import duration
+from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND
-from ganger.domain.kube.wording import named
+from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.read_kinds.events import events_about
 from ganger.domain.workloads.reporters import cluster_autoscaler, karpenter
@@ -44,7 +44,9 @@ def _with_stalled_node_obstacle(case: Case, pod: Pod, answer: ScaleUpAnswer) -> 
     if record is None or (age := case.now - record.created_us) <= SCALE_UP_TIMEOUT_US:
         return answer
     has = case.state.nodes.facts(node).allocatable
-    lacks = named([name for name, _ in pod.spec.shape.requests if "/" in name and not int(has.get(name, 0))])
+    lacks = first_few(
+        [name for name, _ in pod.spec.shape.requests if "/" in name and not int(has.get(name, 0))]
+    )
     if not is_node_ready(case, node):
         why, remedy = "is not ready", f"check the kubelet and the network plugin of {node}"
     elif lacks:
@@ -54,7 +56,9 @@ def _with_stalled_node_obstacle(case: Case, pod: Pod, answer: ScaleUpAnswer) -> 
         )
     else:
         why, remedy = "is not initialized", f"check the startup taints of {node}"
-    obstacle = ScaleUpObstacle(f"it counts on {node}, which came {duration(age)} ago and {why}", remedy)
+    obstacle = ScaleUpObstacle(
+        f"it counts on {node}, which came {format_duration(age)} ago and {why}", remedy
+    )
     return answer._replace(coming="", obstacles=(obstacle,))
 
 

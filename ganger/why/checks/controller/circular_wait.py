@@ -6,11 +6,11 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.admission.configuration.write import configuration_of
+from ganger.domain.admission.configuration.write import dump_configuration
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Configure
 from ganger.domain.findings.finding import Effect, Finding, Remedy
-from ganger.domain.findings.harm import USE_POLICY
+from ganger.domain.findings.harm import USE_GPU_POLICY
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.state.objects import Group
@@ -73,9 +73,9 @@ def _circular_wait_finding(
     is_gpu = case.state.policy is not None or any(each and each.is_gpu for each in published)
     if gang.followers and not is_gpu:  # only Pods for ganger have them
         way_out = "use --policy gpu: it binds the first Pods where the others would fit"
-        document = configuration_of(replace(case.state.config, gpu=GpuPolicy()))
+        document = dump_configuration(replace(case.state.config, gpu=GpuPolicy()))
         edits = (Configure(document),) if case.state.schedules else ()
-        remedies.append(Remedy(kind=USE_POLICY, phrase=(way_out,), edits=edits))
+        remedies.append(Remedy(kind=USE_GPU_POLICY, phrase=(way_out,), edits=edits))
     if order.way_out:
         remedies.append(Remedy(kind="changeOrder", phrase=("submit ", ordered, f" {order.way_out}")))
     remedies.append(

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Final
 from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl, kubectl_on, kubectl_set
+from ganger.domain.findings.commands import kubectl, kubectl_on_object, kubectl_set_field
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
@@ -112,7 +112,7 @@ def _remove_deadline_remedy(top: JobPart) -> Remedy:
         kind="changeSchedule",
         phrase=(f"remove {_DEADLINE} from ", top.ref, "; a missed run then starts at once"),
         subjects=(top.ref.subject,),
-        commands=(kubectl_set(top.ref, ("spec", _DEADLINE), None, group="batch"),),
+        commands=(kubectl_set_field(top.ref, ("spec", _DEADLINE), None, group="batch"),),
     )
 
 
@@ -123,7 +123,7 @@ def _forbid_concurrency_finding(top: JobPart, summary: str, job: Ref) -> Finding
         Remedy(
             kind="checkJob",
             phrase=("find out why ", job, " takes so long; the runs go on when it ends"),
-            commands=(kubectl_on("describe", job, group="batch"),),
+            commands=(kubectl_on_object("describe", job, group="batch"),),
         ),
         Remedy(
             kind="changeTemplate", phrase=("if runs may overlap, set concurrencyPolicy: Allow in ", top.ref)

@@ -4,11 +4,11 @@ import re
 from collections.abc import Iterator
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl, kubectl_on
+from ganger.domain.findings.commands import kubectl, kubectl_on_object
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy, Stage, Topic
-from ganger.domain.findings.phrase import Phrase, Ref, few_of
+from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import ObjectGone
 from ganger.domain.workloads.jobs.reader import JobFacts, JobPart
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
@@ -72,16 +72,18 @@ def _restarting_finding(case: Case, part: JobPart) -> Finding:
         ("after the failure of ", part.ref, ", its Pods are created again when the old ones have ended")
     ]
     remedies: tuple[Remedy, ...] = ()
-    refs = [Ref.of(pod.subject) for pod in leaving]
+    refs = [Ref.parse(pod.subject) for pod in leaving]
     stuck = [pod for pod in leaving if is_termination_overdue(case.state, pod, case.now)]
     if leaving:
-        clauses.append(("still terminating: ", *few_of((ref,) for ref in refs)))
+        clauses.append(("still terminating: ", *join_first_few((ref,) for ref in refs)))
     if stuck:
         # Else that cause has them.
         remedies = () if case.job.missing else stuck_pod_remedies(case.state, stuck)
     elif leaving:
         phrase = ("if ", refs[0], " does not end, check its node and its finalizers")
-        remedies = (Remedy(kind="checkPod", phrase=phrase, commands=(kubectl_on("describe", refs[0]),)),)
+        remedies = (
+            Remedy(kind="checkPod", phrase=phrase, commands=(kubectl_on_object("describe", refs[0]),)),
+        )
     return Finding(
         code="controller.restarts",
         status=Effect.BLOCKS if stuck else Effect.WAITS,
@@ -118,10 +120,10 @@ def _failed_finding(case: Case, part: JobPart, quote: Quoted) -> Finding:
         clauses.append(("its Pods have failed more often than its backoffLimit allows",))
     if quote.reason == "ValidationFailed":
         clauses.append((f"{quote.by} refuses its spec as invalid",))
-    if unplaced := [(Ref.of(pod.subject),) for pod in case.job.pending]:
-        clauses.insert(0, (*few_of(unplaced), " never got a node"))
+    if unplaced := [(Ref.parse(pod.subject),) for pod in case.job.pending]:
+        clauses.insert(0, (*join_first_few(unplaced), " never got a node"))
     if last is not None:
-        clauses.append((f"{so_many(len(failed), 'Pod')} failed; the newest is {last.name}",))
+        clauses.append((f"{count_noun(len(failed), 'Pod')} failed; the newest is {last.name}",))
     elif not unplaced and (gone := _last_warning_of_deleted_pod(case)):
         pod, warning = gone
         is_told = quote.reason == "BackoffLimitExceeded" or not quote.message

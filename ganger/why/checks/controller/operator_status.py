@@ -4,9 +4,9 @@ from collections.abc import Iterator
 from typing import Final
 
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl_on
+from ganger.domain.findings.commands import kubectl_on_object
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Remedy, Stage, Topic
-from ganger.domain.findings.phrase import Phrase, Ref, few_of
+from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
 from ganger.domain.kube.times import rfc3339
 from ganger.domain.workloads.creation.refusals import parse_creation_refusal
 from ganger.domain.workloads.jobs.job_view import view_of
@@ -57,9 +57,9 @@ class OperatorStatusCheck(Check):
         elif status.progress is OperatorProgress.UNREADY:
             probe = last_readiness_failure(case)
             yield _note_finding((status.meaning,), *(probe[:1] if probe else ()))
-        elif waiting := [(Ref.of(pod.subject),) for pod in case.job.pending]:
+        elif waiting := [(Ref.parse(pod.subject),) for pod in case.job.pending]:
             yield _note_finding(
-                (status.meaning,), ("it runs, although there is no node for ", *few_of(waiting))
+                (status.meaning,), ("it runs, although there is no node for ", *join_first_few(waiting))
             )
 
 
@@ -77,7 +77,9 @@ def _controller_waits_finding(case: Case, status: OperatorStatus) -> Finding:
     if (other := status.awaited) is not None:
         pending = view_of(case.state, case.manifests_at, other).pending
         if pending:
-            clauses.append((other, " lacks a node for ", *few_of((Ref.of(pod.subject),) for pod in pending)))
+            clauses.append(
+                (other, " lacks a node for ", *join_first_few((Ref.parse(pod.subject),) for pod in pending))
+            )
         remedies = (Remedy(kind="askAbout", phrase=("ask why ", other, " has not started")),)
     summary: Phrase = ("its controller waits",) if other is None else ("it waits for ", other)
     refusal = status.said and parse_creation_refusal(status.said)
@@ -99,7 +101,9 @@ def _controller_waits_finding(case: Case, status: OperatorStatus) -> Finding:
 def _not_ready_finding(case: Case, status: OperatorStatus) -> Finding:
     probe = last_readiness_failure(case)
     commands = (
-        tuple(kubectl_on("describe", each) for each in probe[0] if isinstance(each, Ref)) if probe else ()
+        tuple(kubectl_on_object("describe", each) for each in probe[0] if isinstance(each, Ref))
+        if probe
+        else ()
     )
     when = if_it_lasts_prefix(case, probe and probe[1], "if the probe goes on failing, ")
     remedy = Remedy(kind="fixProbe", phrase=(f"{when}correct the probe or the image",), commands=commands)

@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
 from ganger.domain.findings.phrase import Phrase
-from ganger.domain.kube.wording import number_of, of_its, so_many
+from ganger.domain.kube.wording import by_count, count_noun, its_pods_clause
 from ganger.domain.workloads.jobs.reader import JobPart, is_active
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
 from ganger.domain.workloads.read_scope import forbidden_resources
@@ -67,9 +67,11 @@ class PodsNotMadeCheck(Check):
         delay = next(_normal_delay_reasons(case), None)
         warnings = [(each, part.ref) for part in job.parts for each in non_routine_events(case, part)]
         warning, warned = max(warnings, key=lambda each: each[0].last) if warnings else (None, None)
-        roles = ", ".join(so_many(role.number, f"{role.name} Pod") for role in job.missing)
-        lacks = roles if top.facts is not None and len(top.facts.roles) > 1 else so_many(missing, "Pod")
-        summary = (f"{of_its(missing, job.wanted or 0)} {number_of(missing, 'does', 'do')} not exist",)
+        roles = ", ".join(count_noun(role.number, f"{role.name} Pod") for role in job.missing)
+        lacks = roles if top.facts is not None and len(top.facts.roles) > 1 else count_noun(missing, "Pod")
+        summary = (
+            f"{its_pods_clause(missing, job.wanted or 0)} {by_count(missing, 'does', 'do')} not exist",
+        )
         not_made = (f"{controller} has not created {lacks}",)
         if (
             warning is not None
@@ -97,7 +99,9 @@ class PodsNotMadeCheck(Check):
             )
             return
         if _terminating_pod_count(case) >= missing:
-            summary = (f"{of_its(missing, job.wanted or 0)} {number_of(missing, 'is', 'are')} terminating",)
+            summary = (
+                f"{its_pods_clause(missing, job.wanted or 0)} {by_count(missing, 'is', 'are')} terminating",
+            )
         why: list[Phrase] = (
             [(delay,)] if delay else _controller_progress_clauses(case, top.reader.makes_first)
         )
@@ -141,12 +145,12 @@ def _normal_delay_reasons(case: Case) -> Iterator[str]:
     """Yield the reasons for which a healthy controller delays the creation of Pods."""
     job = case.job
     if leaving := _terminating_pod_count(case):
-        yield f"it may wait for the end of {so_many(leaving, 'terminating Pod')}"
+        yield f"it may wait for the end of {count_noun(leaving, 'terminating Pod')}"
     for _, facts in unfinished_parts(case):
         if facts.order and (job.pending or (job.bound and not facts.order.needs_only_node)):
             yield facts.order.rule
     if failed := sum(pod.phase == "Failed" for pod in job.pods):
-        yield f"{so_many(failed, 'Pod')} failed; a controller waits before it tries again or gives up"
+        yield f"{count_noun(failed, 'Pod')} failed; a controller waits before it tries again or gives up"
 
 
 def _not_resumed_finding(case: Case, part: JobPart) -> Finding:

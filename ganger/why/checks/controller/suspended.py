@@ -6,8 +6,8 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Topic
-from ganger.domain.findings.phrase import Phrase, few_of
-from ganger.domain.kube.wording import number_of
+from ganger.domain.findings.phrase import Phrase, join_first_few
+from ganger.domain.kube.wording import by_count
 from ganger.domain.workloads.jobs.manifests import format_path
 from ganger.domain.workloads.jobs.reader import FieldPath, JobPart
 from ganger.why.case.case import Case
@@ -45,7 +45,7 @@ class SuspendedCheck(Check):
         if is_queued and not _is_left_suspended(case, part):
             return
         is_top = part is case.job.parts[0]
-        names: Phrase = few_of((each.ref,) for each, _ in suspended)
+        names: Phrase = join_first_few((each.ref,) for each, _ in suspended)
         resumes = [set_field_remedy("resume", (), each, at, old=True, new=False) for each, at in suspended]
         follow = [set_field_remedy("resume", (), each, at, old=True, new=False) for each, at in others]
         remedy = set_field_remedy("resume", ("resume ", *names), part, path, old=True, new=False)
@@ -60,7 +60,7 @@ class SuspendedCheck(Check):
             status=Effect.BLOCKS,
             summary=("it is suspended",)
             if is_top
-            else (*names, number_of(len(suspended), " is", " are"), " suspended"),
+            else (*names, by_count(len(suspended), " is", " are"), " suspended"),
             clauses=((f"{format_path(path)} is true in ", *names), *no_queue),
             remedies=(
                 replace(

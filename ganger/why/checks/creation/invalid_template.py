@@ -6,13 +6,13 @@ from typing import Any, Final
 
 from ganger.domain.admission.pods import pod_faults, set_defaults
 from ganger.domain.admission.priority import NO_CLASS, SYSTEM_CLASSES
-from ganger.domain.creation.containers import Json, containers_of, stated
-from ganger.domain.creation.defaults import defaults_of
+from ganger.domain.creation.containers import Json, containers_of, stated_resources
+from ganger.domain.creation.defaults import limit_range_defaults
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import PRIORITY_CLASS
-from ganger.domain.kube.quantities import milli
+from ganger.domain.kube.quantities import to_milli
 from ganger.domain.state.unread_claims import never_read_kinds
 from ganger.domain.workloads.creation.missing_pods import MissingPods, decode_pod_spec
 from ganger.domain.workloads.creation.refusals import CreationRefusal
@@ -72,11 +72,13 @@ def _pod_spec_errors(spec: Json) -> list[str]:
 
 def _low_default_limit_objections(case: Case, pods: MissingPods) -> Iterator[Objection]:
     for container in containers_of(pods.asked):
-        for resource, request in stated(container, "requests").items():
-            givers = (each for each in case.objects(LIMIT_RANGE) if resource in defaults_of(each, "limits"))
-            if resource in stated(container, "limits") or (giver := next(givers, None)) is None:
+        for resource, request in stated_resources(container, "requests").items():
+            givers = (
+                each for each in case.objects(LIMIT_RANGE) if resource in limit_range_defaults(each, "limits")
+            )
+            if resource in stated_resources(container, "limits") or (giver := next(givers, None)) is None:
                 continue
-            if milli(limit := defaults_of(giver, "limits")[resource]) < milli(request):
+            if to_milli(limit := limit_range_defaults(giver, "limits")[resource]) < to_milli(request):
                 ref = Ref(LIMIT_RANGE.name, case.ref.namespace, giver["metadata"]["name"])
                 clauses = (
                     (f"container {container.get('name')} requests {request} {resource} and sets no limit",),
@@ -90,10 +92,10 @@ def _low_default_limit_objections(case: Case, pods: MissingPods) -> Iterator[Obj
 def _limit_equals_request_remedy(case: Case, resource: str) -> Remedy:
     def change(spec: dict[str, Any]) -> None:
         for each in containers_of(spec):
-            if resource in stated(each, "requests"):
+            if resource in stated_resources(each, "requests"):
                 each["resources"]["limits"] = {
-                    resource: stated(each, "requests")[resource],
-                    **stated(each, "limits"),
+                    resource: stated_resources(each, "requests")[resource],
+                    **stated_resources(each, "limits"),
                 }
 
     return resubmit_remedy(case, f"with limits.{resource} equal to the request", change)

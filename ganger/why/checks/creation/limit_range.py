@@ -4,11 +4,11 @@ from collections.abc import Iterator
 
 from ganger.domain.creation.limit_ranges import BrokenBound, broken_bounds
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl_set
+from ganger.domain.findings.commands import kubectl_set_field
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.kube.resources import quantity_of
+from ganger.domain.kube.resources import to_quantity
 from ganger.domain.workloads.creation.missing_pods import MissingPods
 from ganger.domain.workloads.creation.refusals import CreationRefusal
 from ganger.domain.workloads.read_kinds.policies import (
@@ -68,7 +68,7 @@ def _format_actual_value(broken: BrokenBound) -> str | None:
     if broken.amount is None:
         return None
     if broken.rule in ("min", "max"):
-        return quantity_of(broken.resource, broken.amount)
+        return to_quantity(broken.resource, broken.amount)
     return f"{broken.amount // 1000}.{broken.amount % 1000:03}".rstrip("0").rstrip(".")
 
 
@@ -89,5 +89,7 @@ def relax_bound_remedy(ref: Ref, broken: BrokenBound) -> Remedy:
         subjects=(ref.subject,),
         before=broken.bound,
         after=value,
-        commands=(kubectl_set(ref, ("spec", "limits", broken.item, broken.rule, broken.resource), value),),
+        commands=(
+            kubectl_set_field(ref, ("spec", "limits", broken.item, broken.rule, broken.resource), value),
+        ),
     )

@@ -3,14 +3,14 @@
 from collections.abc import Iterator
 from typing import Any, Final
 
-from ganger.domain.creation.pod_security import ENFORCE, violations
+from ganger.domain.creation.pod_security import ENFORCE_LABEL, violations
 from ganger.domain.findings.codes import Code
-from ganger.domain.findings.commands import kubectl_on
+from ganger.domain.findings.commands import kubectl_on_object
 from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import NAMESPACE
-from ganger.domain.kube.wording import named
+from ganger.domain.kube.wording import first_few
 from ganger.domain.workloads.creation.missing_pods import MissingPods
 from ganger.domain.workloads.creation.refusals import CreationRefusal
 from ganger.why.case.case import Case
@@ -39,8 +39,8 @@ class PodSecurity(TemplateCheck):
 
             remedy = resubmit_remedy(case, f"so that it meets the level {level}")
             if set(found) <= set(_HOST_NAMESPACE_FIELDS):
-                remedy = resubmit_remedy(case, f"without {named(found)}", change)
-            clauses = (_enforced_level_clause(case, level), (f"it forbids {named(found)}",))
+                remedy = resubmit_remedy(case, f"without {first_few(found)}", change)
+            clauses = (_enforced_level_clause(case, level), (f"it forbids {first_few(found)}",))
             yield Objection(
                 clauses, (remedy, _lower_level_remedy(case, violations(pods.spec, "baseline"))), level
             )
@@ -60,7 +60,7 @@ def _enforced_level(case: Case) -> str | None:
     if (record := record_of(case.state, NAMESPACE.name, case.ref.namespace)) is None:
         return None
     labels = case.manifests_at([record.manifest])[record.manifest]["metadata"].get("labels") or {}
-    level: str | None = labels.get(ENFORCE)
+    level: str | None = labels.get(ENFORCE_LABEL)
     return level
 
 
@@ -72,7 +72,7 @@ def _lower_level_remedy(case: Case, of_baseline: list[str]) -> Remedy:
     ref, level = Ref(NAMESPACE.name, "", case.ref.namespace), "privileged" if of_baseline else "baseline"
 
     def rewrite(manifest: Manifest) -> None:
-        manifest["metadata"].setdefault("labels", {})[ENFORCE] = level
+        manifest["metadata"].setdefault("labels", {})[ENFORCE_LABEL] = level
 
     return Remedy(
         kind="changePodSecurity",
@@ -80,5 +80,5 @@ def _lower_level_remedy(case: Case, of_baseline: list[str]) -> Remedy:
         edits=(ChangeObject(ref.kind, ref.key, rewrite),) if record_of(case.state, ref.kind, ref.key) else (),
         subjects=(ref.subject,),
         after=level,
-        commands=(kubectl_on("label", ref, "--overwrite", f"{ENFORCE}={level}"),),
+        commands=(kubectl_on_object("label", ref, "--overwrite", f"{ENFORCE_LABEL}={level}"),),
     )

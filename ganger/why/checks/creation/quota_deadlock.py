@@ -9,12 +9,12 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from ganger.domain.creation.containers import Json
-from ganger.domain.creation.quotas import hard_of, needed_of, resource_of
+from ganger.domain.creation.quotas import base_resource_name, hard_limits, total_quota_demand
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.readable_amounts import scarce_first
-from ganger.domain.kube.resources import quantity_of
+from ganger.domain.kube.readable_amounts import gpus_first_key
+from ganger.domain.kube.resources import to_quantity
 from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity_message
 from ganger.domain.workloads.creation.missing_pods import spare_pod_count
 from ganger.domain.workloads.jobs.job_view import JobView
@@ -71,13 +71,13 @@ def _half_created_cases(case: Case) -> list[Case]:
 
 
 def _quota_deadlock_finding(quota: Json, case: Case, others: Sequence[Case]) -> Finding | None:
-    name, hard = quota["metadata"]["name"], hard_of(quota)
+    name, hard = quota["metadata"]["name"], hard_limits(quota)
     usage = {pod.key: Counter(amounts) for pod, amounts in usage_by_quota(case, [quota])[name].pods}
     own, *rivals = (
         _JobQuotaShare(
             each.job,
             sum((usage.get(pod.key, Counter()) for pod in each.job.bound), Counter()),
-            needed_of(missing_pod_quota_demands(each, {name: quota}), name),
+            total_quota_demand(missing_pod_quota_demands(each, {name: quota}), name),
         )
         for each in (case, *others)
     )
@@ -91,12 +91,12 @@ def _quota_deadlock_finding(quota: Json, case: Case, others: Sequence[Case]) -> 
     staying: list[_JobQuotaShare] = []
     for each in reversed(rivals):
         staying += [] if _lacking_resources(hard, own, [*staying, each]) else [each]
-    resource, ref = resource_of(short[0]), Ref(RESOURCE_QUOTA.name, case.ref.namespace, name)
+    resource, ref = base_resource_name(short[0]), Ref(RESOURCE_QUOTA.name, case.ref.namespace, name)
     uses, need, theirs = (
-        quantity_of(resource, each[short[0]])
+        to_quantity(resource, each[short[0]])
         for each in (own.uses, own.need, sum((each.uses for each in rivals), Counter()))
     )
-    limit = f", which allows {quantity_of(resource, hard[short[0]])}, and needs {need} more"
+    limit = f", which allows {to_quantity(resource, hard[short[0]])}, and needs {need} more"
     return deadlock_finding(
         QuotaDeadlock.codes[0],
         "it",
@@ -117,4 +117,4 @@ def _lacking_resources(
     """Return what `share` lacks for all its Pods if only `users` run besides, the scarcest first."""
     total = sum((each.uses for each in users if each is not share), share.uses + share.need)
     names = (name for name in hard if share.need[name] and total[name] > hard[name])
-    return sorted(names, key=lambda name: scarce_first(resource_of(name)))
+    return sorted(names, key=lambda name: gpus_first_key(base_resource_name(name)))

@@ -7,7 +7,13 @@ from itertools import islice
 from typing import NamedTuple
 
 from ganger.domain.creation.containers import Json
-from ganger.domain.creation.quotas import POD_OBJECTS, Demand, is_in_scope, quota_amounts, usage_of
+from ganger.domain.creation.quotas import (
+    POD_OBJECTS,
+    QuotaDemand,
+    is_in_scope,
+    pod_quota_usage,
+    quota_amounts,
+)
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
@@ -57,7 +63,7 @@ def _pod_usages_in_namespace(case: Case) -> list[tuple[Pod, Json, dict[str, int]
     manifests = case.manifests_at([pod.manifest for pod in pods])
     specs = ((pod, manifests[pod.manifest]["spec"]) for pod in pods)
     return [
-        (pod, spec, {POD_OBJECTS: 1} if _has_ended_for_quota(case, pod) else usage_of(spec))
+        (pod, spec, {POD_OBJECTS: 1} if _has_ended_for_quota(case, pod) else pod_quota_usage(spec))
         for pod, spec in specs
     ]
 
@@ -83,12 +89,16 @@ def _pod_usages_in_scope(
 # A ResourceQuota has no queue: the controller that retries first gets the quota.
 
 
-def missing_pod_quota_demands(case: Case, quotas: Mapping[str, Json]) -> list[Demand]:
+def missing_pod_quota_demands(case: Case, quotas: Mapping[str, Json]) -> list[QuotaDemand]:
     """What the missing Pods of a job take of `quotas`, which are by name."""
     return [
-        Demand(
+        QuotaDemand(
             pods.role.number,
-            {name: usage_of(pods.spec) for name, quota in quotas.items() if is_in_scope(pods.spec, quota)},
+            {
+                name: pod_quota_usage(pods.spec)
+                for name, quota in quotas.items()
+                if is_in_scope(pods.spec, quota)
+            },
         )
         for pods in pods_to_create(case).pods
     ]

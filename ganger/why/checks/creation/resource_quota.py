@@ -9,22 +9,22 @@ from msgspec.structs import replace
 from ganger.domain.creation.containers import Json, containers_of
 from ganger.domain.creation.quotas import (
     POD_OBJECTS,
-    Demand,
-    hard_of,
-    needed_of,
-    passing,
+    QuotaDemand,
+    admitted_pod_counts,
+    base_resource_name,
+    hard_limits,
+    missing_required_resources,
     quota_amounts,
-    resource_of,
-    unspecified,
+    total_quota_demand,
 )
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_patch
 from ganger.domain.findings.edits import ChangeObject, DeleteObject
 from ganger.domain.findings.finding import Effect, Finding, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, few_of, joined
-from ganger.domain.kube.readable_amounts import round_quota, scarce_first
-from ganger.domain.kube.resources import quantity_of
-from ganger.domain.kube.wording import named
+from ganger.domain.findings.phrase import Phrase, Ref, join_first_few, join_phrases
+from ganger.domain.kube.readable_amounts import gpus_first_key, round_quota
+from ganger.domain.kube.resources import to_quantity
+from ganger.domain.kube.wording import first_few
 from ganger.domain.workloads.creation.invalid_quantities import invalid_quantity_message
 from ganger.domain.workloads.creation.missing_pods import MissingPods, spare_pod_count
 from ganger.domain.workloads.creation.object_counts import exceeded_object_quotas
@@ -66,11 +66,13 @@ class QuotaGap(NamedTuple):
     """The amount that earlier jobs of a change lack. They take a raise first."""
 
     def format_amount(self, amount: int) -> str:
-        return quantity_of(resource_of(self.name), amount)
+        return to_quantity(base_resource_name(self.name), amount)
 
     @property
     def sufficient_limit(self) -> str:
-        return self.format_amount(round_quota(resource_of(self.name), self.used + self.refused + self.needed))
+        return self.format_amount(
+            round_quota(base_resource_name(self.name), self.used + self.refused + self.needed)
+        )
 
     @property
     def shortage_clause(self) -> Phrase:
@@ -119,7 +121,7 @@ class QuotaExceeded(CreationCheck):
         # In a fork, the status of a quota lacks the Pods of the jobs that were submitted just before.
         is_fork = case.original is not None and case.made is None
         has_room = all(
-            _quota_has_enough_left(quota, needed_of(demands, name)) for name, quota in quotas.items()
+            _quota_has_enough_left(quota, total_quota_demand(demands, name)) for name, quota in quotas.items()
         )
         if refusal is None and has_room and not is_fork:
             return  # without a look at the Pods of the namespace
@@ -140,7 +142,7 @@ class QuotaExceeded(CreationCheck):
                 name == POD_OBJECTS or not name.startswith(_OBJECT_COUNT_PREFIXES)
                 for name in each[refusal.name]
             )
-            demands = [Demand(max(sum(role.number for role in case.job.missing if is_of_pods), 1), each)]
+            demands = [QuotaDemand(max(sum(role.number for role in case.job.missing if is_of_pods), 1), each)]
             if (is_larger or pods_to_create(case).unreadable) and _refused_pod_count(demands, quotas, uses):
                 yield _quota_exceeded_finding(case, None, demands, quotas, uses, refusal)
             else:
@@ -158,25 +160,27 @@ class QuotaExceeded(CreationCheck):
 def _quota_has_enough_left(quota: Json, needed: Counter[str]) -> bool:
     """Whether the status of `quota` shows that `needed` is left."""
     used = quota_amounts((quota.get("status") or {}).get("used"))
-    return all(needed[name] <= max(hard - used.get(name, hard), 0) for name, hard in hard_of(quota).items())
+    return all(
+        needed[name] <= max(hard - used.get(name, hard), 0) for name, hard in hard_limits(quota).items()
+    )
 
 
 def _refused_pod_count(
-    demands: Sequence[Demand],
+    demands: Sequence[QuotaDemand],
     quotas: Mapping[str, Json],
     uses: Mapping[str, QuotaUse],
     *,
     staying: bool = False,
 ) -> int:
     used = {name: use.total(staying=staying) for name, use in uses.items()}
-    free = {q: {name: hard - used[q][name] for name, hard in hard_of(quotas[q]).items()} for q in quotas}
-    return sum(each.number for each in demands) - sum(passing(demands, free))
+    free = {q: {name: hard - used[q][name] for name, hard in hard_limits(quotas[q]).items()} for q in quotas}
+    return sum(each.number for each in demands) - sum(admitted_pod_counts(demands, free))
 
 
 def _quota_exceeded_finding(
     case: Case,
     count: int | None,
-    demands: Sequence[Demand],
+    demands: Sequence[QuotaDemand],
     quotas: Mapping[str, Json],
     uses: Mapping[str, QuotaUse],
     refusal: CreationRefusal | None,
@@ -227,8 +231,8 @@ def _quota_exceeded_finding(
     if finding.never and case.level and not of_parts:
         from ganger.why.case.job_edits import fewer_pods_remedy
 
-        whole = {name: hard_of(quota) for name, quota in quotas.items()}
-        too_many = sum(each.number for each in demands) - sum(passing(demands, whole))
+        whole = {name: hard_limits(quota) for name, quota in quotas.items()}
+        too_many = sum(each.number for each in demands) - sum(admitted_pod_counts(demands, whole))
         finding = replace(
             finding, remedies=(*finding.remedies, *filter(None, [fewer_pods_remedy(case, by=too_many)]))
         )
@@ -250,7 +254,7 @@ def _quota_exceeded_finding(
 
 def _quota_gaps(
     case: Case,
-    demands: Sequence[Demand],
+    demands: Sequence[QuotaDemand],
     quotas: Mapping[str, Json],
     uses: Mapping[str, QuotaUse],
     of_parts: Sequence[QuotaGap],
@@ -258,13 +262,13 @@ def _quota_gaps(
     """Where `demands` exceed a quota, the scarcest resource first."""
     gaps = list(of_parts)
     for quota, manifest in quotas.items():
-        used, needed = uses[quota].total(), needed_of(demands, quota)
+        used, needed = uses[quota].total(), total_quota_demand(demands, quota)
         gaps += [
             QuotaGap(_quota_ref(case, quota), name, hard, used[name], needed[name])
-            for name, hard in hard_of(manifest).items()
+            for name, hard in hard_limits(manifest).items()
             if needed[name] and used[name] + needed[name] > hard
         ]
-    return sorted(gaps, key=lambda gap: scarce_first(resource_of(gap.name)))
+    return sorted(gaps, key=lambda gap: gpus_first_key(base_resource_name(gap.name)))
 
 
 def _finding_from_event(case: Case, refusal: CreationRefusal) -> Finding:
@@ -292,7 +296,7 @@ def _job_by_pod_key(case: Case, uses: Mapping[str, QuotaUse]) -> dict[str, Ref]:
     makers = case.makers
     node_of = ownership_in(case.state, makers, case.ref.namespace).node_of
     users = {
-        pod.key: node.owner_chain[-1].ref if (node := node_of.get(pod.subject)) else Ref.of(pod.subject)
+        pod.key: node.owner_chain[-1].ref if (node := node_of.get(pod.subject)) else Ref.parse(pod.subject)
         for use in uses.values()
         for pod, _ in use.pods
     }
@@ -314,7 +318,7 @@ def _describe_quota_users(case: Case, gap: QuotaGap, use: QuotaUse, users: Mappi
     ]
     if unseen := use.unseen[gap.name]:
         parts.append((f"{gap.format_amount(unseen)} by Pods that were not read",))
-    return few_of(parts)
+    return join_first_few(parts)
 
 
 def raise_quotas_remedy(gaps: Sequence[QuotaGap]) -> Remedy:
@@ -332,7 +336,7 @@ def raise_quotas_remedy(gaps: Sequence[QuotaGap]) -> Remedy:
     only = gaps[0] if len(gaps) == 1 else None
     return Remedy(
         kind="raiseQuota",
-        phrase=("raise ", *joined(steps, " and ")),
+        phrase=("raise ", *join_phrases(steps, " and ")),
         edits=tuple(map(edit_for_quota, raised)),
         subjects=tuple(quota.subject for quota in raised),
         before=only.format_amount(only.hard) if only else None,
@@ -346,7 +350,7 @@ def _remove_pods_remedies(jobs: Sequence[Ref], users: Mapping[str, Ref]) -> Iter
     if jobs:
         yield Remedy(
             kind="delete",
-            phrase=("remove the Pods of ", *few_of((job,) for job in jobs)),
+            phrase=("remove the Pods of ", *join_first_few((job,) for job in jobs)),
             edits=tuple(DeleteObject("Pod", key) for key, job in users.items() if job in jobs),
             subjects=tuple(job.subject for job in jobs),
         )
@@ -362,8 +366,8 @@ class QuotaNeedsResources(TemplateCheck):
         if not case.has_read_kind(LIMIT_RANGE) and case.job.pods and self.reported_refusal(case) is None:
             return  # other Pods passed, so a LimitRange that was not read may well set the values
         for quota in case.objects(RESOURCE_QUOTA):
-            if lacking := unspecified(pods.spec, quota):
-                containers = named(dict.fromkeys(each for some in lacking.values() for each in some))
+            if lacking := missing_required_resources(pods.spec, quota):
+                containers = first_few(dict.fromkeys(each for some in lacking.values() for each in some))
                 yield _unset_resources_objection(
                     case, quota["metadata"]["name"], ", ".join(lacking), f"container {containers}"
                 )
@@ -376,7 +380,9 @@ class QuotaNeedsResources(TemplateCheck):
         is_judged = are_templates_readable(case) and not added
         if case.has_read_kind(RESOURCE_QUOTA) and (is_judged or not case.get(RESOURCE_QUOTA, refusal.name)):
             return None
-        who = f"container {named(added)}, which is added to the Pod," if added and known else "a container"
+        who = (
+            f"container {first_few(added)}, which is added to the Pod," if added and known else "a container"
+        )
         return _unset_resources_objection(case, refusal.name, refusal.words["what"], who)
 
 

@@ -6,12 +6,12 @@ from typing import Any, Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.commands import kubectl_on
+from ganger.domain.findings.commands import kubectl_on_object
 from ganger.domain.findings.edits import DeleteObject
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.kube.wording import of_its
+from ganger.domain.kube.wording import its_pods_clause
 from ganger.domain.workloads.creation.missing_pods import (
     Creation,
     MissingPods,
@@ -133,7 +133,9 @@ def _end_backoff_commands(case: Case) -> tuple[str, ...]:
     if top.reader is None or not top.reader.retries_on_change:
         return ()
     note = f"retried-at={rfc3339(case.now)}"
-    return (kubectl_on("annotate", top.ref, note, "--overwrite", group=top.reader.declared.kind.group),)
+    return (
+        kubectl_on_object("annotate", top.ref, note, "--overwrite", group=top.reader.declared.kind.group),
+    )
 
 
 def are_templates_readable(case: Case) -> bool:
@@ -172,4 +174,4 @@ def _describe_refused_pods(case: Case, count: int | None) -> str:
     wanted = case.job.wanted
     if count is None or wanted is None:
         return "some of its Pods" if case.job.pods else "its Pods"
-    return of_its(min(count, wanted), wanted)
+    return its_pods_clause(min(count, wanted), wanted)

@@ -4,12 +4,12 @@ from collections.abc import Iterator, Sequence
 
 from msgspec.structs import replace
 
-from ganger.domain.admission.claims.volume_claims import default_class
-from ganger.domain.creation.quotas import hard_of
+from ganger.domain.admission.claims.volume_claims import default_storage_class
+from ganger.domain.creation.quotas import hard_limits
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Ref
-from ganger.domain.kube.resources import quantity_of
+from ganger.domain.kube.resources import to_quantity
 from ganger.domain.workloads.creation.claim_limits import (
     NewClaims,
     broken_claim_bounds,
@@ -40,7 +40,7 @@ class VolumeClaimsRefused(CreationCheck):
             for pods in pods_to_create(case).pods
             if any("ephemeral" in one for one in pods.spec.get("volumes") or ())
         ]
-        default = (default_class(case.trial().new_batch()) or "") if roles else ""
+        default = (default_storage_class(case.trial().new_batch()) or "") if roles else ""
         claims = [
             each for pods in roles for each in claims_for_missing_pods(case.state, case.job, pods, default)
         ]
@@ -55,7 +55,9 @@ def _quota_objections(case: Case, claims: Sequence[NewClaims]) -> Iterator[Objec
     for quota in filter(quota_limits_claims, case.objects(RESOURCE_QUOTA)):
         used = quota_used_by_claims((case.original or case).state, case.state, quota)
         ref = Ref(RESOURCE_QUOTA.name, case.ref.namespace, quota["metadata"]["name"])
-        every = (QuotaGap(ref, name, hard, used[name], needed[name]) for name, hard in hard_of(quota).items())
+        every = (
+            QuotaGap(ref, name, hard, used[name], needed[name]) for name, hard in hard_limits(quota).items()
+        )
         gaps += (gap for gap in every if gap.needed and gap.used + gap.needed > gap.hard)
     if gaps:
         yield Objection(tuple(gap.shortage_clause for gap in gaps), (raise_quotas_remedy(gaps),))
@@ -67,5 +69,5 @@ def _limit_range_objections(case: Case, claims: Sequence[NewClaims]) -> Iterator
         for volume, _, request in (each for each in claims if each.number > spare_pod_count(case.job)):
             for broken in broken_claim_bounds(request.size, limit_range):
                 allows = f" allows each claim at {'least' if broken.rule == 'min' else 'most'} {broken.bound}"
-                asks = f"volume {volume} requests {quantity_of(broken.resource, request.size)}"
+                asks = f"volume {volume} requests {to_quantity(broken.resource, request.size)}"
                 yield Objection(((ref, allows), (asks,)), (relax_bound_remedy(ref, broken),))

@@ -15,11 +15,11 @@ from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.commands import kubectl_delete
 from ganger.domain.findings.finding import Effect, Finding, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, few_of, joined
-from ganger.domain.kube.ages import for_so_long
-from ganger.domain.kube.readable_amounts import readable, scarce_first
+from ganger.domain.findings.phrase import Phrase, Ref, join_first_few, join_phrases
+from ganger.domain.kube.ages import duration_clause
+from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import CPU
-from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang
+from ganger.domain.quota.gang_queues import GangQueues, QueuedGang, QuotaOverrun
 from ganger.domain.quota.kai import GPU
 from ganger.domain.quota.volcano import OVERCOMMIT, SHARE
 from ganger.domain.workloads.queues.gang_queues import GangQueueReader
@@ -64,7 +64,7 @@ class GangQueueCheck(Check):
             return None
         tree = self.reader.read(case.state, case.manifests_at)
         if (before := case.original) is not None:
-            tree = tree.since(self.reader.read(before.state, before.manifests_at))
+            tree = tree.with_updated_status(self.reader.read(before.state, before.manifests_at))
         if (gang := tree.gangs.get(unit.group.uid)) is None:
             return None
         return (tree, gang) if is_whole or not any(self._broken_hierarchy_findings(tree, gang)) else None
@@ -83,12 +83,12 @@ class GangQueueCheck(Check):
         ]
 
     def _broken_hierarchy_findings(self, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
-        chain = tree.chain(gang.queue)
+        chain = tree.path_to_root(gang.queue)
         name = chain[-1].parent if chain else gang.queue
         if name is None:
             return
         if name in tree.problems or name in tree.queues:
-            cycle = f"it is its own ancestor ({', '.join(each.name for each in tree.chain(name))})"
+            cycle = f"it is its own ancestor ({', '.join(each.name for each in tree.path_to_root(name))})"
             yield Finding(
                 code=UNREADABLE,
                 status=Effect.UNKNOWN,
@@ -100,7 +100,7 @@ class GangQueueCheck(Check):
             yield self.unusable_queue_finding(("its PodGroup names no queue",), ("name a queue",))
         elif not chain:
             leaves = [each for each in sorted(tree.queues) if not tree.children(each)]
-            others = few_of((each,) for each in leaves)
+            others = join_first_few((each,) for each in leaves)
             remedy = ("create ", queue_ref(name), *((", or use one of: ", *others) if others else ()))
             if meant := get_close_matches(name, leaves, 1, 0.8):
                 remedy = (
@@ -127,14 +127,14 @@ class GangQueueCheck(Check):
         if children := tree.children(gang.queue):
             why = (queue_ref(gang.queue), " has queues below it, and only a queue without any takes jobs")
             yield self.unusable_queue_finding(
-                why, ("use a queue below it: ", *few_of((each,) for each in children))
+                why, ("use a queue below it: ", *join_first_few((each,) for each in children))
             )
 
     def over_limit_findings(
-        self, case: Case, tree: GangQueues, gang: QueuedGang, overruns: Sequence[Overrun]
+        self, case: Case, tree: GangQueues, gang: QueuedGang, overruns: Sequence[QuotaOverrun]
     ) -> Iterator[Finding]:
         """One finding for each limit, that of the scarcest resource first."""
-        for over in sorted(overruns, key=lambda each: scarce_first(each.resource)):
+        for over in sorted(overruns, key=lambda each: gpus_first_key(each.resource)):
             used, asked = (amount_text(over.resource, each) for each in (over.used, over.asked))
             above = "" if over.queue == gang.queue else f", above its queue {gang.queue},"
             whose = ("the cluster",) if over.rule == OVERCOMMIT else (queue_ref(over.queue),)
@@ -149,7 +149,9 @@ class GangQueueCheck(Check):
                 clauses.append(
                     (
                         "used by ",
-                        *few_of(_describe_quota_user(*each, over.resource, case.now) for each in others),
+                        *join_first_few(
+                            _describe_quota_user(*each, over.resource, case.now) for each in others
+                        ),
                     )
                 )
                 remedies[:0] = self._delete_abandoned_remedies(others, lacking)
@@ -171,12 +173,12 @@ class GangQueueCheck(Check):
         refs = []
         for gang, amount in users:
             if gang.is_abandoned and lacking > 0:
-                refs.append(Ref.of(gang.job))
+                refs.append(Ref.parse(gang.job))
                 lacking -= amount
         if refs and lacking <= 0:
             yield Remedy(
                 kind="deleteObject",
-                phrase=("delete ", *few_of((each,) for each in refs), ", if no job will use it"),
+                phrase=("delete ", *join_first_few((each,) for each in refs), ", if no job will use it"),
                 subjects=tuple(each.subject for each in refs),
                 commands=tuple(
                     kubectl_delete(each, group=self.reader.group_kind.kind.group) for each in refs
@@ -185,12 +187,12 @@ class GangQueueCheck(Check):
             )
 
     @abstractmethod
-    def limit_text(self, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Phrase:
+    def limit_text(self, tree: GangQueues, gang: QueuedGang, over: QuotaOverrun) -> Phrase:
         """Return the words after the queue's name: `may use 4 gpu (spec.resources.gpu.limit)`."""
 
     @abstractmethod
     def lift_limit_remedies(
-        self, case: Case, tree: GangQueues, gang: QueuedGang, over: Overrun
+        self, case: Case, tree: GangQueues, gang: QueuedGang, over: QuotaOverrun
     ) -> Iterator[Remedy]:
         """The changes that lift one limit."""
 
@@ -199,7 +201,7 @@ def merge_raise_remedies(raises: Sequence[Remedy]) -> Remedy:
     """The `raises` of several limits as one remedy, since a gang must pass all limits."""
     return replace(
         raises[0],
-        phrase=joined((each.phrase for each in raises), ", and "),
+        phrase=join_phrases((each.phrase for each in raises), ", and "),
         edits=tuple(edit for each in raises for edit in each.edits),
         subjects=tuple(dict.fromkeys(each.subjects[0] for each in raises)),
         commands=tuple(each.commands[0] for each in raises),
@@ -232,7 +234,7 @@ def _with_quota_users(
         if pod is not None and index < MAX_EXAMINED_JOBS:
             used[case.job_of(case.state.pods[pod])] += amount
         elif not gang.is_abandoned:
-            used[Ref.of(gang.job)] += amount
+            used[Ref.parse(gang.job)] += amount
     return with_quota_user_analysis(
         case, finding, list(used), lambda ended: sum(used[job] for job in ended) >= lacking
     )
@@ -240,7 +242,7 @@ def _with_quota_users(
 
 def _describe_quota_user(gang: QueuedGang, amount: int, resource: str, now: int) -> Phrase:
     idle = ", without Pods" if gang.is_abandoned else ""
-    return Ref.of(gang.job), f" ({amount_text(resource, amount)}{for_so_long(gang.since, now)}{idle})"
+    return Ref.parse(gang.job), f" ({amount_text(resource, amount)}{duration_clause(gang.since, now)}{idle})"
 
 
 def queue_ref(name: str) -> Ref:
@@ -249,4 +251,4 @@ def queue_ref(name: str) -> Ref:
 
 def amount_text(resource: str, amount: int) -> str:
     """Format an amount of `resource`. KAI's GPUs are in thousandths, as cpu is."""
-    return readable(CPU if resource == GPU else resource, amount)
+    return format_amount(CPU if resource == GPU else resource, amount)

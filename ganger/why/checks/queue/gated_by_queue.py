@@ -7,7 +7,7 @@ from msgspec.structs import replace
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.workloads.gang_systems.adapter import Adapter
 from ganger.domain.workloads.gang_systems.missing_quota import (
     parse_missing_quota,
@@ -114,7 +114,12 @@ def _partial_slice_finding(case: Case, unit: SchedulingUnit) -> Finding | None:
                 status=Effect.BLOCKS,
                 summary=("Kueue has admitted it, but does not release all its Pods",),
                 clauses=(
-                    (f"{name} has {so_many(count, 'Pod')}, which is no multiple of its slice size {size}",),
+                    (
+                        (
+                            f"{name} has {count_noun(count, 'Pod')}, "
+                            f"which is no multiple of its slice size {size}"
+                        ),
+                    ),
                     (f"Kueue places whole slices only, which cover {count - count % size} of {count}",),
                 ),
                 remedies=(Remedy(kind="changeTemplate", phrase=(f"{change}, and submit it again",)),),

@@ -10,22 +10,22 @@ from msgspec.structs import replace
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Manifest
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage
-from ganger.domain.findings.phrase import Phrase, Ref, few_of
-from ganger.domain.kube.readable_amounts import scarce_first
+from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
+from ganger.domain.kube.readable_amounts import gpus_first_key
 from ganger.domain.kube.times import LATEST, rfc3339
-from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang, summed
+from ganger.domain.quota.gang_queues import GangQueues, QueuedGang, QuotaOverrun, sum_by_resource
 from ganger.domain.quota.kai import (
     NOT_PREEMPTIBLE_FROM,
     QUOTA,
-    Shares,
-    Victim,
-    candidates,
+    KaiShares,
+    KaiVictim,
+    diverging_ancestors,
+    eviction_candidates,
+    fair_share_overruns,
     fair_shares,
     kai_overruns,
-    over_share,
-    reclaimable,
-    sides,
-    use_of,
+    queue_usage,
+    reclaimable_victims,
 )
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.workloads.queues.kai import KAI_QUEUES, NO_PAST_USE, NO_QUEUE, NODE_POOL, to_spec_units
@@ -61,7 +61,7 @@ class KaiQueueCheck(GangQueueCheck):
             yield from ReclaimAnalysis(case, tree, gang).findings()
 
     def _node_pool_mismatch_findings(self, tree: GangQueues, gang: QueuedGang) -> Iterator[Finding]:
-        other = next((each for each in tree.chain(gang.queue) if each.pool != gang.pool), None)
+        other = next((each for each in tree.path_to_root(gang.queue) if each.pool != gang.pool), None)
         if other is not None:
             has = (
                 f" has {_describe_pool_label(other.pool)}, "
@@ -77,13 +77,13 @@ class KaiQueueCheck(GangQueueCheck):
                     why, ("put ", queue_ref(other.name), " in the pool of the queues below it")
                 )
 
-    def limit_text(self, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Phrase:
+    def limit_text(self, tree: GangQueues, gang: QueuedGang, over: QuotaOverrun) -> Phrase:
         only = " for jobs that are not preemptible, like this one" if over.rule == QUOTA else ""
         most = f"{amount_text(over.resource, over.limit)} {over.resource}"
         return (f"may use {most} (spec.resources.{over.resource}.{over.rule}){only}",)
 
     def lift_limit_remedies(
-        self, case: Case, tree: GangQueues, gang: QueuedGang, over: Overrun
+        self, case: Case, tree: GangQueues, gang: QueuedGang, over: QuotaOverrun
     ) -> Iterator[Remedy]:
         reclaim = ReclaimAnalysis(case, tree, gang)
         alike = (each for each in kai_overruns(tree, gang) if each.rule == over.rule)
@@ -111,41 +111,43 @@ class ReclaimAnalysis:
     is_changed: bool = False
 
     @cached_property
-    def shares(self) -> Shares:
+    def shares(self) -> KaiShares:
         read = fair_shares_in(self.case.state, self.case.manifests_at)
         return fair_shares(self.tree, read.total) if self.is_changed and read.of else read
 
     @cached_property
-    def _victim_candidates(self) -> list[Victim]:
+    def _victim_candidates(self) -> list[KaiVictim]:
         """Return the gangs that use the scarcest resource, and have a Pod on a node this gang can use."""
         pods, room = self.case.state.pods, FreeRoom(self.case.state)
         shapes = {pods[key].spec.shape: pods[key] for key in self.gang.needed}
         nodes = {name for pod in shapes.values() for name in room.eligible_nodes(pod)}
         useful = (
-            each for each in candidates(self.tree, self.gang) if each.amounts.get(self._scarcest_resource)
+            each
+            for each in eviction_candidates(self.tree, self.gang)
+            if each.amounts.get(self._scarcest_resource)
         )
         return [each for each in useful if any(pods[key].node in nodes for key in each.pods)]
 
     @cached_property
     def _cluster_shortage(self) -> dict[str, int]:
         """Return what the whole cluster lacks by resource, including claimed GPUs, which no node lists."""
-        asked = summed((self.gang.step, *(each.allocated for each in self.tree.gangs.values())))
+        asked = sum_by_resource((self.gang.step, *(each.allocated for each in self.tree.gangs.values())))
         return {name: asked[name] - has for name, has in self.shares.total.items() if name in self.gang.step}
 
     @cached_property
     def _scarcest_resource(self) -> str:
         short = [name for name, amount in self._cluster_shortage.items() if amount > 0]
-        return min(short or self.gang.step, key=scarce_first, default="")
+        return min(short or self.gang.step, key=gpus_first_key, default="")
 
-    def _fits_without(self, victims: Sequence[Victim]) -> bool:
-        freed = summed(each.amounts for each in victims)
+    def _fits_without(self, victims: Sequence[KaiVictim]) -> bool:
+        freed = sum_by_resource(each.amounts for each in victims)
         if any(amount > freed.get(name, 0) for name, amount in self._cluster_shortage.items()):
             return False
         pods, room = self.case.state.pods, FreeRoom(self.case.state)
         room.subtract_pods((pods[key] for each in victims for key in each.pods), -1)
         return room.count_fitting_pods(pods[key] for key in self.gang.needed) == len(self.gang.needed)
 
-    def _first_sufficient_victims(self, victims: Iterable[Victim]) -> list[Victim] | None:
+    def _first_sufficient_victims(self, victims: Iterable[KaiVictim]) -> list[KaiVictim] | None:
         """The first of `victims` that make room; None if all of them do not. Few are enough as a rule."""
         every, most = list(victims), 1
         while not self._fits_without(every[:most]):
@@ -154,10 +156,10 @@ class ReclaimAnalysis:
             most *= 4
         return every[: bisect_left(range(most), True, key=lambda some: self._fits_without(every[:some]))]
 
-    def victims_at(self, at: int) -> list[Victim] | None:
+    def victims_at(self, at: int) -> list[KaiVictim] | None:
         """Return what KAI would evict `at` a time to start the gang; None if it may not evict enough."""
         free = [each for each in self._victim_candidates if max(each.until, self.gang.delayed_until) <= at]
-        others = () if self.shares.doubts else reclaimable(self.tree, self.shares, self.gang, free)
+        others = () if self.shares.doubts else reclaimable_victims(self.tree, self.shares, self.gang, free)
         found = self._first_sufficient_victims(others)
         return (
             self._first_sufficient_victims(v for v in free if v.gang.queue == self.gang.queue)
@@ -193,7 +195,7 @@ class ReclaimAnalysis:
         elif others := [each for each in self._victim_candidates if each.gang.queue != self.gang.queue]:
             yield from self._fair_share_findings(others)
 
-    def _delayed_reclaim_finding(self, victims: Sequence[Victim]) -> Finding:
+    def _delayed_reclaim_finding(self, victims: Sequence[KaiVictim]) -> Finding:
         clauses: list[Phrase] = []
         if (until := self.gang.delayed_until) > self.case.now:
             clauses.append((f"its preemptionDelay lets it evict nothing before {rfc3339(until)}",))
@@ -211,13 +213,20 @@ class ReclaimAnalysis:
             remedies.append(_with_evictions(Remedy(kind="resubmit", phrase=(how,)), victims))
         return _no_reclaim_finding("yet", clauses, remedies)
 
-    def _fair_share_findings(self, others: Sequence[Victim]) -> Iterator[Finding]:
+    def _fair_share_findings(self, others: Sequence[KaiVictim]) -> Iterator[Finding]:
         tree, gang = self.tree, self.gang
-        over = min(over_share(tree, self.shares, gang), key=lambda o: scarce_first(o.resource), default=None)
+        over = min(
+            fair_share_overruns(tree, self.shares, gang),
+            key=lambda o: gpus_first_key(o.resource),
+            default=None,
+        )
         name = self._scarcest_resource if over is None else over.resource
-        givers = [sides(tree, gang.queue, queue)[1] for queue in sorted({v.gang.queue for v in others})]
-        use = {each.name: use_of(tree, each.name).get(name, 0) for each in givers}
-        uses = few_of(
+        givers = [
+            diverging_ancestors(tree, gang.queue, queue)[1]
+            for queue in sorted({v.gang.queue for v in others})
+        ]
+        use = {each.name: queue_usage(tree, each.name).get(name, 0) for each in givers}
+        uses = join_first_few(
             self._describe_queue_usage(queue, name) for queue in sorted(use, key=lambda each: -use[each])
         )
         is_lent = any(use[each.name] > each.quota.get(name, use[each.name]) for each in givers)
@@ -238,15 +247,15 @@ class ReclaimAnalysis:
         yield found if is_lent else replace(found, results_from=(Stage.SCHEDULING,))
 
     def _describe_queue_usage(self, queue: str, resource: str) -> Phrase:
-        figures = use_of(self.tree, queue), self.shares.of[queue]
+        figures = queue_usage(self.tree, queue), self.shares.of[queue]
         used, share = (amount_text(resource, each.get(resource, 0)) for each in figures)
         return queue_ref(queue), f" uses {used} with a share of {share}"
 
     def _raise_quota_remedies(self) -> Iterator[Remedy]:
         """A quota that covers the gang, in as few queues from its own upwards as let it reclaim."""
         raised: list[tuple[str, str, int]] = []
-        for queue in self.tree.chain(self.gang.queue):
-            overruns = self.tree.overruns(queue, QUOTA, queue.quota, self.gang.step)
+        for queue in self.tree.path_to_root(self.gang.queue):
+            overruns = self.tree.find_overruns(queue, QUOTA, queue.quota, self.gang.step)
             raised += ((queue.name, each.resource, each.used + each.asked) for each in overruns)
             if raised and (remedy := self.raise_bound_remedy(QUOTA, raised)).evicts:
                 yield remedy
@@ -297,21 +306,21 @@ class ReclaimAnalysis:
             replace(remedy, edits=(edit, *remedy.edits)), self._victims_for_gang_size(size) or ()
         )
 
-    def _victims_for_gang_size(self, size: int) -> list[Victim] | None:
+    def _victims_for_gang_size(self, size: int) -> list[KaiVictim] | None:
         gang = self.gang
         step = {name: amount * size // len(gang.needed) for name, amount in gang.step.items()}
         return self._victims_after_change(
             self.tree, gang._replace(step=step, pending=step, needed=gang.needed[:size])
         )
 
-    def _victims_after_change(self, tree: GangQueues, gang: QueuedGang) -> list[Victim] | None:
+    def _victims_after_change(self, tree: GangQueues, gang: QueuedGang) -> list[KaiVictim] | None:
         tree = dataclasses.replace(tree, gangs={**tree.gangs, gang.uid: gang})
         if self.case.shared or self.case.original or kai_overruns(tree, gang):
             return None  # no remedy is tested for all jobs at once, or on a copy
         return ReclaimAnalysis(self.case, tree, gang, is_changed=True).victims_at(self.case.now)
 
 
-def _with_evictions(remedy: Remedy, victims: Sequence[Victim]) -> Remedy:
+def _with_evictions(remedy: Remedy, victims: Sequence[KaiVictim]) -> Remedy:
     """`remedy`, which is tested without the Pods that KAI evicts after it."""
     if not (pods := tuple(key for each in victims for key in each.pods)):
         return remedy
@@ -320,8 +329,8 @@ def _with_evictions(remedy: Remedy, victims: Sequence[Victim]) -> Remedy:
     return replace(remedy, phrase=phrase, edits=edits, evicts=pods)
 
 
-def _list_victim_jobs(victims: Iterable[Victim]) -> Phrase:
-    return few_of((Ref.of(job),) for job in sorted({each.gang.job for each in victims}))
+def _list_victim_jobs(victims: Iterable[KaiVictim]) -> Phrase:
+    return join_first_few((Ref.parse(job),) for job in sorted({each.gang.job for each in victims}))
 
 
 def _no_reclaim_finding(when: str, clauses: Iterable[Phrase], remedies: Iterable[Remedy]) -> Finding:

@@ -8,10 +8,10 @@ from heapq import nlargest
 from msgspec.structs import replace
 
 from ganger.domain.findings.finding import Finding, Remedy
-from ganger.domain.findings.phrase import Phrase, few_of
-from ganger.domain.kube.readable_amounts import round_quota, scarce_first
-from ganger.domain.kube.resources import quantity_of
-from ganger.domain.quota.gang_queues import GangQueues, Overrun, QueuedGang
+from ganger.domain.findings.phrase import Phrase, join_first_few
+from ganger.domain.kube.readable_amounts import gpus_first_key, round_quota
+from ganger.domain.kube.resources import to_quantity
+from ganger.domain.quota.gang_queues import GangQueues, QueuedGang, QuotaOverrun
 from ganger.domain.quota.volcano import (
     CAPABILITY,
     CLUSTER,
@@ -19,13 +19,13 @@ from ganger.domain.quota.volcano import (
     OVERCOMMIT,
     PENDING,
     ROOT,
-    borrowers,
+    assume_enqueued,
     capability_overruns,
     cluster_overruns,
-    once_enqueued,
     overcommit_overruns,
+    queues_over_share,
     share_overruns,
-    uses_capacity,
+    uses_capacity_plugin,
     volcano_overruns,
 )
 from ganger.domain.workloads.queues.volcano import VOLCANO_QUEUES
@@ -52,7 +52,7 @@ class VolcanoQueueCheck(GangQueueCheck):
             yield self.unusable_queue_finding(
                 (queue, f" is not open: its state is {state}"), ("open ", queue), command
             )
-        if uses_capacity(tree):
+        if uses_capacity_plugin(tree):
             yield from self.non_leaf_queue_findings(tree, gang)
         if case.original is not None:  # no Volcano has run on a copy
             gang = _with_reduced_min_resources(case, gang)
@@ -66,11 +66,11 @@ class VolcanoQueueCheck(GangQueueCheck):
         if not overruns and case.unit is not None and case.unit.standing is SchedulingState.FITS:
             overruns = list(share_overruns(tree, gang))  # without room, the share only repeats that
         if not overruns and case.unit is not None and case.unit.reported.waits_for_capacity:
-            overruns = sorted(overcommit_overruns(tree, gang), key=lambda each: scarce_first(each.resource))[
-                :1
-            ]
+            overruns = sorted(
+                overcommit_overruns(tree, gang), key=lambda each: gpus_first_key(each.resource)
+            )[:1]
         if not overruns and case.original is not None and case.unit and case.unit.reported.gating_system:
-            later = [*overcommit_overruns(tree, gang), *share_overruns(*once_enqueued(tree, gang))]
+            later = [*overcommit_overruns(tree, gang), *share_overruns(*assume_enqueued(tree, gang))]
             overruns = later if later and not _planned_job_lacks_nodes(case) else []
         yield from self.over_limit_findings(case, tree, gang, overruns)
 
@@ -79,16 +79,16 @@ class VolcanoQueueCheck(GangQueueCheck):
         if not self.applies(case) or (found := self.read_queues_and_gang(case)) is None:
             return
         tree, gang = found
-        resource = min(gang.minimum, key=scarce_first, default="")
-        if resource and gang.phase == PENDING and (above := list(borrowers(tree, gang, resource))):
+        resource = min(gang.minimum, key=gpus_first_key, default="")
+        if resource and gang.phase == PENDING and (above := list(queues_over_share(tree, gang, resource))):
             text = partial(amount_text, resource)
-            yield few_of(
+            yield join_first_few(
                 (queue_ref(name), f" uses {text(used)} {resource} with a share of {text(share)}")
                 for name, used, share in above
             )
             yield ("Volcano does not reclaim by default",)
 
-    def limit_text(self, tree: GangQueues, gang: QueuedGang, over: Overrun) -> Phrase:
+    def limit_text(self, tree: GangQueues, gang: QueuedGang, over: QuotaOverrun) -> Phrase:
         most = f"may use {amount_text(over.resource, over.limit)} {over.resource}"
         if over.rule == OVERCOMMIT:
             return (f"{most} (the plugin overcommit), and each PodGroup that is Inqueue counts",)
@@ -103,11 +103,11 @@ class VolcanoQueueCheck(GangQueueCheck):
             for each in tree.gangs.values()
             if over.resource in each.allocated or over.resource in each.pending
         }
-        names = few_of((queue_ref(name),) for name in sorted(rivals - {over.queue}))
+        names = join_first_few((queue_ref(name),) for name in sorted(rivals - {over.queue}))
         return (f"{most}, its share by spec.weight", *((" beside ", *names) if names else ()))
 
     def lift_limit_remedies(
-        self, case: Case, tree: GangQueues, gang: QueuedGang, over: Overrun
+        self, case: Case, tree: GangQueues, gang: QueuedGang, over: QuotaOverrun
     ) -> Iterator[Remedy]:
         if over.rule == CAPABILITY:
             overruns = capability_overruns(tree, gang) if should_examine_other_jobs(case) else [over]
@@ -120,7 +120,7 @@ class VolcanoQueueCheck(GangQueueCheck):
             yield Remedy(kind="raiseQuota", phrase=("raise spec.weight of ", queue_ref(over.queue)))
 
 
-def _cluster_size_overrun(case: Case, tree: GangQueues, gang: QueuedGang) -> Overrun | None:
+def _cluster_size_overrun(case: Case, tree: GangQueues, gang: QueuedGang) -> QuotaOverrun | None:
     """The scarcest resource for which the size of the cluster is the limit of the queue.
 
     Not every configuration has this limit, so Volcano must have blamed the queue. On a copy, a plain lack
@@ -128,7 +128,7 @@ def _cluster_size_overrun(case: Case, tree: GangQueues, gang: QueuedGang) -> Ove
     """
     if case.unit is None or not case.unit.reported.blames_queue_or_cluster:
         return None
-    over = min(cluster_overruns(tree, gang), key=lambda each: scarce_first(each.resource), default=None)
+    over = min(cluster_overruns(tree, gang), key=lambda each: gpus_first_key(each.resource), default=None)
     return None if over is None or (case.original is not None and _planned_job_lacks_nodes(case)) else over
 
 
@@ -159,18 +159,18 @@ def _with_reduced_min_resources(case: Case, gang: QueuedGang) -> QueuedGang:
     return gang._replace(minimum=minimum, step=minimum)
 
 
-def _raise_capability_remedy(over: Overrun) -> Remedy:
+def _raise_capability_remedy(over: QuotaOverrun) -> Remedy:
     enough = round_quota(over.resource, over.used + over.asked)
-    before, after = (quantity_of(over.resource, each) for each in (over.limit, enough))
+    before, after = (to_quantity(over.resource, each) for each in (over.limit, enough))
     return raise_field_remedy(
         VOLCANO_QUEUES.queue_kind, over.queue, ("spec", "capability", over.resource), before, after
     )
 
 
-def _list_guaranteed_siblings(tree: GangQueues, over: Overrun) -> Phrase:
+def _list_guaranteed_siblings(tree: GangQueues, over: QuotaOverrun) -> Phrase:
     """The siblings of the queue that have a guarantee of the resource."""
     parent = tree.queues[over.queue].parent or ROOT
-    return few_of(
+    return join_first_few(
         (queue_ref(name),)
         for name, each in sorted(tree.queues.items())
         if name != over.queue and (each.parent or ROOT) == parent and each.guarantee.get(over.resource)

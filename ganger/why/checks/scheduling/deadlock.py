@@ -12,9 +12,9 @@ from msgspec import structs
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
-from ganger.domain.kube.readable_amounts import readable, scarce_first
+from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import PODS
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView
@@ -60,7 +60,7 @@ class Deadlock(Check):
         if not victims or _can_preempt_each_other([job, *rivals]):
             return
         requested = sorted(
-            {name for pod in job.pending for name, _ in pod.spec.shape.requests}, key=scarce_first
+            {name for pod in job.pending for name, _ in pod.spec.shape.requests}, key=gpus_first_key
         )
         resource = next(
             (
@@ -71,7 +71,7 @@ class Deadlock(Check):
             PODS,
         )
         theirs = _format_total_request(resource, [pod for each in rivals for pod in each.bound])
-        lacking = describe_pending_by_role(job, _lacking_pod_count(job)) or so_many(
+        lacking = describe_pending_by_role(job, _lacking_pod_count(job)) or count_noun(
             _lacking_pod_count(job), "more Pod"
         )
         needs = (
@@ -183,6 +183,6 @@ def _can_preempt_each_other(jobs: Sequence[JobView]) -> bool:
 
 
 def _format_total_request(resource: str, pods: Sequence[Pod]) -> str:
-    return readable(
+    return format_amount(
         resource, sum(1 if resource == PODS else pod.spec.shape.requested(resource) for pod in pods)
     )

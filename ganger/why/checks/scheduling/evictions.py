@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
-from ganger.domain.describing.setbacks import end_of_pause, refusal_of_binding
+from ganger.domain.describing.setbacks import parse_binding_refusal, parse_pause_end
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase, Ref
@@ -36,7 +36,7 @@ class WithheldPreemption(Check):
             return
         if (until := _preemption_pause_end(case)) is not None:
             yield _preemption_paused_finding(unit, until)
-        elif (refusal := refusal_of_binding(case.cached(_preemption_message))) is not None:
+        elif (refusal := parse_binding_refusal(case.cached(_preemption_message))) is not None:
             yield Finding(
                 code=Code.SCHEDULING_WOULD_NOT_BIND,
                 status=Effect.BLOCKS,
@@ -51,14 +51,14 @@ def is_preemption_paused(case: Case) -> bool:
 
 
 def is_preemption_withheld(case: Case) -> bool:
-    return is_preemption_paused(case) or refusal_of_binding(case.cached(_preemption_message)) is not None
+    return is_preemption_paused(case) or parse_binding_refusal(case.cached(_preemption_message)) is not None
 
 
 def _preemption_pause_end(case: Case) -> str | None:
     unit, said = case.unit, case.cached(_preemption_message)
     if unit is None or not said:
         return None
-    return unit.reported.preemption_paused_until if case.state.others_decide else end_of_pause(said)
+    return unit.reported.preemption_paused_until if case.state.others_decide else parse_pause_end(said)
 
 
 def _preemption_message(case: Case) -> str:

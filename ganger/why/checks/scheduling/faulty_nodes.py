@@ -5,12 +5,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.avoided_nodes import what_refused, why_avoided
+from ganger.domain.describing.avoided_nodes import describe_avoided_node, describe_refusal
 from ganger.domain.describing.figures import CauseKind
-from ganger.domain.findings.commands import kubectl, kubectl_on
+from ganger.domain.findings.commands import kubectl, kubectl_on_object
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.kube.wording import compressed, named, number_of
+from ganger.domain.kube.wording import by_count, compress_names, first_few
 from ganger.domain.log.events import BINDING_REFUSED
 from ganger.domain.scheduling.group_to_try import pods_to_try
 from ganger.domain.scheduling.nominated_nodes import usage_with_nominated
@@ -92,14 +92,14 @@ def _state_without_refusals(state: State) -> State:
 def _avoided_nodes_finding(case: Case, avoided: Mapping[str, NodeRefusal | DeviceErrors]) -> Finding:
     nodes, is_cause = list(avoided), case.cached(waits_for_avoided_nodes)
     clauses: list[Phrase] = [
-        (why_avoided(node, avoided[node], case.now),) for node in nodes[:_MAX_NODES_DESCRIBED]
+        (describe_avoided_node(node, avoided[node], case.now),) for node in nodes[:_MAX_NODES_DESCRIBED]
     ]
     if more := nodes[_MAX_NODES_DESCRIBED:]:
-        clauses.append((f"{named(compressed(more))} {number_of(len(more), 'is', 'are')} avoided too",))
+        clauses.append((f"{first_few(compress_names(more))} {by_count(len(more), 'is', 'are')} avoided too",))
     clauses += _refused_binding_clauses(case)
     if is_cause and any(isinstance(each, NodeRefusal) for each in avoided.values()):
         clauses.append(('the scheduler\'s message counts a skipped node under "Too many pods"',))
-    which = number_of(len(nodes), "a node that has refused Pods", "nodes that have refused Pods")
+    which = by_count(len(nodes), "a node that has refused Pods", "nodes that have refused Pods")
     return Finding(
         code=_AVOIDED,
         status=Effect.BLOCKS if is_cause else Effect.WAITS,
@@ -175,7 +175,7 @@ def _node_tried_last_findings(case: Case) -> Iterator[Finding]:
     if not refusals or not (refused_entity(case) or any(map(was_binding_refused, case.job.pending))):
         return
     last = refusals[-1]
-    clauses: list[Phrase] = [(what_refused(last),), *_refused_binding_clauses(case)]
+    clauses: list[Phrase] = [(describe_refusal(last),), *_refused_binding_clauses(case)]
     if not may_refuse_any_binding(refusals):
         clauses.append(("ganger tries that node only if no other node has room",))
     yield Finding(
@@ -198,7 +198,7 @@ class FailingNodes(Check):
             return
         if (cause := case.placement.cause) is None or cause.kind is not CauseKind.TAINTS:
             return
-        for node in map(Ref.of, cause.objects):
+        for node in map(Ref.parse, cause.objects):
             if node.kind == "Node" and (found := kubelet_reported_fault(case, node.name)):
                 fault, said = found
                 yield Finding(
@@ -208,7 +208,9 @@ class FailingNodes(Check):
                     clauses=((node, f" {fault}"),),
                     said=said,
                     remedies=untested_remedy(
-                        "repairNode", f"read the conditions of node {node.name}", kubectl_on("describe", node)
+                        "repairNode",
+                        f"read the conditions of node {node.name}",
+                        kubectl_on_object("describe", node),
                     ),
                 )
                 return

@@ -9,7 +9,7 @@ from ganger.advising.unread_objects import unread_nodes
 from ganger.domain.describing.figures import FITS_NOW, CauseKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Quoted, Stage
-from ganger.domain.kube.wording import named
+from ganger.domain.kube.wording import first_few
 from ganger.domain.state.conditions import SCHEDULER_ERROR, was_binding_refused
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.reporters.binder import parse_bind_failure
@@ -164,7 +164,7 @@ def _doubt_about_refusal(unit: SchedulingUnit) -> UnknownReason | None:
     if (nodes := unread_nodes(unit.cluster, unit.state)) is not None:
         return UnknownReason(nodes.text, (UNREAD_NODES,))
     if unlisted := unit.reported.left_to_extender:
-        text = f"an extender of {unit.scheduler} seems to manage {named(unlisted)}, which no node lists"
+        text = f"an extender of {unit.scheduler} seems to manage {first_few(unlisted)}, which no node lists"
         return UnknownReason(f"{text}; ganger cannot see what is free of that", (CauseKind.PLUGIN.value,))
     if not unit.dry_run.agrees_with_scheduler and CauseKind.PLUGIN in map(
         kind_of_reason, unit.reported.unjudged_reasons

@@ -12,9 +12,9 @@ from ganger.domain.findings.edits import ChangeObject, Manifest
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, phrase
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.readable_amounts import scarce_first
-from ganger.domain.kube.resources import amounts_of
-from ganger.domain.kube.wording import named
+from ganger.domain.kube.readable_amounts import gpus_first_key
+from ganger.domain.kube.resources import parse_amounts
+from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import NodeRecord, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.queues.kai import GPUS
@@ -71,8 +71,8 @@ class MissingResource(Check):
         reported = set(() if case.unit is None else case.unit.reported.left_to_extender)
         for unplaced in unplaced_pods(case):
             asked = {name for spec in {pod.spec for pod in unplaced.pods} for name, _ in spec.shape.requests}
-            for resource in sorted(asked - reported, key=scarce_first):
-                if "/" not in resource or case.state.devices.class_for(resource) is not None:
+            for resource in sorted(asked - reported, key=gpus_first_key):
+                if "/" not in resource or case.state.devices.class_for_resource(resource) is not None:
                     continue
                 pods = [pod for pod in unplaced.pods if pod.spec.shape.requested(resource)]
                 lack = self._diagnose_resource(case, resource, pods)
@@ -140,12 +140,12 @@ class MissingResource(Check):
 
         remedy = Remedy(
             kind="repairDevices",
-            phrase=(f"repair the devices or restart the device plugin on {named(lost)}",),
+            phrase=(f"repair the devices or restart the device plugin on {first_few(lost)}",),
             edits=tuple(ChangeObject("Node", node, restore_allocatable) for node in lost),
             subjects=tuple(f"Node/{node}" for node in lost),
         )
         clauses = (
-            f"{sum(lost.values())} of {capacity} {resource} are unhealthy on {named(lost)}",
+            f"{sum(lost.values())} of {capacity} {resource} are unhealthy on {first_few(lost)}",
             "they count as capacity, but are not allocatable",
         )
         return _ResourceFault(self.codes[0], clauses, (remedy,))
@@ -155,7 +155,8 @@ class MissingResource(Check):
     ) -> _ResourceFault:
         """Diagnose nodes that report 0. Only labels distinguish lost devices from a node without any."""
         none = (
-            f"no {'suitable ' if is_offered else ''}node has {resource}: its capacity is 0 on {named(nodes)}"
+            f"no {'suitable ' if is_offered else ''}node has {resource}: "
+            f"its capacity is 0 on {first_few(nodes)}"
         )
         labelled = [
             node for node in nodes if _labels_indicate_devices(case.state.nodes.facts(node).labels, resource)
@@ -170,17 +171,17 @@ class MissingResource(Check):
         self, case: Case, resource: str, nodes: Sequence[str], none: str
     ) -> _ResourceFault:
         """Diagnose nodes whose labels indicate devices. A plugin that runs, or offers others, is not gone."""
-        tell, facts = f"the labels of {named(nodes)} indicate devices", case.state.nodes.facts
+        tell, facts = f"the labels of {first_few(nodes)} indicate devices", case.state.nodes.facts
         if others := _same_vendor_resources(
             resource, (name for node in nodes for name in _device_resources_of(facts(node)))
         ):
-            remedy = f"request {named(others)}, or configure the device plugin to offer {resource}"
-            clauses = none, f"the device plugin offers {named(others)} there"
+            remedy = f"request {first_few(others)}, or configure the device plugin to offer {resource}"
+            clauses = none, f"the device plugin offers {first_few(others)} there"
             return _ResourceFault(self.codes[3], clauses, untested_remedy("repairDevices", remedy))
         if (plugin := running_device_plugin_pod(case, resource, set(nodes))) is not None:
             runs = (
                 f"{tell}; ",
-                Ref.of(plugin.subject),
+                Ref.parse(plugin.subject),
                 " seems to be the device plugin: it runs, but offers none",
             )
             return _ResourceFault(self.codes[1], (none, runs), (read_pod_log_remedy(plugin),))
@@ -191,7 +192,7 @@ class MissingResource(Check):
             if was_there
             else "but no device plugin has registered them"
         )
-        remedy = f"{verb} the device plugin and check the driver on {named(nodes)}"
+        remedy = f"{verb} the device plugin and check the driver on {first_few(nodes)}"
         return _ResourceFault(
             self.codes[1], (none, f"{tell}, {why}"), untested_remedy("repairDevices", remedy)
         )
@@ -228,12 +229,14 @@ class MissingResource(Check):
             offer = untested_remedy(
                 "addNodes", f"add nodes with {resource}, or configure the device plugin to offer it"
             )
-            return _ResourceFault(self.codes[3], (absent, f"nodes offer {named(others)}"), (*offer, without))
+            return _ResourceFault(
+                self.codes[3], (absent, f"nodes offer {first_few(others)}"), (*offer, without)
+            )
         return _ResourceFault(self.codes[3], (absent,), (*install, without))
 
 
 def _with_failing_driver_pod(provider: Pod, lack: _ResourceFault) -> _ResourceFault:
-    ref = Ref.of(provider.subject)
+    ref = Ref.parse(provider.subject)
     repair = Remedy(
         kind="repairDevices",
         phrase=("repair ", ref),
@@ -287,7 +290,10 @@ def _capacity_by_node(case: Case, nodes: Sequence[str], resource: str) -> dict[s
         else:
             unread[record.manifest] = record
     for position, manifest in case.manifests_at(list(unread)).items():
-        record, capacity = unread[position], amounts_of((manifest.get("status") or {}).get("capacity") or {})
+        record, capacity = (
+            unread[position],
+            parse_amounts((manifest.get("status") or {}).get("capacity") or {}),
+        )
         capacities[record.key] = capacity.get(resource, 0)
         if position not in made:
             cache[record.key] = record, capacity
@@ -305,16 +311,16 @@ class DeviceClassResources(Check):
         return state.observed is not None and bool(state.devices.classes and state.nodes.names())
 
     def run(self, case: Case) -> Iterator[Finding]:
-        from ganger.domain.observing.gangs.gang_members import is_ours  # slow to import
+        from ganger.domain.observing.gangs.gang_members import is_ganger_scheduler  # slow to import
 
         state, asking = case.state, dict[str, set[str]]()
         for pod in case.job.pending:
-            if is_ours(pod.spec.scheduler, state.schedules):
+            if is_ganger_scheduler(pod.spec.scheduler, state.schedules):
                 for each in state.requests_served_by_devices(pod.spec):
                     if each.amount:
                         asking.setdefault(each.resource, set()).add(pod.key)
         for resource, pods in sorted(asking.items()):
-            served = state.devices.class_for(resource)
+            served = state.devices.class_for_resource(resource)
             if served is None or _has_device_plugin(state, resource) or is_preemption_withheld(case):
                 continue
             instead = f"request the devices with a ResourceClaimTemplate instead of {resource}"
@@ -388,9 +394,14 @@ class GpuMemory(Check):
 
 def _gpu_memory_clauses_remedies(memory: dict[str, int]) -> Iterator[tuple[str, Remedy]]:
     if unknown := sorted(name for name, has in memory.items() if not has):
-        text = f"label {named(unknown)} with {_LABEL}, in MiB for one GPU; GPU Feature Discovery does that"
+        text = (
+            f"label {first_few(unknown)} with {_LABEL}, in MiB for one GPU; GPU Feature Discovery does that"
+        )
         yield (
-            f"KAI compares {_ANNOTATION} with the label {_LABEL}, and finds no number on {named(unknown)}",
+            (
+                f"KAI compares {_ANNOTATION} with the label {_LABEL}, "
+                f"and finds no number on {first_few(unknown)}"
+            ),
             untested_remedy("labelGpuMemory", text, kubectl("get", "nodes", "-L", _LABEL))[0],
         )
     if most := max(memory.values()):

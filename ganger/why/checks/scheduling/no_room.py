@@ -5,14 +5,14 @@ from collections.abc import Iterable, Iterator
 
 from msgspec.structs import replace
 
-from ganger.domain.describing.contention import Contention, contention_of, started
+from ganger.domain.describing.contention import Contention, contention_of, pod_start_time
 from ganger.domain.describing.figures import CauseKind, VerdictKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy
-from ganger.domain.findings.harm import USE_POLICY
-from ganger.domain.findings.phrase import Ref, few_of
+from ganger.domain.findings.harm import USE_GPU_POLICY
+from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.kube.gpu_names import is_gpu
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.scheduling.gpu.followers import with_stand_ins
 from ganger.domain.scheduling.gpu.holds import fits_when_others_end
 from ganger.domain.state.conditions import was_binding_refused
@@ -72,7 +72,7 @@ class NoRoom(Check):
             code, status = Code.SCHEDULING_PREEMPTION, Effect.WAITS
             summary = pods_summary_phrase(case, number, "waits for a preemption", "wait for a preemption")
             which = " of lower priority" if _victims_have_lower_priority(unit, victims) else ""
-            lower = f"it fits after evicting {so_many(len(victims), 'Pod')}{which}"
+            lower = f"it fits after evicting {count_noun(len(victims), 'Pod')}{which}"
             awaited = "its victims have not ended yet" if analysis.awaited else lower
             clauses = (*clauses, (awaited,)) if victims else clauses
         if (system := unit.reported.system) is not None and not system.schedules and unit.reported.admitted:
@@ -172,7 +172,7 @@ def _with_follower_clause(unit: SchedulingUnit, finding: Finding) -> Finding:
     every = with_stand_ins(unit.state, unit.group, unit.pods)
     if len(every) == len(unit.pods):
         return finding
-    followers = so_many(len(every) - len(unit.pods), "Pod")
+    followers = count_noun(len(every) - len(unit.pods), "Pod")
     could_fit = unit.entity is not None and fits_when_others_end(unit.state, unit.entity)
     has_places = FreeRoom(unit.state, is_empty=True).count_fitting_pods(every) >= len(every)
     return replace(
@@ -210,7 +210,7 @@ def _with_exclusive_topology(case: Case, pod: Pod, finding: Finding) -> Finding:
         if labels[rule.label] == pod_labels[rule.label]:
             near = (
                 f"it must run in the same {rule.topology} as ",
-                Ref.of(other.subject),
+                Ref.parse(other.subject),
                 " (exclusive-topology)",
             )
             return replace(finding, clauses=(*finding.clauses, near))
@@ -222,7 +222,7 @@ def _with_exclusive_topology(case: Case, pod: Pod, finding: Finding) -> Finding:
             occupants.setdefault(domain, other)
     if finding.code != Code.SCHEDULING_AFFINITY or len(occupants) < len(set(domain_of.values())):
         return finding
-    taken = few_of((Ref.of(occupants[domain].subject),) for domain in sorted(occupants))
+    taken = join_first_few((Ref.parse(occupants[domain].subject),) for domain in sorted(occupants))
     more = Remedy(kind="addNodes", phrase=(f"add nodes with a new value of the label {rule.topology}",))
     return replace(
         finding, clauses=(needs, (f"each {rule.topology} is taken: by ", *taken)), remedies=(more,)
@@ -254,7 +254,7 @@ def _use_gpu_policy_remedies(unit: SchedulingUnit) -> Iterator[Remedy]:
         return
     if is_gpu(contention.resource) and _fits_if_packed(unit, contention):
         why = "with small Pods packed, the free GPUs would be enough"
-        yield Remedy(kind=USE_POLICY, phrase=(f"use --policy gpu: {why}",))
+        yield Remedy(kind=USE_GPU_POLICY, phrase=(f"use --policy gpu: {why}",))
 
 
 def _fits_if_packed(unit: SchedulingUnit, contention: Contention) -> bool:
@@ -270,7 +270,7 @@ def _fits_if_packed(unit: SchedulingUnit, contention: Contention) -> bool:
         return False
     free = sorted(sizes.values())
     for pod in sorted(
-        (pod for pod in state.pods.values() if pod.node in sizes and not pod.terminal), key=started
+        (pod for pod in state.pods.values() if pod.node in sizes and not pod.terminal), key=pod_start_time
     ):
         if taken := pod.spec.shape.requested(resource):
             if (index := bisect_left(free, taken)) == len(free):

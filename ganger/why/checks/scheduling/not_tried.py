@@ -5,12 +5,12 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from ganger.domain.describing.figures import CauseKind
-from ganger.domain.describing.next_try import missing_below, next_step_of
+from ganger.domain.describing.next_try import describe_next_attempt, describe_shortfall
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.wording import named
+from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.queue import OWN_PLUGIN, Lane
 from ganger.why.case.case import Case
@@ -46,7 +46,7 @@ class NotTried(Check):
                 summary=pods_summary_phrase(
                     case, len(case.job.pending), "was not tried yet", "were not tried yet"
                 ),
-                clauses=((next_step_of(case.state, unit.entity, case.now),),),
+                clauses=((describe_next_attempt(case.state, unit.entity, case.now),),),
             )
         elif unit.standing is SchedulingState.DONE and not case.job.parts and not case.job.pods:
             yield from _empty_group_findings(case, unit)
@@ -55,7 +55,7 @@ class NotTried(Check):
                 unit.group.kind == POD_GROUP and not case.state.members_of(unit.group.key).created_count
             )
             quorum = None if is_empty else unit.logged_analysis.quorum
-            if quorum is not None and quorum.created and missing_below(case.state, unit.group):
+            if quorum is not None and quorum.created and describe_shortfall(case.state, unit.group):
                 exist = f"{quorum.created} of {quorum.min_count} Pods exist"
                 found = _not_tried_finding(unit, Code.SCHEDULING_MINIMUM, ("it has too few Pods",), (exist,))
                 yield replace(found, status=Effect.WOULD_BLOCK, repeats=("queue.notAdmitted",))
@@ -82,7 +82,7 @@ def _gated_finding(case: Case, unit: SchedulingUnit) -> Finding:
         return _not_tried_finding(
             unit, Code.SCHEDULING_MISSING_CLAIM, lacks, (unit.reported.claim_gate.text,)
         )
-    stands = next_step_of(case.state, entity, case.now)
+    stands = describe_next_attempt(case.state, entity, case.now)
     if entity.gate is not None and entity.gate.lane is Lane.INCOMPLETE:
         if entity.gate.plugin == OWN_PLUGIN and case.state.group_of(entity.name) is not None:
             finding = _not_tried_finding(
@@ -111,7 +111,7 @@ def _gated_finding(case: Case, unit: SchedulingUnit) -> Finding:
             summary = ("another Pod of its gang has scheduling gates",)
         whole = () if entity.is_pod else ((stands,),)
         finding = _not_tried_finding(
-            unit, Code.SCHEDULING_GATES, summary, *whole, (f"nothing has removed {named(gates)}",)
+            unit, Code.SCHEDULING_GATES, summary, *whole, (f"nothing has removed {first_few(gates)}",)
         )
         return replace(finding, is_used_by_others=None)
     cause = unit.logged_analysis.cause

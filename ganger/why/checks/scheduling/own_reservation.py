@@ -7,10 +7,10 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Topic
-from ganger.domain.findings.phrase import Listed, Phrase, Ref, few_of
-from ganger.domain.kube.ages import duration
+from ganger.domain.findings.phrase import Phrase, Ref, RefList, join_first_few
+from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.kube.wording import compressed, named, number_of, so_many
+from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
 from ganger.domain.scheduling.gpu.draining import blocking_pods_by_node
 from ganger.domain.scheduling.gpu.expected_ends import Forecast
 from ganger.domain.scheduling.gpu.followers import with_stand_ins
@@ -71,7 +71,7 @@ class OwnReservation(Check):
             yield _replacement_backoff_finding(case, own, own.replaced_us)
         else:
             where = (
-                f"for {describe_expected_pods(own)} on {named(compressed(own.nodes))}, "
+                f"for {describe_expected_pods(own)} on {first_few(compress_names(own.nodes))}, "
                 f"{describe_reservation_end(own)}"
             )
             rules = [(facts.order.rule,) for _, facts in unfinished_parts(case) if facts.order]
@@ -91,7 +91,7 @@ def _replacement_backoff_finding(case: Case, own: Reservation, replaced_us: int)
         "backoffLimitPerIndex" in (part.manifest or {}).get("spec", ()) for part in case.job.parts
     )
     when = f"{rfc3339(replaced_us)}, {'by when' if per_index else 'when'}"
-    lost = f"it has lost {so_many(own.expected_pods, 'Pod')} on {named(compressed(own.nodes))}"
+    lost = f"it has lost {count_noun(own.expected_pods, 'Pod')} on {first_few(compress_names(own.nodes))}"
     found = _reservation_finding(
         Code.SCHEDULING_ROOM_KEPT,
         f"its nodes are kept until {when} the Job controller replaces its Pods",
@@ -120,9 +120,12 @@ def _kept_place_expired_findings(case: Case, name: str) -> Iterator[Finding]:
     if record is None or record.owner == name or not record.lacking or record.whole_us is not None:
         return
     if (end := return_window_end(record)) is not None and end <= case.now:
-        run = f"it has not run for {duration(PROPER_RUN_US)} since it lost Pods at {rfc3339(end - RETURN_US)}"
+        run = (
+            f"it has not run for {format_duration(PROPER_RUN_US)} "
+            f"since it lost Pods at {rfc3339(end - RETURN_US)}"
+        )
         kept = "its nodes" if record.is_disrupted else "its nodes and its wait"
-        rule = f"without such a run, a gang keeps {kept} for {duration(RETURN_US)}"
+        rule = f"without such a run, a gang keeps {kept} for {format_duration(RETURN_US)}"
         yield _reservation_finding("scheduling.placeLost", "its nodes are no longer kept", (run,), (rule,))
 
 
@@ -138,20 +141,23 @@ def _blocking_job_clauses(case: Case, left: Mapping[str, list[Pod]]) -> Iterator
     pods = [pod for on_node in left.values() for pod in on_node]
     if jobs := jobs_owning_pods(case, pods):
         yield (
-            Listed(tuple(jobs)),
-            f" still {number_of(len(jobs), 'runs', 'run')} on {named(compressed(sorted(left)))}",
+            RefList(tuple(jobs)),
+            f" still {by_count(len(jobs), 'runs', 'run')} on {first_few(compress_names(sorted(left)))}",
         )
     if (end := latest_end(case.state, pods, case.now)) is not None:
-        whose = number_of(len(jobs), "the deadline of that job is", "the last deadline of these jobs is")
+        whose = by_count(len(jobs), "the deadline of that job is", "the last deadline of these jobs is")
         yield (f"{whose} {rfc3339(end)}",)
 
 
 def _held_nodes_finding(case: Case, own: Reservation) -> Finding:
-    left, needed = _blocking_pods_by_node(case, own), so_many(len(own.nodes), "node")
+    left, needed = _blocking_pods_by_node(case, own), count_noun(len(own.nodes), "node")
     since = [] if own.held_since_us is None else [(f"the reservation began at {rfc3339(own.held_since_us)}",)]
     if not left:
         return _reservation_finding(
-            "scheduling.holdsNodes", f"it has reserved {needed}", (named(compressed(own.nodes)),), *since
+            "scheduling.holdsNodes",
+            f"it has reserved {needed}",
+            (first_few(compress_names(own.nodes)),),
+            *since,
         )
     ready = len(own.nodes) - len(left)
     summary = f"it has reserved {needed}, " + (f"{ready} of them free" if ready else "still in use")
@@ -175,7 +181,7 @@ def _no_hold_findings(case: Case) -> Iterator[Finding]:
         if no_hold.reason is NoHoldReason.NEVER_FITS and (
             lasting := first.cached(_never_ending_blocker_jobs)
         ):
-            owners = few_of((each,) for each in lasting)
+            owners = join_first_few((each,) for each in lasting)
             clauses = [("it needs the capacity of Pods that do not end by themselves: ", *owners)]
         yield _reservation_finding("scheduling.holdsLater", "no nodes are reserved for it", *clauses)
 
@@ -229,7 +235,7 @@ def _no_hold_clauses(case: Case, entity: Entity, no_hold: NoHold) -> Iterator[Ph
     if no_hold.holder is not None:
         yield job_of_waiting_entity(case, no_hold.holder), " comes first, and needs the same nodes"
     elif no_hold.reason is NoHoldReason.TOO_LONG:
-        waited = duration(case.now - entity.timestamp)
+        waited = format_duration(case.now - entity.timestamp)
         yield (f"the jobs in its way are expected to run too long, compared with its wait of {waited}",)
     elif no_hold.reason is NoHoldReason.PASSED:
         holder = "it" if entity.name in case.state.gpu.setbacks.holds else "an equal gang"

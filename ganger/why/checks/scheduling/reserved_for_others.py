@@ -2,17 +2,17 @@
 
 from collections.abc import Iterable, Iterator
 
-from ganger.domain.describing.avoided_nodes import avoided_nodes, leave_out_avoided
+from ganger.domain.describing.avoided_nodes import avoided_nodes, exclude_avoided_nodes
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.kube.ages import duration
+from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.domain.kube.wording import compressed, named, number_of, so_many
+from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
 from ganger.domain.log.scheduler_version import has_earlier_rules
-from ganger.domain.nodes.eligibility import eligibility
+from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.place import place
+from ganger.domain.nodes.place import place_pods
 from ganger.domain.scheduling.gpu.followers import with_stand_ins
 from ganger.domain.scheduling.gpu.reservation import Reservation, ReservationPurpose
 from ganger.domain.scheduling.gpu.reservations import reservations_for_others
@@ -48,7 +48,7 @@ class ReservedForOthers(Check):
         clauses = [_describe_reservation(case, *each) for each in taken[:_MAX_DESCRIBED]]
         if len(taken) > _MAX_DESCRIBED:
             clauses.append(
-                (f"nodes are also reserved for {so_many(len(taken) - _MAX_DESCRIBED, 'more gang')}",)
+                (f"nodes are also reserved for {count_noun(len(taken) - _MAX_DESCRIBED, 'more gang')}",)
             )
         is_cause = case.cached(is_blocked_by_reservations)
         if is_cause and (end := _latest_backfill_deadline(case)) is not None:
@@ -155,13 +155,15 @@ def nodes_avoided_by_job(case: Case) -> dict[str, NodeRefusal | DeviceErrors]:
 def usage_without_reservations(case: Case, entity: Entity) -> NodeUsage:
     """The node usage for `entity` if nothing were reserved. Avoided nodes still count as full."""
     usage = usage_with_nominated(case.state, entity.priority, pods_to_try(case.state, entity))
-    leave_out_avoided(usage, case.cached(nodes_avoided_by_job))
+    exclude_avoided_nodes(usage, case.cached(nodes_avoided_by_job))
     return usage
 
 
 def entity_fits_in_usage(state: State, entity: Entity, usage: NodeUsage) -> bool:
     if entity.is_pod:
-        return all(place(usage, shape, 1) for _, shape in pods_with_shapes(state, pods_to_try(state, entity)))
+        return all(
+            place_pods(usage, shape, 1) for _, shape in pods_with_shapes(state, pods_to_try(state, entity))
+        )
     outcome = schedule_tree(group_to_try_for(state, entity), usage, lean=state.config.siblings == "lean")
     return outcome.succeeded and bool(outcome.placed)
 
@@ -178,28 +180,30 @@ def _blocking_reservations(case: Case) -> list[tuple[Reservation, list[str]]]:
     )
     fewer: set[str] = set()
     for shape in {pod.spec.shape for pod in with_stand_ins(state, state.group_of(entity.name), pods)}:
-        before, after = (each.capacity(shape, slice(None), limit=_NO_LIMIT) for each in (without, beside))
-        rows = (eligibility(without, shape).allowed & (after < before)).nonzero()[0]
+        before, after = (
+            each.count_fitting_pods(shape, slice(None), limit=_NO_LIMIT) for each in (without, beside)
+        )
+        rows = (node_eligibility(without, shape).allowed & (after < before)).nonzero()[0]
         fewer.update(without.names[row] for row in rows)
     found = ((each, [node for node in each.nodes if node in fewer]) for each in others)
     return [(each, nodes) for each, nodes in found if nodes]
 
 
 def _describe_reservation(case: Case, reservation: Reservation, nodes: list[str]) -> Phrase:
-    state, where = case.state, named(compressed(nodes))
+    state, where = case.state, first_few(compress_names(nodes))
     if reservation.purpose is ReservationPurpose.LONG_WAIT:
         job = job_of_waiting_entity(case, reservation.entity)
-        verb, waited = number_of(len(nodes), "is", "are"), duration(case.now - reservation.since_us)
+        verb, waited = by_count(len(nodes), "is", "are"), format_duration(case.now - reservation.since_us)
         return (f"{where} {verb} reserved for ", job, f", which has waited {waited}")
     if reservation.entity in state.gpu.lost_replicas:
         return (
             f"capacity on {where} is reserved for the next Pod of ",
-            Ref.of(reservation.entity),
+            Ref.parse(reservation.entity),
             f", {describe_reservation_end(reservation)}",
         )
     job = next(
         iter(jobs_owning_pods(case, state.bound_below(*reservation.entity.split("/", 1))[:1])),
-        Ref.of(reservation.entity),
+        Ref.parse(reservation.entity),
     )
     return (
         f"capacity on {where} is reserved for {describe_expected_pods(reservation)} of ",
@@ -211,7 +215,7 @@ def _describe_reservation(case: Case, reservation: Reservation, nodes: list[str]
 def describe_expected_pods(reservation: Reservation) -> str:
     if reservation.purpose is ReservationPurpose.FOLLOWERS:
         return "the Pods that follow the leader"
-    return number_of(reservation.expected_pods, "a lost member", f"{reservation.expected_pods} lost members")
+    return by_count(reservation.expected_pods, "a lost member", f"{reservation.expected_pods} lost members")
 
 
 def describe_reservation_end(reservation: Reservation) -> str:
@@ -235,4 +239,4 @@ def jobs_owning_pods(case: Case, pods: Iterable[Pod]) -> list[Ref]:
     by_entity = {case.state.entity_name(pod): pod.manifest for pod in pods}
     manifests = case.manifests_at(list(by_entity.values()))
     subjects = (owning_job_of(manifests[at]["metadata"]) or name for name, at in by_entity.items())
-    return list(map(Ref.of, dict.fromkeys(subjects)))
+    return list(map(Ref.parse, dict.fromkeys(subjects)))

@@ -15,8 +15,8 @@ from msgspec.structs import replace
 from ganger.domain.findings.commands import kubectl_patch
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
 from ganger.domain.findings.finding import Effect, Finding, Remedy
-from ganger.domain.findings.phrase import Phrase, Ref, few_of
-from ganger.domain.kube.wording import number_of, so_many
+from ganger.domain.findings.phrase import Phrase, Ref, join_first_few
+from ganger.domain.kube.wording import by_count, count_noun
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.owners import TEMPLATE_HASH
 from ganger.domain.workloads.jobs.reader import JobPart, RollingUpdateLimits
@@ -63,9 +63,9 @@ class Rollout(Check):
             return
         limits, old, new, job = stalled.limits, stalled.old, stalled.new, stalled.case.job
         stay: Phrase = (
-            *few_of((Ref.of(pod.subject),) for pod in old),
-            f" {number_of(len(old), 'stays', 'stay')} until a new Pod is ready, as maxUnavailable ",
-            f"is {limits.unavailable} of {so_many(limits.replicas, 'replica')}",
+            *join_first_few((Ref.parse(pod.subject),) for pod in old),
+            f" {by_count(len(old), 'stays', 'stay')} until a new Pod is ready, as maxUnavailable ",
+            f"is {limits.unavailable} of {count_noun(limits.replicas, 'replica')}",
         )
         group = case.state.groups.get(new[0].group or "") if new else None
         members = 0 if group is None else case.state.members_of(group.key).created_count
@@ -77,7 +77,7 @@ class Rollout(Check):
                 edits = stalled.replica_set_edits(new=group.min_count, keeps_old=True)
                 remedies.insert(0, _rolling_update_remedy(stalled, "maxSurge", group.min_count, edits))
         elif lacks := _shortage_from_old_pods(stalled):
-            summary = f"its rollout waits for the {lacks} of its own old {number_of(len(old), 'Pod', 'Pods')}"
+            summary = f"its rollout waits for the {lacks} of its own old {by_count(len(old), 'Pod', 'Pods')}"
             why, remedies = (
                 "a new Pod can start only when an old Pod has ended",
                 _rollout_remedies(stalled, 1),
@@ -120,7 +120,7 @@ def _shortage_from_old_pods(stalled: _StalledRollout) -> str:
     """Return `resources` or `quota` if a new Pod lacks that only because of the old Pods; else empty."""
     case = stalled.case
     if stalled.new:
-        one = dataclasses.replace(case, ref=Ref.of(stalled.new[0].subject), shared=None)
+        one = dataclasses.replace(case, ref=Ref.parse(stalled.new[0].subject), shared=None)
         if one.unit is None or one.unit.standing is not SchedulingState.REFUSED:
             return ""
         after = one.after_edits([DeleteObject("Pod", pod.key) for pod in stalled.old])

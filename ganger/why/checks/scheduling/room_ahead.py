@@ -9,11 +9,11 @@ from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS, may_decide
 from ganger.advising.unread_kinds import about_unread, unread_kinds
 from ganger.advising.unread_objects import unread_nodes
 from ganger.domain.describing.figures import FITS_NOW
-from ganger.domain.describing.next_try import missing_below
+from ganger.domain.describing.next_try import describe_shortfall
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.state.objects import POD_GROUP
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.why.case.case import Case
@@ -149,7 +149,7 @@ def _room_if_admitted_findings(unit: SchedulingUnit, system: "Adapter") -> Itera
     """Yield whether a gang that `system` gates would fit. If not, that is the cause if `system` agrees."""
     cluster, state, group, quorum = unit.cluster, unit.state, unit.group, unit.logged_analysis.quorum
     assert group is not None
-    if quorum is None or (quorum.created and missing_below(state, group)):
+    if quorum is None or (quorum.created and describe_shortfall(state, group)):
         return
     opinion = unit.dry_run.opinion
     status = Effect.BLOCKS if unit.reported.waits_for_capacity else Effect.WOULD_BLOCK
@@ -212,7 +212,7 @@ def _room_by_preemption_finding(victims: int, then: str, status: Effect) -> Find
         code=Code.SCHEDULING_ROOM_BY_PREEMPTION,
         status=status,
         summary=("there is room only after a preemption",),
-        clauses=((f"it would fit after evicting {so_many(victims, 'Pod')} of lower priority{then}",),),
+        clauses=((f"it would fit after evicting {count_noun(victims, 'Pod')} of lower priority{then}",),),
         is_used_by_others=True,
     )
 

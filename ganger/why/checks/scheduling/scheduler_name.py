@@ -10,10 +10,10 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.kube.ages import duration
+from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.profile import DEFAULT_SCHEDULER
 from ganger.domain.kube.times import SECOND
-from ganger.domain.kube.wording import named
+from ganger.domain.kube.wording import first_few
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.per_state import once_per_state
@@ -57,7 +57,7 @@ class UnservedScheduler(Check):
         if state.observed is None:
             served = sorted(state.config.scheduler_names)
             summary = f"no scheduler is called {name}"
-            clauses = [f"schedulerName is {name}, and this cluster has only {named(served)}"]
+            clauses = [f"schedulerName is {name}, and this cluster has only {first_few(served)}"]
         else:
             served = sorted(
                 {*_last_activity_by_scheduler(state), *state.schedules, DEFAULT_SCHEDULER} - {name}
@@ -70,9 +70,9 @@ class UnservedScheduler(Check):
                 status, summary = Effect.UNKNOWN, f"nothing shows that a scheduler called {name} runs"
             elif waited < _RESPONSE_TIMEOUT_US:
                 status, summary = Effect.WAITS, f"no scheduler called {name} has answered yet"
-                clauses.append(f"after {duration(waited)}, it may be absent or only slow")
+                clauses.append(f"after {format_duration(waited)}, it may be absent or only slow")
             else:
-                clauses.append(f"it has said nothing of this job for {duration(waited)}")
+                clauses.append(f"it has said nothing of this job for {format_duration(waited)}")
         other = next(iter(get_close_matches(name, served, 1, 0.8)), None)
         other = other or (DEFAULT_SCHEDULER if DEFAULT_SCHEDULER in served else served[0])
 
@@ -101,13 +101,13 @@ def _installation_evidence(case: Case, name: str) -> Iterator[Phrase]:
         return
     if (pod := _find_scheduler_pod(case, name)) is not None:
         yield (
-            Ref.of(pod.subject),
+            Ref.parse(pod.subject),
             " runs" if is_pod_running_well(case, pod) else " exists, but does not run",
         )
     if (
         last := _last_event_times(case.state).get(name)
     ) is not None and case.now - last < _RESPONSE_TIMEOUT_US:
-        yield (f"it wrote an Event {duration(max(case.now - last, 0))} ago",)
+        yield (f"it wrote an Event {format_duration(max(case.now - last, 0))} ago",)
     if (unit := case.unit) and unit.group and (by := unit.reported.system) and name in by.schedulers:
         owners = case.trial().manifest_at(unit.group.manifest)["metadata"].get("ownerReferences") or ()
         if any(each.get("apiVersion") in _BUILT_IN_API_VERSIONS for each in owners):

@@ -10,7 +10,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.taints import UNREACHABLE_KEY, Toleration
-from ganger.domain.kube.wording import number_of
+from ganger.domain.kube.wording import by_count
 from ganger.domain.state.gpu.stuck_pods import is_node_unreachable
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.state import State
@@ -44,13 +44,13 @@ class BlockedByTerminatingPods(Check):
             return
         if not (blockers := _blocking_stuck_pods(case, stuck)):
             return
-        who = number_of(len(blockers), "a Pod that is", "Pods that are")
+        who = by_count(len(blockers), "a Pod that is", "Pods that are")
         yield Finding(
             code=self.codes[0],
             status=Effect.BLOCKS,
             summary=(f"the capacity that it needs is used by {who} stuck in Terminating",),
             clauses=(describe_stuck_pods(state, blockers),),
-            objects=tuple(Ref.of(pod.subject) for pod in blockers[:3]),
+            objects=tuple(Ref.parse(pod.subject) for pod in blockers[:3]),
             remedies=tuple(replace(each, stops_no_work=True) for each in stuck_pod_remedies(state, blockers)),
             resource=cause.resource,
             is_used_by_others=bool(logged)
@@ -116,17 +116,17 @@ class StuckMembers(Check):
             return
         deleted = max(pod.deletion.at for pod in stuck if pod.deletion is not None)
         is_unreplaced = bool(job.missing) and case.now > deleted + LONGEST_REPLACEMENT_US
-        them, count = number_of(len(stuck), "it", "them"), len(stuck)
+        them, count = by_count(len(stuck), "it", "them"), len(stuck)
         then = f"ganger counts {them} as lost, and does not wait for {them}"
         if job.missing:
-            have = number_of(count, "it has", "they have")
+            have = by_count(count, "it has", "they have")
             then = f"its controller has not replaced {them}, and may wait until {have} ended"
         who = "it" if case.ref.kind == "Pod" and len(job.pods) == 1 else f"{count} of its Pods"
         yield Finding(
             code=self.codes[0],
             status=Effect.BLOCKS if is_unreplaced else Effect.WAITS,
-            summary=(f"{who} {number_of(count, 'is', 'are')} stuck in Terminating",),
+            summary=(f"{who} {by_count(count, 'is', 'are')} stuck in Terminating",),
             clauses=(describe_stuck_pods(state, stuck), (then,)),
-            objects=tuple(Ref.of(pod.subject) for pod in stuck[:3]),
+            objects=tuple(Ref.parse(pod.subject) for pod in stuck[:3]),
             remedies=stuck_pod_remedies(state, stuck),
         )

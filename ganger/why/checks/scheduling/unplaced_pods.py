@@ -11,7 +11,7 @@ from ganger.domain.findings.edits import Edit, RecreateObjects, Rewrite
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.kube.kinds import POD
-from ganger.domain.kube.wording import named, number_of, of_its
+from ganger.domain.kube.wording import by_count, first_few, its_pods_clause
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.jobs.reader import role_index
@@ -65,7 +65,7 @@ def change_pod_spec_remedy(
         if all(pod.key in case.state.pods for pod in pods):
             edits = (RecreateObjects(tuple(pod.key for pod in pods), (), lambda pod: rewrite(pod["spec"])),)
         return Remedy(
-            kind=kind, phrase=(f"recreate the {number_of(len(pods), 'Pod', 'Pods')} {change}",), edits=edits
+            kind=kind, phrase=(f"recreate the {by_count(len(pods), 'Pod', 'Pods')} {change}",), edits=edits
         )
     paths = [role.path for role in top.facts.roles] if top.facts else []
     edits = template_edits(top, paths, lambda template: rewrite(template.get("spec") or {}))
@@ -83,8 +83,8 @@ def pods_summary_phrase(case: Case, number: int, one: str, many: str) -> Phrase:
     )
     return (
         (
-            f"{describe_pending_by_role(case.job, number) or of_its(number, total)} "
-            f"{number_of(number, one, many)}"
+            f"{describe_pending_by_role(case.job, number) or its_pods_clause(number, total)} "
+            f"{by_count(number, one, many)}"
         ),
     )
 
@@ -99,7 +99,7 @@ def describe_pending_by_role(job: JobView, number: int) -> str:
     )
     if len(found) != 1 or (index := found.pop()) is None or number > len(job.pending):
         return ""
-    return of_its(number, roles[index].number).replace("Pod", f"{roles[index].name} Pod")
+    return its_pods_clause(number, roles[index].number).replace("Pod", f"{roles[index].name} Pod")
 
 
 def cause_clauses(analysis: Analysis) -> tuple[Phrase, ...]:
@@ -116,7 +116,7 @@ def with_cause_details(finding: Finding, analysis: Analysis) -> Finding:
     is_bare_shortage = cause.kind is CauseKind.RESOURCES and len(finding.clauses) == 1
     return replace(
         finding,
-        objects=tuple(map(Ref.of, cause.objects)),
+        objects=tuple(map(Ref.parse, cause.objects)),
         resource=cause.resource,
         remedies=(*finding.remedies, *create_absent_remedies(cause)),
         repeats=_WHY_NONE_IS_FREE if is_bare_shortage else (),
@@ -127,5 +127,5 @@ def create_absent_remedies(cause: RootCause | None) -> tuple[Remedy, ...]:
     """Return the remedy to create the absent objects. It is untested: only the user knows their content."""
     if cause is None or not cause.absent:
         return ()
-    names = number_of(len(cause.absent), "that name", "these names")
-    return (Remedy(kind="createObject", phrase=(f"create {named(cause.absent)}, or correct {names}",)),)
+    names = by_count(len(cause.absent), "that name", "these names")
+    return (Remedy(kind="createObject", phrase=(f"create {first_few(cause.absent)}, or correct {names}",)),)

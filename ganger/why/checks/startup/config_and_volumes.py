@@ -1,6 +1,6 @@
 """The kubelet lacks a ConfigMap, a Secret or a volume of a Pod."""
 
-from ganger.domain.findings.commands import kubectl_on
+from ganger.domain.findings.commands import kubectl_on_object
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.workloads.reporters import kubelet
@@ -75,5 +75,5 @@ class VolumeNotMounted(StartupCheck):
             remedy = "end the Pod that uses the volume, or use a ReadWriteMany volume"
         else:
             code, verb, why = self.codes[1], "attach", f"the driver fails to attach {volume}"
-        remedies = untested_remedy("fixVolume", remedy, kubectl_on("describe", stuck.ref))
+        remedies = untested_remedy("fixVolume", remedy, kubectl_on_object("describe", stuck.ref))
         return PodFault(code, f"cannot {verb} a volume", ((why,),), remedies, said, names_nodes=True)

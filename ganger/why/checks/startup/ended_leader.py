@@ -54,7 +54,7 @@ class EndedLeader(Check):
         remedies: list[Remedy] = []
         if leader is not None:
             role, pod = leader
-            ref = Ref.of(pod.subject)
+            ref = Ref.parse(pod.subject)
             clauses.append((ref, f" has {pod.phase.lower()}, so no worker can reach the {role}"))
             phrase = ("read in the log of ", ref, " why it ended without its workers")
             logs = kubectl("logs", pod.name, namespace=pod.namespace)

@@ -2,9 +2,9 @@
 
 from typing import Final
 
-from ganger.domain.findings.commands import kubectl_on
+from ganger.domain.findings.commands import kubectl_on_object
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.findings.phrase import Ref, few_of
+from ganger.domain.findings.phrase import Ref, join_first_few
 from ganger.domain.workloads.reporters import kubelet
 from ganger.why.case.case import Case
 from ganger.why.checks.common.pod_faults import PodFault, untested_remedy
@@ -80,7 +80,7 @@ class RuntimeFails(StartupCheck):
                 "the container runtime fails to create it",
                 "check the container runtime of the node",
             )
-        remedies = untested_remedy("repairNode", remedy, kubectl_on("describe", stuck.ref))
+        remedies = untested_remedy("repairNode", remedy, kubectl_on_object("describe", stuck.ref))
         return PodFault(self.codes[0], "cannot get a sandbox", ((why,),), remedies, event, names_nodes=True)
 
 
@@ -120,7 +120,7 @@ class ImageNotPulled(StartupCheck):
             names := kubelet.missing_pull_secrets(case.kube_events_about(stuck.pod.uid))
         ):
             return fault
-        secrets = few_of((Ref("Secret", stuck.pod.namespace, name),) for name in names)
+        secrets = join_first_few((Ref("Secret", stuck.pod.namespace, name),) for name in names)
         return fault._replace(
             clauses=(*fault.clauses, ("the kubelet did not get ", *secrets, " of its imagePullSecrets")),
             remedies=(Remedy(kind="create", phrase=("create ", *secrets, ", or correct imagePullSecrets")),),

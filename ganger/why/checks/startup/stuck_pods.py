@@ -33,7 +33,7 @@ class StuckPod(NamedTuple):
 
     @property
     def ref(self) -> Ref:
-        return Ref.of(self.pod.subject)
+        return Ref.parse(self.pod.subject)
 
     @property
     def containers(self) -> Iterable[ContainerReport]:

@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from ganger.domain.findings.commands import kubectl, kubectl_on
+from ganger.domain.findings.commands import kubectl, kubectl_on_object
 from ganger.domain.findings.finding import Effect, Quoted
 from ganger.domain.workloads.read_scope import is_single_moment
 from ganger.domain.workloads.reporters import kubelet
@@ -105,7 +105,9 @@ class StartupInProgress(StartupCheck):
 
 def _waiting_fault(code: str, stuck: StuckPod, why: str, since: int, said: Quoted | None) -> PodFault:
     remedy = untested_remedy(
-        "wait", "wait; if it takes too long, read the Events of the Pod", kubectl_on("describe", stuck.ref)
+        "wait",
+        "wait; if it takes too long, read the Events of the Pod",
+        kubectl_on_object("describe", stuck.ref),
     )
     return PodFault(
         code,

@@ -8,7 +8,7 @@ from ganger.domain.findings.phrase import Phrase
 from ganger.domain.kube.node_facts import NodeFacts
 from ganger.domain.kube.taints import Toleration
 from ganger.domain.nodes.plugins.plugin import NodeTrait
-from ganger.domain.nodes.plugins.taint_toleration import taints_in_the_way
+from ganger.domain.nodes.plugins.taint_toleration import untolerated_taints_trait
 from ganger.domain.nodes.pods_that_fit import NodeRoom
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
@@ -81,7 +81,7 @@ def closed_node_clauses(
 
 def _closed_node_obstacle(node: NodeFacts, tolerations: Sequence[Toleration]) -> NearNode:
     """Return why `node` is closed; a taint before a cordon. Kueue skips unready nodes despite tolerations."""
-    if trait := taints_in_the_way(node, tolerations):
+    if trait := untolerated_taints_trait(node, tolerations):
         return NearNode(node.name, CauseKind.TAINTS, trait)
     if node.unschedulable:
         return NearNode(node.name, CauseKind.CORDONS, NodeTrait("is", "cordoned"))

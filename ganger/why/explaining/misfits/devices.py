@@ -9,7 +9,7 @@ from itertools import compress, islice
 from typing import assert_never
 
 from ganger.domain.describing.figures import CauseKind
-from ganger.domain.describing.turns import TriedPod, refused_turn
+from ganger.domain.describing.tried_pods import TriedPod, first_unfit_pod
 from ganger.domain.devices import obstacles as kinds
 from ganger.domain.devices.allocator import Unallocatable, UnservedRequest
 from ganger.domain.devices.cel.errors import SelectorCompileError
@@ -17,13 +17,13 @@ from ganger.domain.devices.cel.selector import compile_selector
 from ganger.domain.devices.obstacles import CapacityShort, DeviceInUse, NotSelected
 from ganger.domain.devices.picks import selector_view
 from ganger.domain.devices.resource_claims import ResourceClaimFacts
-from ganger.domain.devices.resource_slices import Device
-from ganger.domain.findings.phrase import Listed, phrase
+from ganger.domain.devices.resource_slices import PublishedDevice
+from ganger.domain.findings.phrase import RefList, phrase
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.wording import compressed, named, number_of, so_many
+from ganger.domain.kube.wording import by_count, compress_names, count_noun, first_few
 from ganger.domain.log.events import ShapeFinding
-from ganger.domain.nodes.filter import evaluate
+from ganger.domain.nodes.filter import run_filters
 from ganger.domain.nodes.plugins.claims.dynamic_resources import DeviceCycle, DynamicResources, used_claims
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
@@ -51,7 +51,7 @@ def device_obstacles(state: State, shape: ShapeFinding, now: int) -> list[ClaimO
         return []
     if unusable := list(_unusable_device_claims(state, pod)):
         return unusable
-    turn = refused_turn(state, entity, now, shape.pods)
+    turn = first_unfit_pod(state, entity, now, shape.pods)
     if turn is None or turn.usage.claims is None:
         return []
     cycle = turn.usage.claims.cycle_of(DynamicResources.name)
@@ -67,7 +67,7 @@ class _DeviceRefusal:
         self._state, self._turn, self._cycle = state, turn, cycle
         self._pod = evaluable_claimant(state, turn.pod)
         self._nodes = turn.usage.columns.facts
-        self._evaluation = evaluate(turn.usage, turn.shape)
+        self._evaluation = run_filters(turn.usage, turn.shape)
 
     def obstacles(self) -> Iterator[ClaimObstacle]:
         if self._evaluation.failed:
@@ -80,22 +80,28 @@ class _DeviceRefusal:
     def _refused_nodes(self) -> list[NodeFacts]:
         """The nodes which the plugin has refused. If it saw none: all nodes, if it would refuse them all."""
         for verdict in self._evaluation.verdicts:
-            if verdict.filter == DynamicResources.name and verdict.refused.any():
-                return list(compress(self._nodes, verdict.refused))
+            if verdict.filter == DynamicResources.name and verdict.refused_nodes.any():
+                return list(compress(self._nodes, verdict.refused_nodes))
         demand = self._cycle.pre_filter(self._pod)
         nowhere = demand is not None and all(self._cycle.filter(demand, node).reasons for node in self._nodes)
         return list(self._nodes) if nowhere else []
 
     def _causes_by_node(self, nodes: list[NodeFacts]) -> Iterator[tuple[str, Unallocatable]]:
-        return ((node.name, cause) for node in nodes if (cause := self._cycle.why_not(self._pod, node)))
+        return (
+            (node.name, cause)
+            for node in nodes
+            if (cause := self._cycle.explain_unallocatable(self._pod, node))
+        )
 
     def _explain_first_error(self) -> Iterator[ClaimObstacle]:
-        reached = compress(self._nodes, evaluate(self._turn.usage, self._turn.shape.without_claims).feasible)
+        reached = compress(
+            self._nodes, run_filters(self._turn.usage, self._turn.shape.without_claims).feasible
+        )
         demand = self._cycle.pre_filter(self._pod)
         node = next((one for one in reached if demand and self._cycle.filter(demand, one).error), None)
         if node is None:
             return
-        cause = self._cycle.why_not(self._pod, node)
+        cause = self._cycle.explain_unallocatable(self._pod, node)
         if cause is None or cause.error is None:
             yield ClaimObstacle("its selectors and constraints take too many steps on all nodes together")
             return
@@ -116,7 +122,7 @@ class _DeviceRefusal:
                 continue
             every = self._state.nodes
             nodes = [name for name in sorted(every.names()) if claim.is_available_on(every.facts(name))]
-            where = f"only {named(compressed(nodes))}" if nodes else "no node"
+            where = f"only {first_few(compress_names(nodes))}" if nodes else "no node"
             is_stored = self._state.devices.claims[claim.key].allocation is not None
             how = "is already allocated" if is_stored else "is shared with a member which was placed first"
             yield _claim_obstacle(self._state, claim.key, f"{how}, and {where} can use its devices")
@@ -147,7 +153,7 @@ class _DeviceRefusal:
         return max(causes, key=lambda each: self._closeness_sort_key(each[1]), default=None)
 
     def _closeness_sort_key(self, cause: Unallocatable) -> tuple[int, ...]:
-        holders = self._state.devices.usage.holders
+        holders = self._state.devices.usage.users_of
         return max(
             (
                 cause.served,
@@ -172,11 +178,13 @@ class _DeviceRefusal:
                 for node in compress(self._nodes, nodes):
                     answer = self._cycle.filter(demand, node)
                     if not (answer.reasons or answer.error):
-                        own = isinstance(plugin, NodeFilter) and plugin.obstacle(node, self._turn.shape)
+                        own = isinstance(plugin, NodeFilter) and plugin.blocking_trait(node, self._turn.shape)
                         alike.setdefault(str(own or f"is ruled out: {reason}"), []).append(node.name)
         for text, names in alike.items():
-            has = number_of(len(names), "has the devices, but", "have the devices, but each")
-            yield ClaimObstacle(f"{named(compressed(sorted(names)))} {has} {text}", (f"Node/{min(names)}",))
+            has = by_count(len(names), "has the devices, but", "have the devices, but each")
+            yield ClaimObstacle(
+                f"{first_few(compress_names(sorted(names)))} {has} {text}", (f"Node/{min(names)}",)
+            )
 
 
 # The Pods that use the devices that a request could use.
@@ -189,7 +197,7 @@ def _explain_devices_in_use(
     in_use: list[list[str]] = []
     members = own = 0
     for device, why in found.obstacles:
-        claims = [holder.claim for holder in state.devices.usage.holders(device.id)]
+        claims = [holder.claim for holder in state.devices.usage.users_of(device.id)]
         if claims and isinstance(why, DeviceInUse | CapacityShort):
             in_use.append(claims)
         elif isinstance(why, DeviceInUse):
@@ -197,10 +205,10 @@ def _explain_devices_in_use(
             members, own = members + taken, own + (not taken)
     if in_use:
         keys = sorted({key for claims in in_use for key in claims})
-        yield from _explain_device_users(state, pod, keys, f"{so_many(len(in_use), 'device')} on {node}")
+        yield from _explain_device_users(state, pod, keys, f"{count_noun(len(in_use), 'device')} on {node}")
     for count, users in ((members, "other members"), (own, "its other requests")):
         if count:
-            yield ClaimObstacle(f"{users} need {so_many(count, 'device')} on {node}")
+            yield ClaimObstacle(f"{users} need {count_noun(count, 'device')} on {node}")
 
 
 def _explain_device_users(
@@ -213,11 +221,11 @@ def _explain_device_users(
             for user in _claim_consumers(state, state.devices.claims[key])
         }
         priorities.update(users or {f"ResourceClaim/{key}": None})
-    verb = number_of(len(priorities), "uses", "use")
-    yield ClaimObstacle((Listed.of(*priorities), f" {verb} {devices}"), tuple(priorities))
+    verb = by_count(len(priorities), "uses", "use")
+    yield ClaimObstacle((RefList.of(*priorities), f" {verb} {devices}"), tuple(priorities))
     if lower := [user for user, each in priorities.items() if each is not None and each < pod.spec.priority]:
-        have = f" {number_of(len(lower), 'has', 'have')} a lower priority"
-        yield ClaimObstacle((Listed.of(*lower), have, ", but Kubernetes does not evict Pods for devices"))
+        have = f" {by_count(len(lower), 'has', 'have')} a lower priority"
+        yield ClaimObstacle((RefList.of(*lower), have, ", but Kubernetes does not evict Pods for devices"))
 
 
 def _claim_consumers(state: State, claim: ResourceClaimFacts) -> Iterator[Pod | Group]:
@@ -239,7 +247,7 @@ def _count_matching_devices(found: UnservedRequest) -> int:
 
 def _describe_shortfall(found: UnservedRequest, node: str) -> str:
     request, count = found.request, _count_matching_devices(found)
-    asked = "all matching devices" if request.count is None else so_many(request.count, "device")
+    asked = "all matching devices" if request.count is None else count_noun(request.count, "device")
     needs = f"needs {asked} of DeviceClass {request.device_class}"
     if not count:
         return f"{needs}, and {node} has no matching device"
@@ -262,10 +270,10 @@ def _describe_unusable_devices(found: UnservedRequest, node: str) -> Iterator[st
         if text := _describe_device_obstacle(device, why):
             alike.setdefault(text, []).append(device.id.name)
     for text, names in list(alike.items())[:_MAX_CLAUSES]:
-        yield f"for {number_of(len(names), 'device', 'devices')} {named(names)} on {node}, {text}"
+        yield f"for {by_count(len(names), 'device', 'devices')} {first_few(names)} on {node}, {text}"
 
 
-def _describe_device_obstacle(device: Device, why: kinds.DeviceObstacle) -> str | None:
+def _describe_device_obstacle(device: PublishedDevice, why: kinds.DeviceObstacle) -> str | None:
     match why:
         case kinds.DeviceInUse():
             return None
@@ -288,17 +296,17 @@ def _describe_device_obstacle(device: Device, why: kinds.DeviceObstacle) -> str 
             assert_never(unknown)
 
 
-def _describe_selector_result(device: Device, why: kinds.NotSelected) -> str:
+def _describe_selector_result(device: PublishedDevice, why: kinds.NotSelected) -> str:
     """The part of the selector which decides, and the values of `device` that it reads."""
     owner = f" of DeviceClass {why.device_class}" if why.device_class else ""
     try:
-        mismatch = compile_selector(why.expression).mismatch(selector_view(device))
+        mismatch = compile_selector(why.expression).explain_mismatch(selector_view(device))
     except SelectorCompileError:  # only in an observed cluster, whose objects skip admission
         return f"selector #{why.index}{owner} does not compile"
     assert mismatch is not None, "the selector has not accepted the device"
     result = "is false" if mismatch.error is None else f"fails ({mismatch.error})"
     text = f"the selector `{' '.join(mismatch.part.split())}`{owner} {result}"
-    return f"{text}: {named(dict.fromkeys(map(str, mismatch.reads)))}" if mismatch.reads else text
+    return f"{text}: {first_few(dict.fromkeys(map(str, mismatch.reads)))}" if mismatch.reads else text
 
 
 # ResourceClaims which exclude a Pod from all nodes: they are missing, or their DeviceClass is.

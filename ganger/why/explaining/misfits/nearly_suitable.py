@@ -11,27 +11,27 @@ from typing import NamedTuple
 
 import numpy as np
 
-from ganger.domain.describing.avoided_nodes import avoided_nodes, leave_out_avoided
+from ganger.domain.describing.avoided_nodes import avoided_nodes, exclude_avoided_nodes
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.errors import PluginError
-from ganger.domain.findings.phrase import Listed, Phrase
+from ganger.domain.findings.phrase import Phrase, RefList
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.readable_amounts import readable, readable_pair, scarce_first
+from ganger.domain.kube.readable_amounts import format_amount, format_amount_pair, gpus_first_key
 from ganger.domain.kube.resources import PODS
-from ganger.domain.kube.wording import compressed, named, number_of
+from ganger.domain.kube.wording import by_count, compress_names, first_few
 from ganger.domain.log.events import NodeReason, ResourceFinding, ShapeFinding
-from ganger.domain.nodes.eligibility import eligibility
+from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.filter import all_verdicts
-from ganger.domain.nodes.node_columns import NO_DOMAIN, Mask, Whole
+from ganger.domain.nodes.node_columns import NO_DOMAIN, AmountArray, Mask
 from ganger.domain.nodes.plugins.inter_pod_affinity import InterPodAffinity
-from ganger.domain.nodes.plugins.node_affinity import NodeAffinity
+from ganger.domain.nodes.plugins.node_affinity import NodeAffinityPlugin
 from ganger.domain.nodes.plugins.node_resources_fit import NodeResourcesFit
 from ganger.domain.nodes.plugins.node_unschedulable import NodeUnschedulable
 from ganger.domain.nodes.plugins.plugin import NodeTrait
 from ganger.domain.nodes.plugins.registry import NODE_FILTERS
 from ganger.domain.nodes.plugins.taint_toleration import TaintToleration
 from ganger.domain.nodes.pods_that_fit import NodeRoom, pods_that_fit_each
-from ganger.domain.nodes.topology_counts import topology_counts
+from ganger.domain.nodes.topology_counts import relevant_topology_counts
 from ganger.domain.scheduling.gpu.reservation import apply_reservations
 from ganger.domain.scheduling.gpu.reservations import reservations_for_others
 from ganger.domain.scheduling.nominated_nodes import blocking_nominated_pods, usage_with_nominated
@@ -88,16 +88,16 @@ class NodeSuitability:
 
     def __init__(self, state: State, pod: Pod, now: int) -> None:
         self._state, self._pod = state, pod
-        self._usage = state.nodes.for_cycle(state.profile_for([pod]))
+        self._usage = state.nodes.usage_for_cycle(state.profile_for([pod]))
         entity = state.entity_of(pod)
         others = () if entity is None else reservations_for_others(state, entity, now)
         apply_reservations(self._usage, held := [share for each in others for share in each.shares])
         self._held = {share.node for share in held}
         self.avoided = {} if entity is None else avoided_nodes(state, entity, [pod], now)
-        leave_out_avoided(self._usage, self.avoided)
+        exclude_avoided_nodes(self._usage, self.avoided)
         ((_, self._shape),) = pods_with_shapes(state, [pod])
         self._asked = {name: int(amount) for name, amount in self._shape.requests}
-        self.allowed: Mask = eligibility(self._usage, self._shape).allowed
+        self.allowed: Mask = node_eligibility(self._usage, self._shape).allowed
         """The nodes that the Pod may use, if they have enough free and no other Pod is in the way."""
         if self.avoided:
             self.allowed = self.allowed & ~np.isin(self._usage.names, list(self.avoided))
@@ -107,10 +107,10 @@ class NodeSuitability:
         """The nodes that each filter rules out, regardless of the others. A cordon is not a taint as well."""
         usage, shape, found = self._usage, self._shape, defaultdict[str, Mask](lambda: self.allowed & False)
         for verdict in all_verdicts(usage, shape):
-            found[verdict.filter] |= verdict.refused
+            found[verdict.filter] |= verdict.refused_nodes
         taints, tainted = TaintToleration(), found[TaintToleration.name]
         for row in np.flatnonzero(tainted & found[NodeUnschedulable.name]).tolist():
-            tainted[row] = taints.obstacle(usage.columns.facts[row], shape) is not None
+            tainted[row] = taints.blocking_trait(usage.columns.facts[row], shape) is not None
         return found
 
     def gain_without_filter(self, reason: NodeReason) -> int:
@@ -123,13 +123,13 @@ class NodeSuitability:
         alone = sum(mask.astype(np.int64) for mask in self.refused_by.values()) == own
         free, empty = self._pods_fitting(usage.free), self._pods_fitting(usage.allocatable.__getitem__)
         if reason.filter == NodeResourcesFit.name:
-            is_one_each = self._shape.host_ports or topology_counts(usage, self._shape) is not None
+            is_one_each = self._shape.host_ports or relevant_topology_counts(usage, self._shape) is not None
             return int((empty - free)[alone & own if is_one_each else alone].sum())
-        if reason.filter == NodeAffinity.name and empty[~own].any():
+        if reason.filter == NodeAffinityPlugin.name and empty[~own].any():
             return 0
         return int(free[alone & own].sum()) + max(reason.count - int(own.sum()), 0)
 
-    def _pods_fitting(self, amounts: Callable[[int], Whole]) -> Whole:
+    def _pods_fitting(self, amounts: Callable[[int], AmountArray]) -> AmountArray:
         """Count the Pods that each node has resources for, if it has the `amounts` of a column."""
         limits, columns = np.full(len(self._usage), _UNLIMITED), self._usage.columns.column
         resources = (
@@ -144,12 +144,12 @@ class NodeSuitability:
         """The nodes that the Pod may not use, by their own facts or by a pod affinity."""
         return ~self.allowed | self.refused_by[InterPodAffinity.name]
 
-    def free(self, resource: str) -> Whole:
+    def free(self, resource: str) -> AmountArray:
         """Return the free amount of `resource` on each node."""
         column = self._usage.columns.column.get(resource)
         if column is None:
             return np.zeros(len(self._usage), dtype=np.int64)
-        free: Whole = np.maximum(self._usage.free(column), 0)
+        free: AmountArray = np.maximum(self._usage.free(column), 0)
         return free
 
     @property
@@ -158,9 +158,9 @@ class NodeSuitability:
         return bool((self.pods_per_node[self._unusable_nodes] > 0).any())
 
     @cached_property
-    def pods_per_node(self) -> Whole:
+    def pods_per_node(self) -> AmountArray:
         """Return how many such Pods each node has enough resources for."""
-        return self._usage.capacity(self._shape, slice(None), limit=_UNLIMITED)
+        return self._usage.count_fitting_pods(self._shape, slice(None), limit=_UNLIMITED)
 
     def lacks_pod_slots(self, count: int) -> bool:
         """Whether fewer than `count` such Pods fit, and more would fit with more Pod slots."""
@@ -195,7 +195,7 @@ class NodeSuitability:
 
         def scarcity_key(name: str) -> tuple[int, int, tuple[int, str]]:
             short = self.allowed & (self.free(name) < self._asked[name])
-            return -lacking.count(name), -int(np.count_nonzero(short)), scarce_first(name)
+            return -lacking.count(name), -int(np.count_nonzero(short)), gpus_first_key(name)
 
         return min(self._asked, key=scarcity_key, default=None)
 
@@ -213,11 +213,11 @@ class NodeSuitability:
         if_empty, domains = self._pods_fitting(usage.allocatable.__getitem__), usage.columns.domains(key)
         suitable = (if_empty > 0) & (domains.of != NO_DOMAIN)
         closed = np.zeros_like(suitable)
-        for verdict in eligibility(usage, self._shape).verdicts:
+        for verdict in node_eligibility(usage, self._shape).verdicts:
             if verdict.filter in (TaintToleration.name, NodeUnschedulable.name):
-                closed |= verdict.refused
+                closed |= verdict.refused_nodes
             else:
-                suitable &= ~verdict.refused
+                suitable &= ~verdict.refused_nodes
         for row in np.flatnonzero(suitable & np.isin(domains.of, domains.of[suitable & closed])).tolist():
             node, now = usage.columns.facts[row], int(self.pods_per_node[row])
             yield NodeRoom(node, node.labels[key], now, int(if_empty[row]), bool(closed[row]))
@@ -229,7 +229,7 @@ class NodeSuitability:
             return []
         own = list(state.pending_of(entity))
         without, beside = (
-            usage.capacity(self._shape, slice(None), limit=len(own))
+            usage.count_fitting_pods(self._shape, slice(None), limit=len(own))
             for usage in (self._usage, usage_with_nominated(state, entity.priority, own))
         )
         fewer, rows = self.allowed & (beside < without), self._usage.columns.row
@@ -241,10 +241,12 @@ class NodeSuitability:
         return sorted(found, key=lambda pod: pod.key)
 
     def _refused_by_one_filter(self) -> Iterator[NearNode]:
-        filters = [each for each in NODE_FILTERS if self._usage.profile.filters_by(each.name)]
+        filters = [each for each in NODE_FILTERS if self._usage.profile.has_filter(each.name)]
         for row in np.flatnonzero(~self.allowed & (self.pods_per_node > 0))[:_MAX_NODES].tolist():
             node = self._usage.columns.facts[row]
-            said = [(each.cause, found) for each in filters if (found := each.obstacle(node, self._shape))]
+            said = [
+                (each.cause, found) for each in filters if (found := each.blocking_trait(node, self._shape))
+            ]
             if len(said) == 1:
                 ((cause, trait),) = said
                 yield NearNode(node.name, CauseKind(cause), trait)
@@ -265,14 +267,14 @@ class NodeSuitability:
         whole = int(node.allocatable.get(resource, 0))
         pods = self._resource_users(node.name, resource)
         if whole < asked or not pods:
-            has, _ = readable_pair(resource, free, asked)
+            has, _ = format_amount_pair(resource, free, asked)
             return NearNode(
                 node.name, CauseKind.RESOURCES, NodeTrait("has", f"only {has} {resource}"), resource
             )
-        has, of = readable_pair(resource, free, whole)
-        used = readable(resource, sum(pod.spec.shape.requested(resource) for pod in pods))
-        users = Listed.of(*(pod.subject for pod in pods))
-        use = (", ", users, f" {number_of(len(pods), 'uses', 'use')} {used}")
+        has, of = format_amount_pair(resource, free, whole)
+        used = format_amount(resource, sum(pod.spec.shape.requested(resource) for pod in pods))
+        users = RefList.of(*(pod.subject for pod in pods))
+        use = (", ", users, f" {by_count(len(pods), 'uses', 'use')} {used}")
         trait = NodeTrait("has", f"{has} of {of} {resource} free")
         return NearNode(node.name, CauseKind.RESOURCES, trait, resource, pods, use)
 
@@ -323,10 +325,10 @@ def near_node_clauses(near: Iterable[NearNode], *, most: int = 4) -> list[Phrase
         (_describe_nodes(sorted(nodes), trait), *use) for (trait, use), nodes in list(alike.items())[:most]
     ]
     if left := sum(map(len, list(alike.values())[most:])):
-        said.append((f"{left} more {number_of(left, 'node is', 'nodes are')} nearly suitable",))
+        said.append((f"{left} more {by_count(left, 'node is', 'nodes are')} nearly suitable",))
     return said
 
 
 def _describe_nodes(nodes: Sequence[str], trait: NodeTrait) -> str:
     verb, rest = trait
-    return f"{named(compressed(nodes))} {verb if len(nodes) == 1 else _PLURALS[verb]} {rest}"
+    return f"{first_few(compress_names(nodes))} {verb if len(nodes) == 1 else _PLURALS[verb]} {rest}"

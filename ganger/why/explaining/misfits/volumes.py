@@ -6,28 +6,28 @@ from typing import NamedTuple
 import numpy as np
 
 from ganger.domain.errors import PluginError
-from ganger.domain.findings.phrase import Listed, Private, Ref, phrase
+from ganger.domain.findings.phrase import Private, Ref, RefList, phrase
 from ganger.domain.kube.kinds import PERSISTENT_VOLUME, STORAGE_CLASS
 from ganger.domain.kube.node_facts import NodeFacts
-from ganger.domain.kube.node_selectors import Term, term_text
-from ganger.domain.kube.readable_amounts import readable, readable_pair, scarce_first
+from ganger.domain.kube.node_selectors import SelectorTerm, term_text
+from ganger.domain.kube.readable_amounts import format_amount, format_amount_pair, gpus_first_key
 from ganger.domain.kube.resources import MEMORY
-from ganger.domain.kube.wording import named, number_of, so_many
+from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.log.events import NodeReason, ShapeFinding
 from ganger.domain.nodes.node_columns import Mask, NodeColumns
 from ganger.domain.nodes.plugins.claims.node_volume_limits import (
     NodeVolumeLimits,
-    attached,
+    attached_volumes,
+    first_driver_over_limit,
     lacks_driver,
-    left_attached,
-    over_limit,
+    leftover_attachments,
 )
 from ganger.domain.nodes.plugins.claims.volume_binding import (
     NO_STORAGE,
     NO_VOLUME,
     OUT_OF_REACH,
-    reaching_all,
-    reaching_any,
+    nodes_reaching_all,
+    nodes_reaching_any,
 )
 from ganger.domain.nodes.plugins.claims.volume_restrictions import CLAIM_IN_USE, DISK_IN_USE, disk_conflicts
 from ganger.domain.nodes.plugins.claims.volume_zone import OTHER_ZONE
@@ -42,12 +42,12 @@ from ganger.domain.volumes.supply import (
     VolumeLack,
     available_volumes,
     capacities_on,
+    claim_sort_key,
     delayed_claim,
-    flaw_of,
-    serving_order,
-    supply,
+    find_volumes_on_node,
+    volume_mismatch,
 )
-from ganger.domain.volumes.topology import in_zones, reaches, zones_of
+from ganger.domain.volumes.topology import is_node_in_zones, node_matches_terms, zone_requirements
 from ganger.why.explaining.analysis import ClaimObstacle
 from ganger.why.explaining.misfits.nearly_suitable import NodeSuitability
 
@@ -129,7 +129,7 @@ def _obstacles_on_example_node(waiting: PodWithVolumes, reason: NodeReason) -> I
 
 def _explain_claims_in_use(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
     state = waiting.state
-    for claim in (each for each in waiting.claims if each.is_for_one_pod):
+    for claim in (each for each in waiting.claims if each.is_read_write_once_pod):
         if users := state.claims.cluster.users.get(claim.key):
             user = state.pods[min(users)]
             yield claim_obstacle(
@@ -150,13 +150,13 @@ def _explain_disk_conflicts(waiting: PodWithVolumes, node: str) -> Iterator[Clai
         disk, user = min(conflicts)
         other = f"Pod/{user}"
         yield ClaimObstacle(
-            ("it cannot share a node with ", Listed.of(other), f": both use {disk}"), (other,)
+            ("it cannot share a node with ", RefList.of(other), f": both use {disk}"), (other,)
         )
 
 
 def _explain_attach_limits(waiting: PodWithVolumes, node: str) -> Iterator[ClaimObstacle]:
     objects, subjects = waiting.state.volumes, (f"CSINode/{node}",)
-    own = attached(objects, {waiting.pod.key: waiting.needs})
+    own = attached_volumes(objects, {waiting.pod.key: waiting.needs})
     for volume, claim in own.items():
         if lacks_driver(objects, node, volume.driver):
             yield claim_obstacle(
@@ -164,22 +164,22 @@ def _explain_attach_limits(waiting: PodWithVolumes, node: str) -> Iterator[Claim
             )
             return
     there, limits = (
-        attached(objects, waiting.state.claims.cluster.pods_on.get(node, {})),
-        objects.limits_on(node),
+        attached_volumes(objects, waiting.state.claims.cluster.pods_on.get(node, {})),
+        objects.attach_limits_on(node),
     )
     new = [each.driver for each in own if each not in there and limits.get(each.driver) is not None]
-    left = left_attached(objects, node, there)
+    left = leftover_attachments(objects, node, there)
     there |= left
-    full = over_limit(limits, there, new)
+    full = first_driver_over_limit(limits, there, new)
     if full or (new and waiting.other_members()):
         driver = full or new[0]
         used = sum(volume.driver == driver for volume in there)
-        limit = f"{node} can attach {so_many(limits[driver] or 0, 'volume')} of {driver} and has {used}"
+        limit = f"{node} can attach {count_noun(limits[driver] or 0, 'volume')} of {driver} and has {used}"
         needs = f"it needs {new.count(driver)} more" + ("" if full else " after those of other members")
         yield ClaimObstacle(f"{limit}, {needs}", subjects)
         if names := [name for volume, name in left.items() if volume.driver == driver]:
             unused = tuple(f"VolumeAttachment/{name}" for name in names)
-            which = Private(Ref.of(unused[0]), f": {named(names)}", "")
+            which = Private(Ref.parse(unused[0]), f": {first_few(names)}", "")
             yield ClaimObstacle(
                 (f"no Pod on {node} uses {len(names)} of its VolumeAttachments", which), unused
             )
@@ -198,7 +198,7 @@ class _VolumePlace(NamedTuple):
 
 def _explain_volume_topology(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]:
     """A sentence about the claims which allow only some nodes, if it has such claims."""
-    columns = waiting.state.nodes.for_cycle().columns
+    columns = waiting.state.nodes.usage_for_cycle().columns
     found = (
         place for claim in waiting.claims for place in _volume_places(waiting.state.volumes, claim, columns)
     )
@@ -226,32 +226,34 @@ def _volume_places(
         )
         if volume.affinity is not None:
             yield _VolumePlace(
-                reaching_all([volume.affinity], columns),
+                nodes_reaching_all([volume.affinity], columns),
                 f"{text} {_describe_location(volume.affinity)}",
                 subjects,
             )
-        for zone in zones_of(volume):
-            nodes = np.array([in_zones([zone], node.labels) for node in columns.facts], dtype=np.bool_)
-            yield _VolumePlace(nodes, f"{text} {_describe_location([Term((zone,), ())])}", subjects)
+        for zone in zone_requirements(volume):
+            nodes = np.array(
+                [is_node_in_zones([zone], node.labels) for node in columns.facts], dtype=np.bool_
+            )
+            yield _VolumePlace(nodes, f"{text} {_describe_location([SelectorTerm((zone,), ())])}", subjects)
     elif (node := claim.selected_node) is not None:
         text = f"the annotation {SELECTED_NODE} of {own} allows only node {node}"
         yield _VolumePlace(columns.mask([node]), text, (_subject_of(claim),))
     elif storage_class is not None:
         affinities = [each.affinity for each in available_volumes(objects, claim.request)]
-        affinities += [storage_class.allowed_topologies] if storage_class.provisions else []
+        affinities += [storage_class.allowed_topologies] if storage_class.has_provisioner else []
         if terms := [term for affinity in affinities for term in affinity or ()]:
             text = (
                 f"{own} can get a volume of StorageClass "
                 f"{storage_class.name} only {_describe_location(terms)}"
             )
             yield _VolumePlace(
-                reaching_any(affinities, columns),
+                nodes_reaching_any(affinities, columns),
                 text,
                 (_subject_of(claim), f"StorageClass/{storage_class.name}"),
             )
 
 
-def _describe_location(terms: Sequence[Term]) -> str:
+def _describe_location(terms: Sequence[SelectorTerm]) -> str:
     """`in zone a`, `on node n1`, or the terms as they are."""
     required = [each for term in terms for each in term.labels]
     if (
@@ -261,8 +263,8 @@ def _describe_location(terms: Sequence[Term]) -> str:
     ):
         values = sorted({value for each in required for value in each.values})
         if word := _PLACES.get(required[0].key.rpartition("/")[2]):
-            return f"{number_of(len(values), word, f'{word}s')} {named(values)}"
-    return f"on nodes with {named(dict.fromkeys(map(term_text, terms)))}"
+            return f"{by_count(len(values), word, f'{word}s')} {first_few(values)}"
+    return f"on nodes with {first_few(dict.fromkeys(map(term_text, terms)))}"
 
 
 def _obstacle_at_volume(waiting: PodWithVolumes, columns: NodeColumns, nodes: Mask) -> ClaimObstacle:
@@ -277,7 +279,8 @@ def _obstacle_at_volume(waiting: PodWithVolumes, columns: NodeColumns, nodes: Ma
     if not allowed.any():
         node = columns.facts[int(nodes.argmax())]
         said = next(
-            filter(None, (each.obstacle(node, shape) for each in NODE_FILTERS)), "is refused by a plugin"
+            filter(None, (each.blocking_trait(node, shape) for each in NODE_FILTERS)),
+            "is refused by a plugin",
         )
         start = "but" if nodes.sum() == 1 else "where it may use no node:"
         return ClaimObstacle(f", {start} {node.name} {said}", (f"Node/{node.name}",))
@@ -287,15 +290,15 @@ def _obstacle_at_volume(waiting: PodWithVolumes, columns: NodeColumns, nodes: Ma
 def _shortage_at_volume(waiting: PodWithVolumes, suitable: NodeSuitability, nodes: Mask) -> ClaimObstacle:
     allowed, pod = nodes & suitable.allowed, waiting.pod
     no_node = "no node" if (allowed == nodes).all() else "no node that it may use"
-    for resource, asked in sorted(pod.spec.shape.requests, key=lambda request: scarce_first(request[0])):
+    for resource, asked in sorted(pod.spec.shape.requests, key=lambda request: gpus_first_key(request[0])):
         if suitable.free(resource)[allowed].max() < int(asked):
-            wanted = readable(resource, asked)
+            wanted = format_amount(resource, asked)
             return ClaimObstacle(f", where {no_node} has {wanted} {resource} free", resource=resource)
     room = int(suitable.pods_per_node[allowed].sum())
     if not room:
         return ClaimObstacle(f", where {no_node} has room for all that it requests")
     if room <= len(waiting.other_members()):
-        return ClaimObstacle(f", where there is room for only {so_many(room, 'such Pod')}")
+        return ClaimObstacle(f", where there is room for only {count_noun(room, 'such Pod')}")
     return ClaimObstacle("")
 
 
@@ -324,7 +327,7 @@ def _explain_unusable_claims(waiting: PodWithVolumes) -> Iterator[ClaimObstacle]
             yield claim_obstacle(
                 claim, f"has the name for its ephemeral volume {use.name}, but was not created for this Pod"
             )
-        elif not claim.is_bound and not objects.is_delayed(claim):
+        elif not claim.is_bound and not objects.has_delayed_binding(claim):
             yield claim_obstacle(claim, f"is not bound: {_unbound_reason(objects, claim)}")
 
 
@@ -332,7 +335,7 @@ def describe_claim_binding(state: State, claim: VolumeClaimFacts) -> str:
     """Describe whether `claim` is bound, or why not. The text follows its name."""
     if claim.is_bound:
         return f"{'has lost its' if claim.phase == 'Lost' else 'is bound to'} volume {claim.volume}"
-    if state.volumes.is_delayed(claim) and claim.selected_node is None:
+    if state.volumes.has_delayed_binding(claim) and claim.selected_node is None:
         return "is not bound: it waits until a node is chosen for a Pod which uses it"
     if state.observed is not None and never_read_kinds(state, STORAGE_CLASS, PERSISTENT_VOLUME):
         return "is not bound"
@@ -345,7 +348,7 @@ def _unbound_reason(objects: VolumeObjects, claim: VolumeClaimFacts) -> str:
     storage_class = objects.class_of(claim)
     if storage_class is None and claim.request.storage_class:
         return f"its StorageClass {claim.request.storage_class} does not exist"
-    if storage_class is not None and storage_class.provisions:
+    if storage_class is not None and storage_class.has_provisioner:
         return f"{storage_class.provisioner} (StorageClass {storage_class.name}) has created no volume"
     return _describe_volume_mismatch(objects, claim)
 
@@ -355,9 +358,9 @@ def _describe_volume_state(volume: VolumeFacts | None, claim: VolumeClaimFacts) 
         return "does not exist"
     if volume.phase in ("Released", "Failed"):
         return f"is {volume.phase}"
-    if volume.claim is not None and not volume.names(claim):
+    if volume.claim is not None and not volume.refers_to_claim(claim):
         return "belongs to another claim"
-    return flaw_of(volume, claim.request) or "waits for the PV controller"
+    return volume_mismatch(volume, claim.request) or "waits for the PV controller"
 
 
 def _describe_volume_mismatch(objects: VolumeObjects, claim: VolumeClaimFacts) -> str:
@@ -372,10 +375,12 @@ def _describe_volume_mismatch(objects: VolumeObjects, claim: VolumeClaimFacts) -
     namespace = claim.key.partition("/")[0]
     near = [each for each in volumes if each.claim is None or each.claim.startswith(f"{namespace}/")]
     flaws = (
-        [named(f"{volume.name} {_describe_volume_state(volume, claim)}" for volume in near)] if near else []
+        [first_few(f"{volume.name} {_describe_volume_state(volume, claim)}" for volume in near)]
+        if near
+        else []
     )
     if others := len(volumes) - len(near):
-        flaws.append(f"other namespaces have claimed {so_many(others, 'volume')}")
+        flaws.append(f"other namespaces have claimed {count_noun(others, 'volume')}")
     return f"{start}, and no volume matches" + (f" ({'; '.join(flaws)})" if flaws else "")
 
 
@@ -383,9 +388,10 @@ def _explain_unserved_claims(waiting: PodWithVolumes, node: NodeFacts) -> Iterat
     """Explain why a WaitForFirstConsumer claim gets no volume on `node`, unless its volumes are elsewhere."""
     objects = waiting.state.volumes
     claims = sorted(
-        filter(objects.is_delayed, waiting.claims), key=lambda one: serving_order(delayed_claim(objects, one))
+        filter(objects.has_delayed_binding, waiting.claims),
+        key=lambda one: claim_sort_key(delayed_claim(objects, one)),
     )
-    found = supply(objects, [delayed_claim(objects, claim) for claim in claims], node)
+    found = find_volumes_on_node(objects, [delayed_claim(objects, claim) for claim in claims], node)
     if not isinstance(found, UnservedClaim):
         yield from _explain_member_conflicts(waiting, claims)
         return
@@ -396,7 +402,7 @@ def _explain_unserved_claims(waiting: PodWithVolumes, node: NodeFacts) -> Iterat
         free = available_volumes(objects, claim.request)
         if not free:
             yield claim_obstacle(claim, f"gets no volume: {_describe_volume_mismatch(objects, claim)}")
-        elif any(reaches(volume.affinity, node.labels) for volume in free):
+        elif any(node_matches_terms(volume.affinity, node.labels) for volume in free):
             yield claim_obstacle(
                 claim, f"gets no volume on {node.name}: other claims of the Pod take all that match"
             )
@@ -405,7 +411,7 @@ def _explain_unserved_claims(waiting: PodWithVolumes, node: NodeFacts) -> Iterat
 def _describe_storage_shortage(objects: VolumeObjects, claim: VolumeClaimFacts, node: NodeFacts) -> str:
     name = claim.request.storage_class
     sizes = [each.largest_volume for each in capacities_on(objects, name, node)]
-    asked, largest = readable_pair(MEMORY, claim.request.size, max(sizes, default=0))
+    asked, largest = format_amount_pair(MEMORY, claim.request.size, max(sizes, default=0))
     has = f"has room for {largest}" if sizes else "has no CSIStorageCapacity"
     return f"requests {asked}, but StorageClass {name} {has} on {node.name}"
 
@@ -423,5 +429,5 @@ def _explain_member_conflicts(
                 f"has no volume yet, so all {len(sharing) + 1} members with it must {place} of the first one",
             )
         elif free:
-            there = f"{so_many(len(free), 'free volume')} ({named(volume.name for volume in free)})"
+            there = f"{count_noun(len(free), 'free volume')} ({first_few(volume.name for volume in free)})"
             yield claim_obstacle(claim, f"matches only {there}, which other members need, too")

@@ -9,12 +9,12 @@ from typing import NamedTuple
 
 from ganger.domain.describing.avoided_nodes import IS_AVOIDED
 from ganger.domain.describing.figures import CauseKind
-from ganger.domain.findings.phrase import Listed, Phrase, phrase
-from ganger.domain.kube.readable_amounts import readable_pair, scarce_first
-from ganger.domain.kube.resources import PODS, shortage
-from ganger.domain.kube.wording import compressed, named, number_of
+from ganger.domain.findings.phrase import Phrase, RefList, phrase
+from ganger.domain.kube.readable_amounts import format_amount_pair, gpus_first_key
+from ganger.domain.kube.resources import PODS, insufficient_text
+from ganger.domain.kube.wording import by_count, compress_names, first_few
 from ganger.domain.log.events import NodeReason, ShapeFinding
-from ganger.domain.nodes.plugins.inter_pod_affinity import REPELLED
+from ganger.domain.nodes.plugins.inter_pod_affinity import EXISTING_ANTI_AFFINITY
 from ganger.domain.nodes.plugins.plugin import NodeFilter
 from ganger.domain.nodes.plugins.registry import filter_named
 from ganger.domain.scheduling.gpu.avoided_nodes import refusals_to_skip
@@ -122,7 +122,7 @@ def _reasons_without_skipped(state: State, shape: ShapeFinding, now: int) -> Seq
     if pod is None or (entity := state.entity_of(pod)) is None:
         return shape.nodes
     skipped = len(refusals_to_skip(state, entity, now))
-    return [each for each in shape.nodes if each.reason != shortage(PODS) or each.count > skipped]
+    return [each for each in shape.nodes if each.reason != insufficient_text(PODS) or each.count > skipped]
 
 
 def _leading_cause_key(
@@ -151,8 +151,8 @@ def _with_nominated_pods(found: WhyNoneFits, pods: Sequence[Pod]) -> WhyNoneFits
     """Add the reason that nominated `pods` have the room which looks free."""
     if not pods:
         return found
-    where = named(compressed(sorted({str(pod.nominated) for pod in pods})))
-    which = Listed.of(*(pod.subject for pod in pods))
+    where = first_few(compress_names(sorted({str(pod.nominated) for pod in pods})))
+    which = RefList.of(*(pod.subject for pod in pods))
     return found._replace(
         reasons=(*found.reasons, (f"capacity on {where} is reserved for ", which, ", by nomination")),
         objects=(*found.objects, *(pod.subject for pod in pods[:_MAX_OBJECTS])),
@@ -182,19 +182,21 @@ def _describe_reason(
     state: State, shape: ShapeFinding, nodes: NodeSuitability | None, reason: NodeReason
 ) -> str | Phrase:
     """Describe why nodes are ruled out, with names and amounts."""
-    scarce = next((each for each in shape.resources if shortage(each.name) == reason.reason), None)
+    scarce = next((each for each in shape.resources if insufficient_text(each.name) == reason.reason), None)
     where, one = _describe_node_count(shape, reason), reason.count == 1
     if scarce is not None:
         free = (
             int(scarce.free_on_best_node) if nodes is None else nodes.usable_free_amounts(scarce).on_best_node
         )
-        asked, best = readable_pair(scarce.name, scarce.asked, free)
+        asked, best = format_amount_pair(scarce.name, scarce.asked, free)
         if free >= int(scarce.asked):
             if nodes is not None and not one and reason.count < (usable := nodes.allowed.sum()) < shape.total:
                 where = f"{reason.count} of the {usable} nodes it may use"
             return f"{where} {'has' if one else 'have'} less than {asked} {scarce.name} free"
         if nodes is not None and 0 < nodes.largest_allocatable(scarce.name) < int(scarce.asked):
-            asked, largest = readable_pair(scarce.name, scarce.asked, nodes.largest_allocatable(scarce.name))
+            asked, largest = format_amount_pair(
+                scarce.name, scarce.asked, nodes.largest_allocatable(scarce.name)
+            )
             which = "the largest node" if nodes.allowed.all() else "the largest node it may use"
             return f"it requests {asked} {scarce.name}, {which} has only {largest} in total"
         which = "the best node" if nodes is None or not nodes.fits_elsewhere else "the best node it may use"
@@ -203,7 +205,11 @@ def _describe_reason(
     if plugin is not None and plugin.node_is:
         return f"{where} {'is' if one else 'are'} {plugin.node_is}"
     rules = filter_sentences(state, shape, reason.filter)
-    return rules[-1 if reason.reason == REPELLED else 0] if rules else f"{reason.reason} on {where}"
+    return (
+        rules[-1 if reason.reason == EXISTING_ANTI_AFFINITY else 0]
+        if rules
+        else f"{reason.reason} on {where}"
+    )
 
 
 def describe_main_reason(shape: ShapeFinding) -> str:
@@ -216,16 +222,16 @@ def describe_main_reason(shape: ShapeFinding) -> str:
 
 def _describe_node_count(shape: ShapeFinding, reason: NodeReason) -> str:
     if reason.count == shape.total:
-        return number_of(shape.total, "the only node", f"all {shape.total} nodes")
+        return by_count(shape.total, "the only node", f"all {shape.total} nodes")
     return reason.examples[0] if reason.count == 1 else f"{reason.count} of {shape.total} nodes"
 
 
 def _reason_sort_key(shape: ShapeFinding, reason: NodeReason) -> tuple[int, tuple[int, str], str]:
     """The sort key for reasons: those of most nodes first, of equals GPUs and the like before cpu."""
     resource = lacking_resource_of(shape, reason)
-    return (-reason.count, (3, "") if resource is None else scarce_first(resource), reason.reason)
+    return (-reason.count, (3, "") if resource is None else gpus_first_key(resource), reason.reason)
 
 
 def lacking_resource_of(shape: ShapeFinding, reason: NodeReason) -> str | None:
     """The requested resource that `reason` is about, if any."""
-    return next((name for name, _ in shape.requests if shortage(name) == reason.reason), None)
+    return next((name for name, _ in shape.requests if insufficient_text(name) == reason.reason), None)

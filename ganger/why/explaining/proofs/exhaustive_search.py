@@ -12,7 +12,7 @@ from typing import NamedTuple
 import numpy as np
 
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.nodes.filter import feasible
+from ganger.domain.nodes.filter import feasible_nodes
 from ganger.domain.nodes.node_columns import Rows
 from ganger.domain.nodes.node_usage import NodeUsage
 from ganger.domain.scheduling.group_to_try import pods_to_try
@@ -159,7 +159,7 @@ class _PlacementSearch:
         for index in open_[:1] if self._in_order else open_:
             for shape, left in self._left[index].items():
                 if left:
-                    allowed = feasible(self._usage, shape)
+                    allowed = feasible_nodes(self._usage, shape)
                     for row in self._plan[index].rows[allowed[self._plan[index].rows]].tolist():
                         if self._try_node(index, shape, row):
                             return True

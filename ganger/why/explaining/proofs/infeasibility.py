@@ -9,15 +9,15 @@ from collections.abc import Iterator
 
 import numpy as np
 
-from ganger.domain.kube.pod_affinity import near
+from ganger.domain.kube.pod_affinity import term_selects_peer
 from ganger.domain.kube.pod_shape import PodShape
-from ganger.domain.kube.readable_amounts import readable_pair, scarce_first
+from ganger.domain.kube.readable_amounts import format_amount_pair, gpus_first_key
 from ganger.domain.kube.resources import PODS
-from ganger.domain.kube.wording import number_of, so_many
-from ganger.domain.nodes.eligibility import eligibility
+from ganger.domain.kube.wording import by_count, count_noun
+from ganger.domain.nodes.eligibility import node_eligibility
 from ganger.domain.nodes.node_columns import Mask, Rows
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.topology_counts import topology_counts
+from ganger.domain.nodes.topology_counts import relevant_topology_counts
 from ganger.domain.scheduling.gpu.reservation import apply_reservations
 from ganger.domain.scheduling.gpu.reservations import reservations_for_others
 from ganger.domain.scheduling.placements import UndeterminedDomain
@@ -31,7 +31,7 @@ def infeasibility_reason(state: State, entity: Entity, now: int) -> str | None:
     need = placement_need_of(state, entity).without_claims()
     if (lacking := _too_few_members_reason(need)) is not None:
         return lacking
-    usage = state.nodes.for_cycle(state.profile_for(state.pending_of(entity)))
+    usage = state.nodes.usage_for_cycle(state.profile_for(state.pending_of(entity)))
     if not len(usage):
         return "there are no nodes"
     apply_reservations(
@@ -74,17 +74,17 @@ def _resource_sum_reason(usage: NodeUsage, need: PlacementNeed, who: str) -> str
     shapes = {shape for part in need.walk() for shape in part.shape_counts}
     asked_for = {PODS} | {resource for shape in shapes for resource, _ in shape.requests}
     asked_for -= {resource for shape in shapes for resource in shape.from_devices}
-    for resource in sorted(asked_for, key=scarce_first):
+    for resource in sorted(asked_for, key=gpus_first_key):
         asked = _min_total_request(need, resource)
         if asked is None:
             continue
         column = usage.columns.column.get(resource)
         has, free = (0, 0) if column is None else _total_and_free(usage, column)
         if asked > has:
-            want, there = readable_pair(resource, asked, has)
+            want, there = format_amount_pair(resource, asked, has)
             return f"{who} {want} {resource}, the whole cluster has {there}"
         if asked > free and scarce is None:
-            want, there = readable_pair(resource, asked, free)
+            want, there = format_amount_pair(resource, asked, free)
             scarce = f"{who} {want} {resource}, the whole cluster has {there} free"
     return scarce
 
@@ -186,8 +186,8 @@ def _fit_upper_bounds(usage: NodeUsage, shape: PodShape, rows: Rows, count: int)
 
     The first one is by free resources, the others by labels that allow only one Pod for each value.
     """
-    able = rows[(eligibility(usage, shape).allowed & _anti_affinity_mask(usage, shape))[rows]]
-    fits = usage.capacity(shape, able, count)
+    able = rows[(node_eligibility(usage, shape).allowed & _anti_affinity_mask(usage, shape))[rows]]
+    fits = usage.count_fitting_pods(shape, able, count)
     yield int(fits.sum())
     for key in _self_anti_affinity_keys(usage, shape):
         codes = usage.columns.labels(key).codes[able]
@@ -199,9 +199,9 @@ def _anti_affinity_mask(usage: NodeUsage, shape: PodShape) -> Mask:
     """The nodes that are not ruled out for `shape` by anti-affinity. With more Pods, there can only be
     fewer."""
     mask = np.ones(len(usage), dtype=np.bool_)
-    if (around := topology_counts(usage, shape)) is not None:
+    if (around := relevant_topology_counts(usage, shape)) is not None:
         for tally in (*around.avoided, *around.repelled.values()):
-            mask &= tally.around <= 0
+            mask &= tally.by_node <= 0
     return mask
 
 
@@ -211,7 +211,9 @@ def _self_anti_affinity_keys(usage: NodeUsage, shape: PodShape) -> list[str]:
         return []
     namespaces = usage.pods_on_nodes.namespaces
     return [
-        term.topology_key for term in shape.peer.terms.anti_affinity if near(term, shape.peer, namespaces)
+        term.topology_key
+        for term in shape.peer.terms.anti_affinity
+        if term_selects_peer(term, shape.peer, namespaces)
     ]
 
 
@@ -226,4 +228,4 @@ def _requester_text(need: PlacementNeed, *, alone: bool) -> str:
 
 
 def _format_count_with_verb(number: int, what: str) -> str:
-    return f"{so_many(number, what)} {number_of(number, 'is', 'are')}"
+    return f"{count_noun(number, what)} {by_count(number, 'is', 'are')}"

@@ -61,7 +61,7 @@ BIG = "device.capacity['d'].memory.isGreaterThan(quantity('80Gi'))"
 def test_a_mismatch_names_part_and_values(
     expression: str, part: str, error: str | None, reads: list[str]
 ) -> None:
-    found = compile_selector(expression).mismatch(GPU)
+    found = compile_selector(expression).explain_mismatch(GPU)
     assert found is not None
     assert (found.part, found.error, list(map(str, found.reads))) == (part, error, reads)
 
@@ -83,7 +83,7 @@ def test_a_mismatch_names_part_and_values(
     ],
 )
 def test_selects(expression: str) -> None:
-    assert compile_selector(expression).mismatch(GPU) is None
+    assert compile_selector(expression).explain_mismatch(GPU) is None
 
 
 @pytest.mark.parametrize(
@@ -142,7 +142,7 @@ def test_an_invalid_value_fails_the_selectors_that_name_it(device: dict[str, Any
     selector = compile_selector("has(device.attributes.d.a) || has(device.capacity.d.a)")
     with pytest.raises(SelectorRuntimeError, match=message):
         selector.matches(view)
-    assert message in str(selector.mismatch(view))
+    assert message in str(selector.explain_mismatch(view))
     assert compile_selector("!has(device.attributes.d.b)").matches(view)
 
 
@@ -172,10 +172,10 @@ def test_a_kept_answer_is_that_of_a_run_on_the_whole_device(
 ) -> None:
     text, view = f"cel.bind(m, {domain}, {test})", device_view(driver, {"attributes": attributes})
     try:
-        expected = compile_tree(parse(text))(CelRun(view.variable()))
+        expected = compile_tree(parse(text))(CelRun(view.to_cel_value()))
     except SelectorRuntimeError as error:
         expected = str(error)
-    found = compile_selector(text).mismatch(view)
+    found = compile_selector(text).explain_mismatch(view)
     assert (found is None or found.error or False) == expected
 
 
@@ -184,7 +184,7 @@ def test_a_kept_answer_is_that_of_a_run_on_the_whole_device(
 )
 def test_any_text_has_an_answer_or_a_compile_error(words: list[str]) -> None:
     with suppress(SelectorCompileError):
-        compile_selector(" ".join(words)).mismatch(GPU)
+        compile_selector(" ".join(words)).explain_mismatch(GPU)
 
 
 PATTERNS = st.recursive(

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.domain.describing.next_try import line_of
+from ganger.domain.describing.next_try import queue_position
 from ganger.domain.describing.queue_listing import list_queue
 from ganger.domain.kube.times import SECOND
 from ganger.domain.scheduling.cycle import decide_for
@@ -46,7 +46,7 @@ def test_the_order_is_found_anew_after_each_start_and_why_tells_it():
         for number in range(4):
             cluster.apply(job_in(namespace, f"{namespace}{number}", 2))
     cluster.cycle()
-    line = line_of(cluster.state, cluster.state.queue.entities["Pod/a/a1"], cluster.now)
+    line = queue_position(cluster.state, cluster.state.queue.entities["Pod/a/a1"], cluster.now)
     assert (line.place, line.ahead[0].because) == (5, "its namespace uses 0 GPUs, this namespace uses 2")
     assert running(cluster.run(0)) == {"a0", "b0", "a1", "b1"}
 

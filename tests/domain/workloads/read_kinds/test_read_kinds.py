@@ -10,9 +10,9 @@ import pytest
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import NotUnderstood, ObjectGone, ObjectObserved
-from ganger.domain.observing.checking import check_read_object
 from ganger.domain.observing.journal import Journal
 from ganger.domain.observing.observer import Observation, Observer
+from ganger.domain.observing.read_object_check import check_read_object
 from ganger.domain.state.snapshots.codec import encode_state
 from ganger.domain.workloads.read_kinds.events import SLOTS, events_about
 from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status

@@ -7,13 +7,13 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding
-from ganger.domain.findings.phrase import Phrase, Ref, joined
-from ganger.domain.kube.ages import for_so_long
-from ganger.domain.kube.readable_amounts import readable, round_quota, scarce_first
-from ganger.domain.kube.resources import quantity_of
-from ganger.domain.kube.wording import named, number_of
-from ganger.domain.quota.answers import FlavorGrade, Grade, Protected, ResourceGrade
-from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, total_request
+from ganger.domain.findings.phrase import Phrase, Ref, join_phrases
+from ganger.domain.kube.ages import duration_clause
+from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key, round_quota
+from ganger.domain.kube.resources import to_quantity
+from ganger.domain.kube.wording import by_count, first_few
+from ganger.domain.quota.answers import FitGrade, FlavorGrade, ProtectedWorkloads, ResourceGrade
+from ganger.domain.quota.objects import ClusterQueue, FlavorResource, KueueWorkload, total_request
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
@@ -109,14 +109,14 @@ def _has_lent_needed_quota(queued: QueuedWorkload, queue: ClusterQueue) -> bool:
     """Return True if some of what the job lacks is within the nominalQuota of its own queue."""
     tree, lacking = queued.tree, (each for grade in queued.failed_grades for each in lacking_resources(grade))
     return any(
-        tree.used(queue.node, each.pair) + each.request <= tree.nominal(queue.node, each.pair)
+        tree.used(queue.node, each.pair) + each.request <= tree.nominal_quota(queue.node, each.pair)
         for each in lacking
     )
 
 
 def _borrowing_that_forbids_reclaim(
-    queued: QueuedWorkload, queue: ClusterQueue, rules: Sequence[Protected]
-) -> dict[Pair, int]:
+    queued: QueuedWorkload, queue: ClusterQueue, rules: Sequence[ProtectedWorkloads]
+) -> dict[FlavorResource, int]:
     """Return how much the job must borrow of each pair, if some of what it lacks is its queue's own quota.
 
     Kueue takes back lent quota only for a job that borrows nothing, not even another resource.
@@ -127,7 +127,7 @@ def _borrowing_that_forbids_reclaim(
     for failed in queued.failed_grades:
         asked = [each for grade in grades if grade.chosen or grade is failed for each in grade.resources]
         beyond = {  # a later pod set's request includes those of the earlier pod sets
-            pair: tree.used(queue.node, pair) + request - tree.nominal(queue.node, pair)
+            pair: tree.used(queue.node, pair) + request - tree.nominal_quota(queue.node, pair)
             for pair, request in sorted((each.pair, each.request) for each in asked)
         }
         if any(beyond[each.pair] <= 0 for each in lacking_resources(failed)):
@@ -136,20 +136,23 @@ def _borrowing_that_forbids_reclaim(
 
 
 def _no_reclaim_clauses(
-    queued: QueuedWorkload, queue: ClusterQueue, borrowed: dict[Pair, int]
+    queued: QueuedWorkload, queue: ClusterQueue, borrowed: dict[FlavorResource, int]
 ) -> Iterator[Phrase]:
     yield (
-        f"it may not take back lent quota, since it must borrow {named(each.resource for each in borrowed)}:",
+        (
+            f"it may not take back lent quota, "
+            f"since it must borrow {first_few(each.resource for each in borrowed)}:"
+        ),
     )
     for pair, more in borrowed.items():
         name, used, nominal = (
             pair.resource,
             queued.tree.used(queue.node, pair),
-            queued.tree.nominal(queue.node, pair),
+            queued.tree.nominal_quota(queue.node, pair),
         )
-        needs = f"it needs {readable(name, nominal + more - used)} {name}"
-        in_use = f", of which {readable(name, used)} are in use" if used else ""
-        yield (f"{needs}, and the nominalQuota is {readable(name, nominal)}{in_use}",)
+        needs = f"it needs {format_amount(name, nominal + more - used)} {name}"
+        in_use = f", of which {format_amount(name, used)} are in use" if used else ""
+        yield (f"{needs}, and the nominalQuota is {format_amount(name, nominal)}{in_use}",)
 
 
 def _earlier_pod_set_clauses(queued: QueuedWorkload, failed: Sequence[FlavorGrade]) -> Iterator[Phrase]:
@@ -168,9 +171,9 @@ def _flavor_clauses(
         yield (f"flavor {grade.flavor} has the taint {grade.taint.key}, which the Pods do not tolerate",)
     elif grade.out is not None:
         yield (f"flavor {grade.flavor} is out: {_EXCLUSION_TEXTS[grade.out]}",)
-    elif grade.grade is Grade.FITS:
+    elif grade.grade is FitGrade.FITS:
         yield (f"it could borrow in flavor {grade.flavor}, but the preference is {queue.preference}",)
-    short = sorted(lacking_resources(grade), key=lambda each: scarce_first(each.pair.resource))
+    short = sorted(lacking_resources(grade), key=lambda each: gpus_first_key(each.pair.resource))
     lead = "" if is_only else f"in flavor {grade.flavor}, "
     for each in short:
         yield (lead + _describe_quota_shortage(queued, queue, each),)
@@ -188,27 +191,30 @@ def _too_few_nodes_clauses(queued: QueuedWorkload, short: ResourceGrade, unit: s
     amounts = (int(node.allocatable.get(resource, 0)) for node in queued.queues.nodes_of_flavor(flavor))
     has = queued.case.cached_for_all_jobs(lambda _: sum(amounts), (_too_few_nodes_clauses, short.pair))
     if 0 < has < short.request:
-        yield (f"the nodes of flavor {flavor} have only {readable(resource, has)}{unit} in all",)
+        yield (f"the nodes of flavor {flavor} have only {format_amount(resource, has)}{unit} in all",)
 
 
 def _describe_quota_shortage(queued: QueuedWorkload, queue: ClusterQueue, short: ResourceGrade) -> str:
     resource = short.pair.resource
-    needs = f"it needs {readable(resource, short.request)} {resource}"
-    nominal = queued.tree.nominal(queue.node, short.pair)
+    needs = f"it needs {format_amount(resource, short.request)} {resource}"
+    nominal = queued.tree.nominal_quota(queue.node, short.pair)
     used = queued.tree.used(queue.node, short.pair)
     unused = max(nominal - used, 0)
     if short.request <= short.most and (short.free > unused or used > nominal):
-        quota = f"{readable(resource, used)} of its nominalQuota of {readable(resource, nominal)}"
-        free, more = readable(resource, unused), readable(resource, short.free - unused)
+        quota = f"{format_amount(resource, used)} of its nominalQuota of {format_amount(resource, nominal)}"
+        free, more = format_amount(resource, unused), format_amount(resource, short.free - unused)
         has = f"uses {quota}: it has {free} free, and may borrow {more} more"
     elif short.request <= short.most:
-        has = f"has {readable(resource, short.free)} free, of a nominalQuota of {readable(resource, nominal)}"
-        has += f"; it has lent {readable(resource, unused - short.free)}" if short.free < unused else ""
+        has = (
+            f"has {format_amount(resource, short.free)} free, "
+            f"of a nominalQuota of {format_amount(resource, nominal)}"
+        )
+        has += f"; it has lent {format_amount(resource, unused - short.free)}" if short.free < unused else ""
     elif short.most == nominal:
-        has = f"has a nominalQuota of {readable(resource, nominal)}"
+        has = f"has a nominalQuota of {format_amount(resource, nominal)}"
     else:
-        more = readable(resource, short.most - nominal)
-        has = f"has a nominalQuota of {readable(resource, nominal)} and can borrow {more}"
+        more = format_amount(resource, short.most - nominal)
+        has = f"has a nominalQuota of {format_amount(resource, nominal)} and can borrow {more}"
     return f"{needs}; ClusterQueue {queue.name} {has}"
 
 
@@ -218,15 +224,17 @@ def _binding_limit_clauses(
     limit, pair, tree = short.limit, short.pair, queued.tree
     if limit is None:
         return
-    name, amount = f"{limit.node.kind} {limit.node.name}", readable(pair.resource, limit.amount) + unit
+    name, amount = f"{limit.node.kind} {limit.node.name}", format_amount(pair.resource, limit.amount) + unit
     if limit.field == "borrowingLimit":
         yield (f"{name} has a borrowingLimit of {amount}",)
     elif limit.node != queue.node:
-        used = readable(pair.resource, tree.used(limit.node, pair))
+        used = format_amount(pair.resource, tree.used(limit.node, pair))
         yield (f"{name} shares {amount}, of which {used} are in use",)
-        keepers = [each for each in tree.queues(limit.node) if each != queue.node and tree.kept(each, pair)]
+        keepers = [
+            each for each in tree.queues_under(limit.node) if each != queue.node and tree.kept(each, pair)
+        ]
         for each in keepers[:_MAX_NAMED_USERS]:
-            kept = readable(pair.resource, tree.kept(each, pair))
+            kept = format_amount(pair.resource, tree.kept(each, pair))
             yield (f"the lendingLimit of ClusterQueue {each.name} keeps {kept}{unit}",)
 
 
@@ -252,30 +260,34 @@ def _quota_user_clauses(
 ) -> Iterator[Phrase]:
     pair, tree = short.pair, queued.tree
     others = (
-        [] if short.limit is None else [each for each in tree.queues(short.limit.node) if each != queue.node]
+        []
+        if short.limit is None
+        else [each for each in tree.queues_under(short.limit.node) if each != queue.node]
     )
     borrowers = sorted(
         (each for each in others if tree.borrowed(each, pair)), key=lambda q: -tree.borrowed(q, pair)
     )
     for each in borrowers[:_MAX_NAMED_USERS]:
-        borrowed = readable(pair.resource, tree.borrowed(each, pair))
+        borrowed = format_amount(pair.resource, tree.borrowed(each, pair))
         yield (f"ClusterQueue {each.name} has borrowed {borrowed}{unit}",)
     workloads = queued.other_quota_users(short)
     users = [_describe_quota_user(queued, holder, pair, unit) for holder in workloads[:_MAX_NAMED_USERS]]
     if rest := workloads[_MAX_NAMED_USERS:]:
-        amount = readable(
+        amount = format_amount(
             pair.resource, sum(each.reservation.usage[pair] for each in rest if each.reservation)
         )
-        users.append((f"{len(rest)} more {number_of(len(rest), 'uses', 'use')} {amount}{unit}",))
+        users.append((f"{len(rest)} more {by_count(len(rest), 'uses', 'use')} {amount}{unit}",))
     if users:
-        yield joined(users, "; ")
+        yield join_phrases(users, "; ")
 
 
-def _describe_quota_user(queued: QueuedWorkload, user: KueueWorkload, pair: Pair, unit: str) -> Phrase:
+def _describe_quota_user(
+    queued: QueuedWorkload, user: KueueWorkload, pair: FlavorResource, unit: str
+) -> Phrase:
     quota = user.reservation
     assert quota is not None
-    text = f" uses {readable(pair.resource, quota.usage[pair])}{unit}"
-    text += for_so_long(quota.since_us, queued.case.now)
+    text = f" uses {format_amount(pair.resource, quota.usage[pair])}{unit}"
+    text += duration_clause(quota.since_us, queued.case.now)
     pods = [pod for pod in queued.queues.pods_of(user.key) if not pod.terminal]
     if user.evicted:
         text += ", and is being evicted"
@@ -286,12 +298,16 @@ def _describe_quota_user(queued: QueuedWorkload, user: KueueWorkload, pair: Pair
     return queued.job_of(user.key), text
 
 
-def _cached_no_preemption_clause(queued: QueuedWorkload, queue: ClusterQueue, protected: Protected) -> Phrase:
+def _cached_no_preemption_clause(
+    queued: QueuedWorkload, queue: ClusterQueue, protected: ProtectedWorkloads
+) -> Phrase:
     alike = _no_preemption_clause, queue.name, queued.workload.priority, protected
     return queued.case.cached_for_all_jobs(lambda _: _no_preemption_clause(queued, queue, protected), alike)
 
 
-def _no_preemption_clause(queued: QueuedWorkload, queue: ClusterQueue, protected: Protected) -> Phrase:
+def _no_preemption_clause(
+    queued: QueuedWorkload, queue: ClusterQueue, protected: ProtectedWorkloads
+) -> Phrase:
     """Describe why the job may not preempt the `protected` Workloads; empty if no policy would let it."""
     priority, workloads = queued.workload.priority, queued.objects.workloads
     match protected.rule:
@@ -354,9 +370,9 @@ class QueueCoverageCheck(Check):
             groups[0]["coveredResources"] += names
             for flavor in groups[0]["flavors"]:
                 flavor["resources"] += (
-                    {"name": name, "nominalQuota": quantity_of(name, needs[name])} for name in names
+                    {"name": name, "nominalQuota": to_quantity(name, needs[name])} for name in names
                 )
-            amounts = " and ".join(f"{readable(name, amount)} {name}" for name, amount in needs.items())
+            amounts = " and ".join(f"{format_amount(name, amount)} {name}" for name, amount in needs.items())
             phrase = (f"give ClusterQueue {queue.name} a nominalQuota of {amounts}",)
             remedies.append(resource_groups_remedy("coverResource", phrase, queue.node, groups))
         yield kueue_finding(queued, "queue.resourceNotCovered", clauses, remedies)
@@ -384,10 +400,10 @@ def _with_quota_users(queued: QueuedWorkload, queue: ClusterQueue, finding: Find
     lacking = [each for short in flavors for each in short]
     holders = {holder.key: holder for each in lacking for holder in queued.other_quota_users(each)}
     for each in lacking:  # a queue that does not borrow can lend more once its own jobs end
-        for other in tree.queues(each.limit.node) if each.limit else ():
-            holders |= {holder.key: holder for holder in tree.holders(other, each.pair)}
+        for other in tree.queues_under(each.limit.node) if each.limit else ():
+            holders |= {holder.key: holder for holder in tree.workloads_with_quota(other, each.pair)}
     jobs = {
-        key: queued.job_of(key) if index < MAX_EXAMINED_JOBS else Ref.of(f"Workload/{key}")
+        key: queued.job_of(key) if index < MAX_EXAMINED_JOBS else Ref.parse(f"Workload/{key}")
         for index, key in enumerate(holders)
         if key not in (queued.workload.key, queued.workload.replaces)
     }

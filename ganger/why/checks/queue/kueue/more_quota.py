@@ -4,9 +4,9 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 
 from ganger.domain.findings.finding import Remedy
-from ganger.domain.kube.taints import may_be_tolerated
-from ganger.domain.quota.answers import FlavorGrade, Grade, Protected, ResourceGrade
-from ganger.domain.quota.objects import ClusterQueue, KueueWorkload, Pair, QuotaNode, total_request
+from ganger.domain.kube.taints import is_safe_to_tolerate
+from ganger.domain.quota.answers import FitGrade, FlavorGrade, ProtectedWorkloads, ResourceGrade
+from ganger.domain.quota.objects import ClusterQueue, FlavorResource, KueueWorkload, QuotaNode, total_request
 from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.workloads.read_kinds.kueue import RESOURCE_FLAVOR
 from ganger.domain.workloads.read_kinds.objects import object_of
@@ -19,7 +19,7 @@ def lacking_resources(grade: FlavorGrade) -> list[ResourceGrade]:
 
 
 def kueue_quota_remedies(
-    queued: QueuedWorkload, queue: ClusterQueue, rules: Sequence[Protected]
+    queued: QueuedWorkload, queue: ClusterQueue, rules: Sequence[ProtectedWorkloads]
 ) -> Iterator[Remedy]:
     failed = queued.failed_grades
     short = [each for grade in failed if (each := lacking_resources(grade))]
@@ -47,10 +47,10 @@ def _raise_limit_remedies(
     For a job that exceeds its whole quota, that becomes large enough for the job. What others use now is no
     reason for a lasting figure.
     """
-    tree, lacking = queued.tree, dict[Pair, int]()
-    limits: dict[QuotaNode, dict[Pair, int]] = defaultdict(dict)
+    tree, lacking = queued.tree, dict[FlavorResource, int]()
+    limits: dict[QuotaNode, dict[FlavorResource, int]] = defaultdict(dict)
     for each in short:
-        limit = tree.limit(queue.node, each.pair)
+        limit = tree.binding_limit(queue.node, each.pair)
         request = _total_request_of_job(queued, queue, each)
         if is_too_large and request <= each.most:
             continue
@@ -66,11 +66,11 @@ def _raise_limit_remedies(
         yield remedies.raise_quota_remedy(queued, queue.node, "nominalQuota", lacking)
 
 
-def _lacking_quota(tree: QuotaTree, queue: ClusterQueue, pair: Pair, request: int) -> int:
+def _lacking_quota(tree: QuotaTree, queue: ClusterQueue, pair: FlavorResource, request: int) -> int:
     """By how much the limit that binds must rise for `request`. The usage can exceed a lowered limit."""
     if request <= (free := tree.free(queue.node, pair)):
         return 0
-    limit = tree.limit(queue.node, pair)
+    limit = tree.binding_limit(queue.node, pair)
     beyond = tree.borrowed(limit.node, pair) - (limit.amount if limit.field == "borrowingLimit" else 0)
     return request - free + max(0, beyond)
 
@@ -85,7 +85,7 @@ def _total_request_of_job(queued: QueuedWorkload, queue: ClusterQueue, short: Re
 
 
 def above_priority_threshold(
-    queued: QueuedWorkload, queue: ClusterQueue, protected: Protected
+    queued: QueuedWorkload, queue: ClusterQueue, protected: ProtectedWorkloads
 ) -> list[KueueWorkload]:
     """Return the Workloads that only `maxPriorityThreshold` protects, the highest priority first."""
     threshold = queue.max_priority_threshold
@@ -97,7 +97,7 @@ def above_priority_threshold(
 
 
 def _preemption_policy_changes(
-    queued: QueuedWorkload, queue: ClusterQueue, rules: Sequence[Protected]
+    queued: QueuedWorkload, queue: ClusterQueue, rules: Sequence[ProtectedWorkloads]
 ) -> Iterator[tuple[str, str | int]]:
     for protected in rules:
         lower = any(
@@ -118,12 +118,12 @@ def _other_flavor_remedies(
     queued: QueuedWorkload, queue: ClusterQueue, failed: Sequence[FlavorGrade]
 ) -> Iterator[Remedy]:
     """Changes by which Kueue would choose another flavor."""
-    if any(each.grade is Grade.FITS for each in failed):
+    if any(each.grade is FitGrade.FITS for each in failed):
         yield remedies.queue_policy_remedy(
             queue.name, "flavorFungibility.preference", "BorrowingOverPreemption"
         )
     for each in failed:
-        if (taint := each.taint) is not None and may_be_tolerated(taint):
+        if (taint := each.taint) is not None and is_safe_to_tolerate(taint):
             spec = (object_of(queued.case.state, RESOURCE_FLAVOR, each.flavor) or {}).get("spec") or {}
             tolerations = [*(spec.get("tolerations") or ()), {"key": taint.key, "operator": "Exists"}]
             phrase = (f"add a toleration for {taint.key} to ResourceFlavor {each.flavor}",)

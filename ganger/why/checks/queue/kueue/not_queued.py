@@ -94,5 +94,5 @@ def _workloads_by_stem(state: State) -> dict[str, list[Ref]]:
     """The Workloads by their key without the hash."""
     found: dict[str, list[Ref]] = {}
     for key in sorted(state.read_objects.get(KUEUE_WORKLOAD.name, ())):
-        found.setdefault(re.sub(r"-[0-9a-f]{5}$", "", key), []).append(Ref.of(f"Workload/{key}"))
+        found.setdefault(re.sub(r"-[0-9a-f]{5}$", "", key), []).append(Ref.parse(f"Workload/{key}"))
     return found

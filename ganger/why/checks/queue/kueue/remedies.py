@@ -6,13 +6,13 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from ganger.domain.findings.commands import kubectl_patch, kubectl_replace, kubectl_set
+from ganger.domain.findings.commands import kubectl_patch, kubectl_replace_fields, kubectl_set_field
 from ganger.domain.findings.edits import ChangeObject, Edit, Manifest
 from ganger.domain.findings.finding import Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.kube.readable_amounts import readable, round_quota
-from ganger.domain.kube.resources import quantity_of
-from ganger.domain.quota.objects import Pair, QuotaNode
+from ganger.domain.kube.readable_amounts import format_amount, round_quota
+from ganger.domain.kube.resources import to_quantity
+from ganger.domain.quota.objects import FlavorResource, QuotaNode
 from ganger.domain.workloads.controllers.kueue import queue_labels_patch
 from ganger.domain.workloads.jobs.reader import FieldPath
 from ganger.domain.workloads.queues.kueue.job_workloads import PRIORITY_LABEL
@@ -29,7 +29,7 @@ def set_fields_remedy(
     kind: str, phrase: Phrase, of: ReadKind, key: str, *fields: tuple[FieldPath, object]
 ) -> Remedy:
     """Return a remedy that sets `fields` of an object. The value None removes a field."""
-    ref = Ref.of(f"{of.kind.name}/{key}")
+    ref = Ref.parse(f"{of.kind.name}/{key}")
     return Remedy(
         kind=kind,
         phrase=phrase,
@@ -37,7 +37,7 @@ def set_fields_remedy(
             ChangeObject(of.name, key, partial(_set_nested_field, path, value)) for path, value in fields
         ),
         subjects=(ref.subject,),
-        commands=tuple(kubectl_set(ref, path, value, group=of.kind.group) for path, value in fields),
+        commands=tuple(kubectl_set_field(ref, path, value, group=of.kind.group) for path, value in fields),
     )
 
 
@@ -73,13 +73,15 @@ def _kind_of(node: QuotaNode) -> ReadKind:
     return COHORT if node.kind == COHORT.kind.name else CLUSTER_QUEUE
 
 
-def raise_quota_remedy(queued: QueuedWorkload, node: QuotaNode, field: str, more: dict[Pair, int]) -> Remedy:
+def raise_quota_remedy(
+    queued: QueuedWorkload, node: QuotaNode, field: str, more: dict[FlavorResource, int]
+) -> Remedy:
     """Raise `field`, which is nominalQuota or borrowingLimit, by so much for each pair.
 
     It has one command: between two commands, Kueue would admit other jobs by half of the change.
     """
     paths = {
-        Pair(flavor["name"], resource["name"]): ("resourceGroups", g, "flavors", f, "resources", r)
+        FlavorResource(flavor["name"], resource["name"]): ("resourceGroups", g, "flavors", f, "resources", r)
         for g, group in enumerate(resource_groups(queued, node))
         for f, flavor in enumerate(group.get("flavors") or ())
         for r, resource in enumerate(flavor.get("resources") or ())
@@ -90,15 +92,15 @@ def raise_quota_remedy(queued: QueuedWorkload, node: QuotaNode, field: str, more
         quota, resource = queued.tree.quota(node, pair), pair.resource
         old = quota.nominal if field == "nominalQuota" else quota.borrowing_limit or 0
         new = round_quota(resource, old + amount)
-        fields.append((("spec", *paths[pair], field), quantity_of(resource, new)))
-        step = f"from {readable(resource, old)} to {readable(resource, new)} {resource}"
+        fields.append((("spec", *paths[pair], field), to_quantity(resource, new)))
+        step = f"from {format_amount(resource, old)} to {format_amount(resource, new)} {resource}"
         steps.setdefault(pair.flavor, []).append(step)
     amounts = ", ".join(f"in {flavor} {' and '.join(each)}" for flavor, each in steps.items())
     phrase = (f"raise {field} of {node.kind} {node.name} {amounts}",)
     remedy = set_fields_remedy("raiseQuota", phrase, _kind_of(node), node.name, *fields)
     if len(fields) == 1:
         return remedy
-    command = kubectl_replace(Ref(node.kind, "", node.name), dict(fields), group=KUEUE_GROUP)
+    command = kubectl_replace_fields(Ref(node.kind, "", node.name), dict(fields), group=KUEUE_GROUP)
     return replace(remedy, commands=(command,))
 
 
@@ -138,7 +140,7 @@ def _relabel_job_remedy(
             for field, value in spec.items()
         )
     if top is None or top.declared is None:
-        own = Ref.of(f"{KUEUE_WORKLOAD.kind.name}/{key}")
+        own = Ref.parse(f"{KUEUE_WORKLOAD.kind.name}/{key}")
         is_bare = queued.job_of(key) == own  # else its controller would undo the patch
         commands = (kubectl_patch(own, {"spec": spec}, group=KUEUE_GROUP),) if is_bare else ()
         return Remedy(

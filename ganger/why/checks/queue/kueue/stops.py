@@ -10,10 +10,10 @@ from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.edits import ChangeObject, Manifest, PutObject
 from ganger.domain.findings.finding import Effect, Finding, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref
-from ganger.domain.kube.node_selectors import selector_text, selects
+from ganger.domain.kube.node_selectors import selector_text, selects_labels
 from ganger.domain.kube.pod_affinity import NAME_LABEL
 from ganger.domain.kube.times import rfc3339
-from ganger.domain.kube.wording import named, plural, so_many
+from ganger.domain.kube.wording import count_noun, first_few, plural
 from ganger.domain.quota.answers import QueueStop
 from ganger.domain.workloads.gang_systems.kueue import Kueue
 from ganger.domain.workloads.read_kinds.kueue import (
@@ -73,7 +73,7 @@ def _missing_priority_finding(queued: QueuedWorkload, name: str) -> Finding:
 
 
 def _finding_for_stop(queued: QueuedWorkload, stop: QueueStop) -> Finding:
-    ref, own = Ref.of(f"{stop.kind}/{stop.name}"), queued.workload
+    ref, own = Ref.parse(f"{stop.kind}/{stop.name}"), queued.workload
     match stop.cause:
         case "deactivated":
             workload = Ref("Workload", own.namespace, own.name)
@@ -137,7 +137,8 @@ def _backoff_clauses(queued: QueuedWorkload) -> Iterator[Phrase]:
     until = rfc3339(queued.workload.requeue_at_us or 0)
     count = (status.get("requeueState") or {}).get("count")
     yield (
-        f"it is requeued at {until}, after a backoff" + (f" ({so_many(count, 'eviction')})" if count else ""),
+        f"it is requeued at {until}, after a backoff"
+        + (f" ({count_noun(count, 'eviction')})" if count else ""),
     )
 
 
@@ -153,7 +154,7 @@ def _unselected_namespace_finding(queued: QueuedWorkload) -> Finding:
             queued, "queue.namespaceNotSelected", [(clause,)], [remedy, *other_queue_remedies(queued)]
         )
     labels = {**queued.objects.namespaces.get(namespace, {}), NAME_LABEL: namespace}
-    unmet = tuple(each for each in queue.namespace_selector if not selects((each,), labels))
+    unmet = tuple(each for each in queue.namespace_selector if not selects_labels((each,), labels))
     has = ", ".join(
         f"{key}={labels[key]}" if key in labels else f"no label {key}"
         for key in dict.fromkeys(each.key for each in unmet)
@@ -195,7 +196,7 @@ def _missing_object_finding(queued: QueuedWorkload, ref: Ref) -> Finding:
         known = sorted(
             each.name for each in queued.objects.local_queues.values() if each.namespace == ref.namespace
         )
-        clauses.append((f"its namespace has {named(known) or 'none'}",))
+        clauses.append((f"its namespace has {first_few(known) or 'none'}",))
     elif queued.queue is not None and ref.kind in ("ResourceFlavor", "AdmissionCheck"):
         clauses.append((f"ClusterQueue {queued.queue.name} lists it, so it is inactive and admits nothing",))
     if ref.kind == RESOURCE_FLAVOR.kind.name:
@@ -207,7 +208,7 @@ def _missing_object_finding(queued: QueuedWorkload, ref: Ref) -> Finding:
 
 
 def _cannot_tell_finding(queued: QueuedWorkload, stop: QueueStop) -> Finding:
-    ref = Ref.of(f"{stop.kind}/{stop.name}")
+    ref = Ref.parse(f"{stop.kind}/{stop.name}")
     why = {
         "unread": " was not read",
         "cycle": f" is in a cycle of cohorts: {stop.value}",

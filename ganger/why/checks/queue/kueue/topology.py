@@ -9,7 +9,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.findings.finding import Finding, Remedy
 from ganger.domain.findings.phrase import Phrase
-from ganger.domain.kube.wording import so_many
+from ganger.domain.kube.wording import count_noun
 from ganger.domain.quota.objects import KueuePodSet
 from ganger.domain.state.stored_manifests import PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY
 from ganger.why.case.case import Case
@@ -107,7 +107,7 @@ def _no_domain_room_finding(queued: QueuedWorkload) -> Finding:
 
 def _required_topology_clauses(pods: KueuePodSet) -> Iterator[Phrase]:
     if level := pods.required_topology:
-        yield (f"pod set {pods.name} requires one {level} for its {so_many(pods.count, 'Pod')}",)
+        yield (f"pod set {pods.name} requires one {level} for its {count_noun(pods.count, 'Pod')}",)
 
 
 def _prefer_topology_remedy(queued: QueuedWorkload, sets: Sequence[KueuePodSet]) -> Remedy:

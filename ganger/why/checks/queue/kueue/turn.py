@@ -6,7 +6,7 @@ from msgspec.structs import replace
 
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import WAIT_FOR_RETRY, Effect, Finding, Remedy
-from ganger.domain.findings.phrase import Phrase, few_of
+from ganger.domain.findings.phrase import Phrase, join_first_few
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.case.kueue.queued_workload import QueuedWorkload
@@ -100,7 +100,9 @@ def _has_quota_finding(queued: QueuedWorkload) -> Finding:
         (f"ClusterQueue {admission.cluster_queue} has quota for it" + (f" in {flavors}" if flavors else ""),)
     ]
     if admission.victims:
-        clauses = [(*clauses[0], " once it has preempted ", *few_of((job,) for job in queued.victims))]
+        clauses = [
+            (*clauses[0], " once it has preempted ", *join_first_few((job,) for job in queued.victims))
+        ]
     if (given := sum(admission.counts.values())) < (
         wanted := sum(each.count for each in queued.workload.pod_sets)
     ):

@@ -1,4 +1,4 @@
-"""Checks what a log has of an object that is only read."""
+"""Validates the logged form of an object that ganger only reads."""
 
 import msgspec
 
@@ -10,18 +10,18 @@ from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.domain.workloads.trimming.trimmed_objects import TrimmedMetadata
 
 
-class _AnyRead(msgspec.Struct):
+class _ReadObject(msgspec.Struct):
     metadata: TrimmedMetadata
 
 
-class _Concerned(msgspec.Struct):
+class _InvolvedObject(msgspec.Struct):
     kind: str
     name: str
     uid: str
 
 
-class _ReadEvent(_AnyRead):
-    about: _Concerned
+class _ReadEvent(_ReadObject):
+    about: _InvolvedObject
 
 
 class _StateOfContainer(msgspec.Struct):
@@ -32,26 +32,26 @@ class _ReadContainer(msgspec.Struct):
     state: dict[str, _StateOfContainer] = {}
 
 
-class _Trouble(msgspec.Struct, rename="camel"):
+class _PodStatusFields(msgspec.Struct, rename="camel"):
     container_statuses: list[_ReadContainer] = []
     init_container_statuses: list[_ReadContainer] = []
     reason: str = ""
 
 
-class _ReadStatus(_AnyRead):
-    status: _Trouble
+class _ReadStatus(_ReadObject):
+    status: _PodStatusFields
 
 
 def check_read_object(kind: str, key: str, body: bytes) -> None:
     """Raise CorruptLog unless `body` has what all readers rely on. They check the other fields themselves."""
     if len(body) > 2 * MAX_OBJECT_BYTES:  # pseudonyms can be longer than names
         raise CorruptLog(f"{kind} {key}: Too long: must have at most {MAX_OBJECT_BYTES >> 9} KiB")
-    form = {KUBE_EVENT.name: _ReadEvent, POD_STATUS.name: _ReadStatus}.get(kind, _AnyRead)
+    form = {KUBE_EVENT.name: _ReadEvent, POD_STATUS.name: _ReadStatus}.get(kind, _ReadObject)
     try:
-        found = msgspec.json.decode(body, type=form).metadata.key
+        stated_key = msgspec.json.decode(body, type=form).metadata.key
         if form is _ReadEvent:
             msgspec.json.decode(body, type=Quoted)
     except msgspec.DecodeError as error:
         raise CorruptLog(f"{kind} {key} cannot be read: {error}") from error
-    if found != key:
-        raise CorruptLog(f"{kind} {key}: metadata: Invalid value: {found!r}: must name the same object")
+    if stated_key != key:
+        raise CorruptLog(f"{kind} {key}: metadata: Invalid value: {stated_key!r}: must name the same object")

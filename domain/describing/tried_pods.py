@@ -6,7 +6,7 @@ from typing import NamedTuple
 from ganger.domain.errors import PluginError
 from ganger.domain.kube.pod_shape import PodShape
 from ganger.domain.nodes.node_usage import NodeUsage
-from ganger.domain.nodes.place import place
+from ganger.domain.nodes.place import place_pods
 from ganger.domain.scheduling.group_to_try import pods_to_try
 from ganger.domain.scheduling.group_tree import (
     GroupOutcome,
@@ -36,7 +36,7 @@ class TriedPod(NamedTuple):
     node: str | None
 
 
-def refused_turn(state: State, entity: Entity, now: int, among: Collection[str] = ()) -> TriedPod | None:
+def first_unfit_pod(state: State, entity: Entity, now: int, among: Collection[str] = ()) -> TriedPod | None:
     """The first Pod, of those `among` if any are given, which would not fit if `entity` were tried now.
 
     None if there is none, or if `entity` cannot be tried.
@@ -44,13 +44,13 @@ def refused_turn(state: State, entity: Entity, now: int, among: Collection[str] 
     if entity.gate is not None:
         return None
     try:
-        refused = (turn for turn in _turns_now(state, entity, now) if turn.node is None)
+        refused = (turn for turn in _try_pods_now(state, entity, now) if turn.node is None)
         return next((turn for turn in refused if not among or turn.pod.key in among), None)
     except PluginError:
         return None
 
 
-def _turns_now(state: State, entity: Entity, now: int) -> Iterator[TriedPod]:
+def _try_pods_now(state: State, entity: Entity, now: int) -> Iterator[TriedPod]:
     pods = pods_to_try(state, entity)
     usage = policy_of(state).node_usage_for(entity, pods, now)
     if not entity.is_pod:
@@ -58,20 +58,20 @@ def _turns_now(state: State, entity: Entity, now: int) -> Iterator[TriedPod]:
         outcome = try_tree(group_to_try_for(state, entity), trial, lean=state.config.siblings == "lean")
         # An outcome with an error does not say where the members before the error were placed.
         if outcome.status is not GroupStatus.ERROR:
-            yield from turns_refused(outcome, usage, None)
+            yield from replay_refused_tree(outcome, usage, None)
             return
     for pod, shape in pods_with_shapes(state, pods):
-        if not place(usage, shape, 1):
+        if not place_pods(usage, shape, 1):
             yield TriedPod(pod, shape, usage, None, None)
 
 
-def turns_placed(outcome: GroupOutcome, usage: NodeUsage) -> Iterator[TriedPod]:
+def replay_placed_pods(outcome: GroupOutcome, usage: NodeUsage) -> Iterator[TriedPod]:
     """The Pods that were placed in a tree that started."""
-    domains = dict(_domains(outcome, ()))
+    domains = dict(_topology_domains(outcome, ()))
     for placed in outcome.placed:
         inner, where = usage, None
         for key, name in domains[f"{POD_GROUP}/{placed.pod.group}"]:
-            inner, where = inner.inside(key, name), name
+            inner, where = inner.for_named_domain(key, name), name
         yield TriedPod(placed.pod, placed.shape, inner, where, placed.node)
         usage.assume(usage.columns.row[placed.node], placed.shape)
 
@@ -80,48 +80,50 @@ _Domains = tuple[tuple[str, str], ...]
 """Topology labels with the values that were chosen for a group and the groups above it, the root first."""
 
 
-def _domains(outcome: GroupOutcome, above: _Domains) -> Iterator[tuple[str, _Domains]]:
+def _topology_domains(outcome: GroupOutcome, above: _Domains) -> Iterator[tuple[str, _Domains]]:
     """The groups of a tree by subject, each with its topology domains."""
     key = outcome.branch.group.topology_key
-    held = above if key is None or outcome.domain is None else (*above, (key, outcome.domain))
-    yield outcome.branch.group.subject, held
+    chosen = above if key is None or outcome.domain is None else (*above, (key, outcome.domain))
+    yield outcome.branch.group.subject, chosen
     for child in outcome.children:
-        yield from _domains(child, held)
+        yield from _topology_domains(child, chosen)
 
 
-def turns_refused(outcome: GroupOutcome, usage: NodeUsage, where: str | None) -> Iterator[TriedPod]:
+def replay_refused_tree(outcome: GroupOutcome, usage: NodeUsage, where: str | None) -> Iterator[TriedPod]:
     """The Pods that were tried in a refused tree, or a part of it. `usage` is restored afterwards."""
     inner = usage_in_domain(outcome, usage)
     if inner is not usage:
         where = outcome.domain
     if outcome.branch.is_leaf:
-        yield from _turns_of_leaf(outcome, inner, where)
+        yield from _replay_leaf_group(outcome, inner, where)
         return
-    kept: list[PlacedPod] = []
+    assumed: list[PlacedPod] = []
     for child in outcome.children:
-        yield from turns_refused(child, inner, where)
+        yield from replay_refused_tree(child, inner, where)
         if child.succeeded:
-            kept += child.placed
-            _put(child.placed, inner)
-    forget_assumed(kept, inner)
+            assumed += child.placed
+            _assume_placed(child.placed, inner)
+    forget_assumed(assumed, inner)
 
 
-def _turns_of_leaf(outcome: GroupOutcome, usage: NodeUsage, where: str | None) -> Iterator[TriedPod]:
+def _replay_leaf_group(outcome: GroupOutcome, usage: NodeUsage, where: str | None) -> Iterator[TriedPod]:
     for number, placed in enumerate(outcome.placed):
-        yield from _misfits(outcome, number, usage, where)
+        yield from _unfit_pods_after(outcome, number, usage, where)
         yield TriedPod(placed.pod, placed.shape, usage, where, placed.node)
-        _put([placed], usage)
-    yield from _misfits(outcome, len(outcome.placed), usage, where)
+        _assume_placed([placed], usage)
+    yield from _unfit_pods_after(outcome, len(outcome.placed), usage, where)
     forget_assumed(outcome.placed, usage)
 
 
-def _misfits(outcome: GroupOutcome, after: int, usage: NodeUsage, where: str | None) -> Iterator[TriedPod]:
+def _unfit_pods_after(
+    outcome: GroupOutcome, after: int, usage: NodeUsage, where: str | None
+) -> Iterator[TriedPod]:
     """The Pods that did not fit on any node, tried after `after` others were placed."""
     for misfit in outcome.misfits:
         if misfit.after == after:
             yield TriedPod(misfit.pods[0], misfit.shape, usage, where, None)
 
 
-def _put(placed: Sequence[PlacedPod], usage: NodeUsage) -> None:
+def _assume_placed(placed: Sequence[PlacedPod], usage: NodeUsage) -> None:
     for each in placed:
         usage.assume(usage.columns.row[each.node], each.shape)

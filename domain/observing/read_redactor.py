@@ -1,0 +1,236 @@
+"""Redacts the objects that are only read. The `Value` of a field determines how it is redacted.
+
+Checks take causes from messages. So a message retains the words that Kubernetes writes, and each other word
+gets the pseudonym that it has as a name.
+"""
+
+import re
+from collections.abc import Mapping
+from typing import Any, Final
+
+import msgspec
+
+from ganger.domain.kube.kinds import EVENT
+from ganger.domain.log.envelope import canonical_json
+from ganger.domain.log.events import ObjectGone, ObjectObserved
+from ganger.domain.redaction.message_words import MESSAGE_WORDS
+from ganger.domain.redaction.redaction import Redactor
+from ganger.domain.state.stored_manifests import KAI_PREFERRED, KAI_TOPOLOGY_NAME
+from ganger.domain.state.wanted_pods import SUMMARY
+from ganger.domain.workloads.gang_systems.registry import ADAPTERS
+from ganger.domain.workloads.jobs.registry import READERS
+from ganger.domain.workloads.needed_kinds import DECLARED, GROUPS, OWN
+from ganger.domain.workloads.read_kinds.events import KUBE_EVENT, slot_key
+from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
+from ganger.domain.workloads.read_kinds.pod_templates import FOR_CREATION, SECURITY_CONTEXT
+from ganger.domain.workloads.trimming.declaration import (
+    ADMISSION_GATES,
+    MIN_PARALLELISM,
+    REPLACED_SLICE,
+    SLICE_LAYERS,
+    TOPOLOGY_ANNOTATIONS,
+    Fields,
+    Value,
+)
+
+_BY_NAME: Final = {each.name: each for each in (*DECLARED.values(), KUBE_EVENT, POD_STATUS)}
+_KNOWN_KINDS: Final = (*OWN.values(), *(each.kind for each in DECLARED.values()), EVENT)
+_KINDS: Final = frozenset(
+    {
+        *(name for kind in _KNOWN_KINDS for name in (kind.name, kind.qualified_name, kind.resource)),
+        *(f"{kind.lower()}s.{group}" for adapter in ADAPTERS for group, kind in adapter.kinds),
+    }
+)
+_KEYS_WITH_PUBLIC_VALUES: Final = frozenset(
+    {
+        MIN_PARALLELISM,
+        "pod-security.kubernetes.io/enforce",
+        "pod-security.kubernetes.io/enforce-version",
+        "training.kubeflow.org/replica-type",
+    }
+)
+_PUBLIC_KEYS: Final = _KEYS_WITH_PUBLIC_VALUES | {
+    *TOPOLOGY_ANNOTATIONS,
+    KAI_PREFERRED,
+    KAI_TOPOLOGY_NAME,
+    ADMISSION_GATES,
+    REPLACED_SLICE,
+    SLICE_LAYERS,
+    "kai.scheduler/node-pool",
+    "kueue.x-k8s.io/multikueue",
+    "kueue.x-k8s.io/priority-class",
+    "kueue.x-k8s.io/queue-name",
+    *(key for reader in READERS for key in reader.public_keys),
+}
+"""Keys of labels and names of controllers that are the same in every cluster."""
+
+_TOKEN: Final = re.compile(r'"([^"]*)"|[^\s,;:=()\[\]{}"\'<>\\]+(?<!\.)')
+_PARTS: Final = re.compile(r"[A-Z]+(?![a-z])|[A-Z]?[a-z]+|[^./-]")
+_FIGURE: Final = re.compile(r"-?\d{1,4}(?:\.\d+)?-?|\d+(?:\.\d+)?(?:[kmMGT]|[KMGTPE]i)|(?:\d+[hms])+|v1\.\d+")
+_RESOURCE: Final = re.compile(r"(?:requests\.|limits\.|count/|OutOf)\S+|\S+/gpu")
+_POD_SECURITY_LEVEL: Final = re.compile(r"(?:baseline|restricted):(?:latest|v1\.\d+)")
+_REASON: Final = re.compile(r"[A-Z][A-Za-z]*")
+_VERSION: Final = re.compile(r"v\d+(?:(?:alpha|beta)\d+)?")
+_STORAGE_CLASS_INFIX: Final = ".storageclass.storage.k8s.io/"
+_DEFAULT_ACCOUNT: Final = "default"
+"""The ServiceAccount of a Pod that names none."""
+
+
+class ReadRedactor(Redactor):
+    """A Redactor that preserves what the checks need of declared kinds, Events and the trouble of Pods."""
+
+    def _redact_read_object(self, payload: ObjectObserved | ObjectGone) -> dict[str, Any]:
+        declared = _BY_NAME.get(payload.kind)
+        if declared is None:
+            return super()._redact_read_object(payload)
+        key = self._redact_object_key(declared.kind.name, payload.key)
+        if isinstance(payload, ObjectGone):
+            return {"key": key}
+        manifest = msgspec.json.decode(payload.object)
+        redacted = self._redact_declared(
+            manifest, {**declared.kept, SUMMARY: Value.PLAIN, "apiVersion": {}, "kind": {}, "metadata": {}}
+        )
+        redacted["metadata"] = {**self._redact_fields(manifest["metadata"]), "name": key.split("/", 1)[-1]}
+        if "kind" in manifest:
+            version = self._public_api_version(manifest.get("apiVersion")) or declared.kind.api_version
+            redacted |= {"apiVersion": version, "kind": declared.kind.name}
+        if declared is KUBE_EVENT:
+            redacted["by"] = self._redact_message(manifest["by"])
+            redacted["about"]["kind"] = self._redact_kind(manifest["about"]["kind"])
+        parts = (each.partition("/") for each in payload.about)
+        about = tuple(
+            f"{self._redact_kind(kind)}/{self._redact_object_key(kind, name)}" for kind, _, name in parts
+        )
+        return {"about": about, "key": key, "object": msgspec.Raw(canonical_json(redacted))}
+
+    def redact_label_key(self, key: str) -> str:
+        return key if key in _PUBLIC_KEYS else super().redact_label_key(key)
+
+    def _redact_object_key(self, kind: str, key: str) -> str:
+        namespace, _, name = key.partition("/")
+        if kind == "ServiceAccount" and name == _DEFAULT_ACCOUNT:
+            return f"{self.name(namespace)}/{name}"
+        uid, _, slot = name.rpartition(".")
+        if kind == KUBE_EVENT.name and slot.isdecimal() and len(slot) == 1:
+            return slot_key(self.name(namespace), self.name(uid.replace("_", "/")), int(slot))
+        return super()._redact_object_key(kind, key)
+
+    def _redact_label_value(self, key: str, value: Any) -> Any:
+        if key in (*TOPOLOGY_ANNOTATIONS, KAI_PREFERRED) and isinstance(value, str):
+            return self.redact_label_key(value)
+        if key == REPLACED_SLICE and isinstance(value, str):
+            return self._redact_object_key("Workload", value)
+        is_common = key in _KEYS_WITH_PUBLIC_VALUES and isinstance(value, str) and _is_kubernetes_word(value)
+        return value if is_common else super()._redact_label_value(key, value)
+
+    def _redact_field(self, field: str, value: Any) -> Any:
+        redacted = super()._redact_field(field, value)
+        if field == "ownerReferences":
+            for owner, hidden in zip(value, redacted, strict=True):
+                hidden["kind"] = self._redact_kind(owner["kind"])
+                if version := self._public_api_version(owner.get("apiVersion")):
+                    hidden["apiVersion"] = version
+        return redacted
+
+    def _redact_kind(self, kind: str) -> str:
+        """Replace an unknown kind with a pseudonym: a custom resource can be named for a company."""
+        return kind if kind in _KINDS else self.name(kind)
+
+    def _public_api_version(self, written: object) -> str | None:
+        group, _, version = str(written).rpartition("/")
+        return str(written) if group in GROUPS and _VERSION.fullmatch(version) else None
+
+    def _redact_declared(self, value: Any, rule: Fields | Value, field: str = "") -> Any:
+        """Redact `value`, which is in `field`, by its declaration. Undeclared fields are left out."""
+        if isinstance(value, list):
+            return [self._redact_declared(each, rule, field) for each in value]
+        if isinstance(value, str):
+            return self._redact_declared_text(value, rule, field)
+        if not isinstance(value, dict) or rule is Value.PLAIN:
+            return value
+        if isinstance(rule, Value):
+            return self._redact_declared_dict(value, rule)
+        found = {}
+        for name, each in value.items():
+            if (inner := rule.get(name, rule.get("*"))) is not None:
+                found[name if name in rule else self._redact_message(name)] = self._redact_declared(
+                    each, inner, name
+                )
+        return found
+
+    def _redact_declared_text(self, text: str, rule: Fields | Value, field: str) -> str:
+        if rule is Value.TEXT or (field in ("reason", "type") and not _REASON.fullmatch(text)):
+            return self._redact_message(text)
+        if rule is Value.PLAIN or (field.startswith("serviceAccount") and text == _DEFAULT_ACCOUNT):
+            return text
+        if field == "image":
+            return self._redact_image(text)
+        if field == "schedulerName":
+            return self._redact_scheduler_name(text)
+        return (
+            text
+            if text in (self.redact_label_key(text), self._redact_priority_class(text))
+            else self.name(text)
+        )
+
+    def _redact_declared_dict(self, value: dict[str, Any], rule: Value) -> Any:
+        try:
+            match rule:
+                case Value.AMOUNTS:
+                    return {self._redact_resource_name(name): amount for name, amount in value.items()}
+                case Value.NAMES_BY_RESOURCE:
+                    return {
+                        resource: self._redact_declared(name, Value.NAME) for resource, name in value.items()
+                    }
+                case Value.NUMBERS_BY_NAME:
+                    return {self._redact_declared(name, Value.NAME): number for name, number in value.items()}
+                case Value.LABELS:
+                    return self._redact_mapping("labels", value)
+                case Value.SELECTOR:
+                    return self._redact_fields(value)
+                case Value.POD_TEMPLATE | Value.POD_PATCH:
+                    return self._redact_pod_template(value)
+                case _:
+                    return {
+                        self.name(name): self._redact_declared(each, rule) for name, each in value.items()
+                    }
+        except (AttributeError, LookupError, TypeError):
+            return ""  # a part has the wrong type, and so has the whole now
+
+    def _redact_pod_template(self, template: Mapping[str, Any]) -> dict[str, Any]:
+        """Redact `template` as a Pod, but preserve the fields that decide whether it can be created."""
+        redacted, spec = self._redact_fields(template), template.get("spec", {})
+        hidden = redacted.get("spec", {})
+        hidden |= self._redact_declared(spec, FOR_CREATION)
+        for field in ("containers", "initContainers"):
+            for container, each in zip(spec.get(field, ()), hidden.get(field, ()), strict=True):
+                each |= self._redact_declared(container, {"securityContext": SECURITY_CONTEXT})
+        if "volumes" in spec:  # of most, only the type remains, which a Pod would leave out
+            hidden["volumes"] = list(map(self._redact_fields, spec["volumes"]))
+        return redacted
+
+    def _redact_resource_name(self, name: str) -> str:
+        storage_class, found, rest = name.partition(_STORAGE_CLASS_INFIX)
+        return f"{self.name(storage_class)}{found}{rest}" if found else name
+
+    def _redact_message(self, text: str) -> str:
+        return _TOKEN.sub(self._redact_token, text)
+
+    def _redact_token(self, match: re.Match[str]) -> str:
+        word, quoted = match[0], match[1]
+        if quoted is not None:
+            return word if _POD_SECURITY_LEVEL.fullmatch(quoted) else f'"{self._redact_image(quoted)}"'
+        before = match.string[max(match.start() - len("Insufficient "), 0) : match.start()]
+        if _STORAGE_CLASS_INFIX in word or _RESOURCE.fullmatch(word) or before == "Insufficient ":
+            return self._redact_resource_name(word)
+        if _is_kubernetes_word(word) or (word.isdecimal() and before.endswith("=")):
+            return word
+        kind, slash, name = word.partition("/")
+        return f"{kind}/{self.name(name)}" if slash and kind in ("machine", "nodeclaim") else self.name(word)
+
+
+def _is_kubernetes_word(word: str) -> bool:
+    """Whether Kubernetes writes `word`. Names can be made of common words, but have no capital letters."""
+    if word in MESSAGE_WORDS or _FIGURE.fullmatch(word):
+        return True
+    return not word.islower() and all(part.lower() in MESSAGE_WORDS for part in _PARTS.findall(word))
