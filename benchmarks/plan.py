@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from benchmarks.harness import THE_COST, Row, median_ratio
 from benchmarks.policies import traces
 from benchmarks.startup import GANGER, usage_of
-from ganger.cli.policies import config_of_policy
+from ganger.cli.policies import default_policy_config
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER
 from ganger.plan.load import QueueChange, Workload, load_of_trace
 from ganger.plan.run import run_load
@@ -40,7 +40,7 @@ def _one_run(trace: Trace) -> list[Row]:
     load, runs = load_of_trace(trace), []
 
     def run(policy: str = GPU) -> None:
-        runs.append(run_load(load, load.nodes, config_of_policy(policy), policy=policy, count=0))
+        runs.append(run_load(load, load.nodes, default_policy_config(policy), policy=policy, count=0))
 
     cost = 1 / median_ratio(run, lambda: waits_of(trace), runs=1)
     baseline = 1 / median_ratio(lambda: run(KUBE_SCHEDULER), run, runs=1)
@@ -68,7 +68,7 @@ def _with_queues(trace: Trace) -> list[Row]:
     plain = load_of_trace(trace)
     jobs = tuple(replace(job, workload=Workload()) for job in plain.jobs)
     queued = replace(plain, queues=tuple(changes), jobs=jobs)
-    run = partial(run_load, nodes=plain.nodes, config=config_of_policy(GPU), policy=GPU, count=0)
+    run = partial(run_load, nodes=plain.nodes, config=default_policy_config(GPU), policy=GPU, count=0)
     cost = 1 / median_ratio(lambda: run(queued), lambda: run(plain), runs=1)
     what = f"{trace.name} with its {len(quotas)} teams as ClusterQueues of one cohort"
     return [Row("P93", what, "without queues", cost, THE_COST)]

@@ -7,7 +7,7 @@ from pathlib import Path
 from msgspec.structs import asdict
 
 from benchmarks.harness import Row
-from ganger.cli.policies import config_of_policy
+from ganger.cli.policies import default_policy_config
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER
 from ganger.plan.load import Load, load_of_trace
 from ganger.plan.run import run_load
@@ -34,7 +34,7 @@ def measure() -> list[Row]:
 
 def _compared(name: str, load: Load) -> list[Row]:
     ours, theirs = (
-        asdict(run_load(load, load.nodes, config_of_policy(policy), policy=policy, count=0).wait_seconds)
+        asdict(run_load(load, load.nodes, default_policy_config(policy), policy=policy, count=0).wait_seconds)
         for policy in (GPU, KUBE_SCHEDULER)
     )
     return [

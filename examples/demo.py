@@ -12,7 +12,7 @@ from contextlib import suppress
 from pathlib import Path
 
 from examples.racks.nodes import nodes
-from ganger.cli.console import progress
+from ganger.cli.console import progress_bar
 from ganger.cli.main import run as ganger
 from ganger.cli.open_cluster import open_for_writing
 from ganger.cli.settings import DEFAULT_CLUSTER, Settings
@@ -125,7 +125,7 @@ def simulate_trace() -> SimulationSummary:
             Path(STORE + suffix).unlink()
     clock = VirtualClock(0)
     settings = Settings(store=STORE, cluster=DEFAULT_CLUSTER)
-    with open_for_writing(settings, clock=clock, durable=False) as cluster, progress("simulating") as bar:
+    with open_for_writing(settings, clock=clock, durable=False) as cluster, progress_bar("simulating") as bar:
         return simulate(cluster, clock, read_trace(TRACE), nodes=NODES, speedup=SPEEDUP, progress=bar)
 
 

@@ -8,9 +8,9 @@ from pathlib import Path
 from tempfile import NamedTemporaryFile
 from typing import IO, TYPE_CHECKING
 
-from ganger.cli.console import progress
+from ganger.cli.console import progress_bar
 from ganger.cli.errors import CannotDo
-from ganger.cli.options import STANDARD
+from ganger.cli.options import STDIO_PATH
 from ganger.cli.settings import Settings
 from ganger.domain.errors import CorruptLog
 from ganger.store.errors import BadArchive
@@ -18,11 +18,11 @@ from ganger.store.errors import BadArchive
 if TYPE_CHECKING:
     from ganger.store.chain import LogHead
 
-_PIECE = 1 << 20
+_CHUNK_BYTES = 1 << 20
 
 
 @contextmanager
-def kept(file: Path, *, folders: bool = False) -> Iterator[Path]:
+def rereadable_path(file: Path, *, folders: bool = False) -> Iterator[Path]:
     """A path at which the content of `file` can be read several times: a pipe is copied first.
 
     Errors in the file become CannotDo with its name. So does a folder, unless `folders` are allowed.
@@ -30,14 +30,14 @@ def kept(file: Path, *, folders: bool = False) -> Iterator[Path]:
     """
     if file.is_dir() and not folders:
         raise CannotDo(f"{file} is a folder: give a file in it")
-    with naming(file):
-        if file != STANDARD and (file.is_file() or file.is_dir() or not file.exists()):
+    with errors_with_file_name(file):
+        if file != STDIO_PATH and (file.is_file() or file.is_dir() or not file.exists()):
             yield file
             return
         with NamedTemporaryFile() as copy:
-            with nullcontext(sys.stdin.buffer) if file == STANDARD else file.open("rb") as source:
+            with nullcontext(sys.stdin.buffer) if file == STDIO_PATH else file.open("rb") as source:
                 if folders:
-                    _copy_dump(source, copy, name_of(file))
+                    _copy_dump(source, copy, display_name_of(file))
                 else:
                     shutil.copyfileobj(source, copy)
             copy.flush()
@@ -47,7 +47,7 @@ def kept(file: Path, *, folders: bool = False) -> Iterator[Path]:
 def _copy_dump(source: IO[bytes], copy: IO[bytes], name: str) -> None:
     from ganger.sources.saved.limits import MOST_OF_DUMP
 
-    while piece := source.read(_PIECE):
+    while piece := source.read(_CHUNK_BYTES):
         if copy.tell() + len(piece) > MOST_OF_DUMP:
             limit = f"{MOST_OF_DUMP >> 30} GiB, the limit for a pipe"
             raise CannotDo(
@@ -57,42 +57,41 @@ def _copy_dump(source: IO[bytes], copy: IO[bytes], name: str) -> None:
 
 
 @contextmanager
-def naming(file: Path) -> Iterator[None]:
+def errors_with_file_name(file: Path) -> Iterator[None]:
     """Turn errors in a file into CannotDo with its name."""
     try:
         yield
     except (BadArchive, CorruptLog) as error:
-        raise CannotDo(f"{name_of(file)}, {error}") from error
+        raise CannotDo(f"{display_name_of(file)}, {error}") from error
 
 
-def name_of(file: Path) -> str:
-    """The name of `file` in messages."""
-    return "standard input" if file == STANDARD else str(file)
+def display_name_of(file: Path) -> str:
+    return "standard input" if file == STDIO_PATH else str(file)
 
 
 def first_line_of(path: Path) -> bytes:
-    """The beginning of a file, which shows whether it is a log of ganger's own."""
+    """Return the first line of a file, which shows whether it is an exported log."""
     from ganger.store.files.compression import open_archive
 
     with open_archive(path, "r") as source:
         return source.readline(1024)
 
 
-def check_empty(settings: Settings) -> None:
-    """Raise StreamNotEmpty before a long file is read."""
-    from ganger.cli.open_cluster import opened
+def require_empty_stream(settings: Settings) -> None:
+    """Raise StreamNotEmpty if the cluster has events. Call it before reading a long file."""
+    from ganger.cli.open_cluster import opened_store
     from ganger.store.errors import StoreMissing, StreamNotEmpty
     from ganger.store.log import EventLog
 
-    with suppress(StoreMissing), opened(settings, create=False) as store:
+    with suppress(StoreMissing), opened_store(settings, create=False) as store:
         newest = EventLog(store, settings.cluster).head().position
         if newest:
             raise StreamNotEmpty(settings.cluster, newest)
 
 
-def import_exported(settings: Settings, path: Path) -> "LogHead":
+def import_exported_log(settings: Settings, path: Path) -> "LogHead":
     """Import an exported log, after all its events were validated."""
-    from ganger.cli.open_cluster import opened, save_snapshots
+    from ganger.cli.open_cluster import opened_store, save_snapshots
     from ganger.replay.exporting.validate_log import validate
     from ganger.replay.replay import ArchivedLog
     from ganger.store.files.compression import open_archive, read_lines
@@ -100,13 +99,13 @@ def import_exported(settings: Settings, path: Path) -> "LogHead":
 
     log = ArchivedLog(path)
     log.beginning()  # first of all, whether it is a log
-    check_empty(settings)
-    with progress("checking") as bar:
+    require_empty_stream(settings)
+    with progress_bar("checking") as bar:
         validate(log, bar)
     with (
         open_archive(path, "r") as source,
-        opened(settings, create=True) as store,
-        progress("importing") as bar,
+        opened_store(settings, create=True) as store,
+        progress_bar("importing") as bar,
     ):
         head = import_log(store, settings.cluster, read_lines(source), progress=bar)
         save_snapshots(store, [settings.cluster])

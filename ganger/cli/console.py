@@ -17,7 +17,7 @@ if TYPE_CHECKING:
     from rich.progress import Progress
     from rich.text import Text
 
-STYLES: Mapping[str, str] = {
+STATUS_COLOURS: Mapping[str, str] = {
     "Bound": "green",
     "Ready": "green",
     "Running": "green",
@@ -42,19 +42,19 @@ STYLES: Mapping[str, str] = {
 }
 """The colours of words in a column of states."""
 
-GAP = "   "
+COLUMN_GAP = "   "
 
-FURTHER_LINE = "| "
-"""Stands before each further line of a message, which could otherwise look like a line of ganger."""
+CONTINUATION_PREFIX = "| "
+"""The prefix of each further line of a message, which could otherwise look like a line of ganger."""
 
-_NARROWEST: Final = 40
-"""In fewer columns, a label leaves no room for its text."""
+_MIN_WIDTH: Final = 40
+"""In fewer columns, a label leaves no space for its text."""
 
-_COLLECTED: ContextVar[list[str] | None] = ContextVar("notes", default=None)
+_COLLECTED_NOTES: ContextVar[list[str] | None] = ContextVar("notes", default=None)
 
 
 class Screen(NamedTuple):
-    """The width for which text is laid out. If no terminal and no `COLUMNS` gave it, it `is_pipe`."""
+    """The width for which text is laid out. `is_pipe`: neither a terminal nor `COLUMNS` gave it."""
 
     width: int
     is_pipe: bool = False
@@ -72,25 +72,25 @@ def current_screen(stream: TextIO | None = None) -> Screen:
         width = 0
     if width <= 0 and stream.isatty():
         width = os.get_terminal_size(stream.fileno()).columns
-    return Screen(max(width, _NARROWEST)) if width > 0 else PIPE
+    return Screen(max(width, _MIN_WIDTH)) if width > 0 else PIPE
 
 
-def one_line(text: str) -> str:
-    """`text` with visible characters for unsafe ones, and for its line breaks."""
+def escape_to_one_line(text: str) -> str:
+    """Replace the unsafe characters and line breaks of `text` by visible ones."""
     return visible(text).replace("\n", "\u240a")
 
 
-def note(text: str) -> None:
+def print_note(text: str) -> None:
     """Print a note to standard error, unless notes are collected."""
-    if (collected := _COLLECTED.get()) is not None:
+    if (collected := _COLLECTED_NOTES.get()) is not None:
         collected.append(text)
         return
     first, *further = visible(text).rstrip("\n").split("\n")
-    marked = (fitted(line, sys.stderr, lead=f"  {FURTHER_LINE}") for line in further)
-    print(fitted(first, sys.stderr, hang=2), *marked, sep="\n", file=sys.stderr)
+    marked = (wrap_for_stream(line, sys.stderr, lead=f"  {CONTINUATION_PREFIX}") for line in further)
+    print(wrap_for_stream(first, sys.stderr, hang=2), *marked, sep="\n", file=sys.stderr)
 
 
-def fitted(line: str, stream: TextIO, *, lead: str = "", hang: int = 0) -> str:
+def wrap_for_stream(line: str, stream: TextIO, *, lead: str = "", hang: int = 0) -> str:
     """Return `line` wrapped for `stream`, with `lead` before each part. A pipe gets it whole."""
     screen, words = current_screen(stream), line.lstrip(" ")
     if screen.is_pipe or len(lead + line) <= screen.width:
@@ -105,38 +105,38 @@ def fitted(line: str, stream: TextIO, *, lead: str = "", hang: int = 0) -> str:
 
 
 @contextmanager
-def collected_notes(notes: list[str] | None = None) -> Iterator[list[str]]:
-    """A list that gets the notes of this thread in the context: `notes`, or a new list."""
+def collect_notes(notes: list[str] | None = None) -> Iterator[list[str]]:
+    """Collect this thread's notes in `notes`, or in a new list, instead of printing them."""
     notes = [] if notes is None else notes
-    token = _COLLECTED.set(notes)
+    token = _COLLECTED_NOTES.set(notes)
     try:
         yield notes
     finally:
-        _COLLECTED.reset(token)
+        _COLLECTED_NOTES.reset(token)
 
 
-def out_of_date(gaps: "Sequence[str] | UnsetType") -> list[str]:
-    """A note for each gap of a record that an answer is in."""
+def staleness_notes(gaps: "Sequence[str] | UnsetType") -> list[str]:
+    """Return a "may be out of date" note for each gap of the record that an answer falls in."""
     return [f"This may be out of date: {gap}" for gap in gaps or ()]
 
 
 def warn(text: str) -> None:
     """Print a warning of admission, as kubectl does."""
-    note(f"Warning: {text}")
+    print_note(f"Warning: {text}")
 
 
-class _Notes(logging.Handler):
+class _NoteHandler(logging.Handler):
     """Prints log records as notes, except those with an exception, which has its own error line."""
 
     def emit(self, record: logging.LogRecord) -> None:
         if record.exc_info is None:
-            note(record.getMessage())
+            print_note(record.getMessage())
 
 
 @contextmanager
-def notes_from(logger: str) -> Iterator[None]:
+def print_logs_as_notes(logger: str) -> Iterator[None]:
     """Print the records of `logger` as notes in the context."""
-    handler = _Notes()
+    handler = _NoteHandler()
     logging.getLogger(logger).addHandler(handler)
     logging.getLogger(logger).propagate = False  # a server in this process would print them again
     try:
@@ -156,7 +156,7 @@ def wants_colour(stream: TextIO) -> bool:
     return is_terminal(stream) and not os.environ.get("NO_COLOR")
 
 
-def _console(stream: TextIO) -> "Console":
+def _rich_console(stream: TextIO) -> "Console":
     """A rich console that writes to `stream` and does not break long lines."""
     from rich.console import Console
 
@@ -171,7 +171,7 @@ def print_text(text: "Text") -> None:
     """Print a text, with its colours if they are wanted."""
     text.plain = visible(text.plain)
     if wants_colour(sys.stdout):
-        _console(sys.stdout).print(text)
+        _rich_console(sys.stdout).print(text)
     else:
         print(text.plain)
 
@@ -195,9 +195,9 @@ def print_data(value: Any, output: str) -> None:
     print(dump(msgspec.json.decode(msgspec.json.encode(value)), output), end="")
 
 
-def align(rows: Sequence[Sequence[str]], *, gap: str = GAP) -> list[str]:
+def align_columns(rows: Sequence[Sequence[str]], *, gap: str = COLUMN_GAP) -> list[str]:
     """`rows` as lines with aligned columns; an empty cell gets `<none>`."""
-    filled = [[one_line(cell) or "<none>" for cell in row] for row in rows]
+    filled = [[escape_to_one_line(cell) or "<none>" for cell in row] for row in rows]
     widths = [max(map(len, column)) for column in zip(*filled, strict=True)]
     return [
         gap.join(cell.ljust(width) for cell, width in zip(row, widths, strict=True)).rstrip()
@@ -205,7 +205,7 @@ def align(rows: Sequence[Sequence[str]], *, gap: str = GAP) -> list[str]:
     ]
 
 
-class Bar:
+class ProgressBar:
     """A progress bar; without a `display` it shows nothing."""
 
     def __init__(self, title: str, display: "Progress | None") -> None:
@@ -219,20 +219,20 @@ class Bar:
 
 
 @contextmanager
-def progress(title: str) -> Iterator[Bar]:
+def progress_bar(title: str) -> Iterator[ProgressBar]:
     """A progress bar on standard error; nothing if that is not a terminal, or if notes are collected."""
-    if _COLLECTED.get() is not None or not is_terminal(sys.stderr):
-        yield Bar(title, None)
+    if _COLLECTED_NOTES.get() is not None or not is_terminal(sys.stderr):
+        yield ProgressBar(title, None)
         return
     from rich.progress import BarColumn, MofNCompleteColumn, Progress, TextColumn, TimeRemainingColumn
 
     columns = (TextColumn("{task.description}"), BarColumn(), MofNCompleteColumn(), TimeRemainingColumn())
-    with Progress(*columns, console=_console(sys.stderr), transient=True) as shown:
-        yield Bar(title, shown)
+    with Progress(*columns, console=_rich_console(sys.stderr), transient=True) as shown:
+        yield ProgressBar(title, shown)
 
 
-def counted(kinds: Counter[str]) -> str:
-    """`12 Nodes, 98 Pods`."""
+def format_kind_counts(kinds: Counter[str]) -> str:
+    """Format counts by kind, the largest first: `98 Pods, 12 Nodes`."""
     from ganger.domain.kube.wording import count_noun
 
     ranked = sorted(kinds.items(), key=lambda item: (-item[1], item[0]))

@@ -20,13 +20,13 @@ class FromServer(GangerError):
         self.message = message
 
 
-def in_lower_case(error: click.ClickException) -> str:
-    """The message of a usage error, in the form of ganger's own messages."""
+def format_usage_error(error: click.ClickException) -> str:
+    """Return a usage error's message as ganger writes its own: lower case first, no final full stop."""
     message = error.format_message()
     return message[:1].lower() + message[1:].removesuffix(".")
 
 
-def about_file(error: OSError) -> str:
-    """The message of an error of the system, after the name of its file."""
+def format_os_error(error: OSError) -> str:
+    """Return the message of `error`, after the name of its file."""
     text = f"the disk is full ({error.strerror})" if error.errno == errno.ENOSPC else error.strerror or error
     return f"{f'{error.filename}: ' if error.filename else ''}{text}"

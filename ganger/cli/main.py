@@ -13,13 +13,13 @@ import click
 from click.core import ParameterSource
 from click.shell_completion import CompletionItem
 
-from ganger.cli.errors import FromServer, about_file, in_lower_case
+from ganger.cli.errors import FromServer, format_os_error, format_usage_error
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_STORE, ObservedCluster, Settings
 from ganger.cli.source.flags import (
-    is_only_of_plugin,
+    is_plugin_only_option,
+    normalize_boolean_flags,
     with_kubectl_flags,
     with_store_options,
-    without_truth_values,
 )
 from ganger.domain.errors import GangerError
 from ganger.domain.log.scheduler_version import VERSION
@@ -27,21 +27,21 @@ from ganger.domain.nodes.plugins.installed import set_plugin_loader
 from ganger.tables.unsafe_characters import visible
 from ganger.worker.load_plugins import load_installed_plugin
 
-USE_OR_FAILURE = 2
-INTERRUPTED = 130
-PIPE_CLOSED = 141
+EXIT_ERROR = 2
+EXIT_INTERRUPTED = 130
+EXIT_PIPE_CLOSED = 141
 """The exit code if the reader of the output has closed the pipe, as in a shell."""
 
 KUBECTL_PLUGIN = "kubectl ganger"
 """The name of the command that kubectl starts as `kubectl-ganger`."""
 
-_GARBAGE_LIMIT = 200_000
+_GC_THRESHOLD = 200_000
 """New objects after which Python collects garbage: more than most commands create. By default it would do
 that dozens of times while modules are imported, which creates no garbage."""
 
-_ESCAPED = "ganger.escaped"
+_ESCAPE_ERROR_HANDLER = "ganger.escaped"
 
-SECTIONS: Mapping[str, Mapping[str, str]] = {
+HELP_SECTIONS: Mapping[str, Mapping[str, str]] = {
     "Ask about a real cluster": {
         "why": "Explain why a job has not started, or why a Pod or a group is not scheduled.",
         "report": "Print who had the GPUs, who waited and for what, and how many GPUs were idle meanwhile.",
@@ -83,10 +83,10 @@ SECTIONS: Mapping[str, Mapping[str, str]] = {
         "completion": "Print the completion script for a shell.",
     },
 }
-COMMANDS = {name: text for commands in SECTIONS.values() for name, text in commands.items()}
+COMMANDS = {name: text for commands in HELP_SECTIONS.values() for name, text in commands.items()}
 
 
-class Commands(click.Group):
+class LazyCommands(click.Group):
     """The subcommands, each imported only when it is used."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:
@@ -107,7 +107,7 @@ class Commands(click.Group):
         self, ctx: click.Context, args: list[str]
     ) -> tuple[str | None, click.Command | None, list[str]]:
         """As in click, but the error for an unknown command suggests similar names."""
-        words = args[:1] + without_truth_values(args[1:]) if ctx.info_name == KUBECTL_PLUGIN else args
+        words = args[:1] + normalize_boolean_flags(args[1:]) if ctx.info_name == KUBECTL_PLUGIN else args
         try:
             return super().resolve_command(ctx, words)
         except click.exceptions.NoSuchCommand as error:
@@ -115,7 +115,7 @@ class Commands(click.Group):
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         """Write the subcommands by section, without importing them."""
-        for title, commands in SECTIONS.items():
+        for title, commands in HELP_SECTIONS.items():
             with formatter.section(title):
                 formatter.write_dl(list(commands.items()))
 
@@ -127,7 +127,7 @@ class Commands(click.Group):
         return found + click.Command.shell_complete(self, ctx, incomplete)
 
 
-@click.group(cls=Commands, context_settings={"help_option_names": ["-h", "--help"]})
+@click.group(cls=LazyCommands, context_settings={"help_option_names": ["-h", "--help"]})
 @click.option(
     "--store",
     metavar="URL",
@@ -158,10 +158,10 @@ def ganger(context: click.Context, store: str, cluster: str) -> None:
     """
     if not cluster:
         raise click.BadParameter("must not be empty", context, param_hint="--cluster")
-    context.obj = Settings(store=store, cluster=cluster, observed=_asked_by_kubectl(context))
+    context.obj = Settings(store=store, cluster=cluster, observed=_kubectl_default_cluster(context))
 
 
-def _asked_by_kubectl(context: click.Context) -> ObservedCluster | None:
+def _kubectl_default_cluster(context: click.Context) -> ObservedCluster | None:
     """The cluster that kubectl would ask, if this is `kubectl ganger` and no store is given."""
     given = {context.get_parameter_source(name) for name in ("store", "cluster")}
     is_plugin = context.info_name == KUBECTL_PLUGIN
@@ -179,29 +179,31 @@ def run(arguments: Sequence[str], program: str = "ganger") -> int:
     except click.exceptions.Exit as done:
         return done.exit_code
     except (KeyboardInterrupt, click.Abort):
-        return INTERRUPTED
+        return EXIT_INTERRUPTED
     except BrokenPipeError:
-        _forget_output()
-        return PIPE_CLOSED
+        _discard_stdout()
+        return EXIT_PIPE_CLOSED
     except click.exceptions.NoArgsIsHelpError as error:
         error.show()
-        return USE_OR_FAILURE
+        return EXIT_ERROR
     except click.ClickException as error:
-        return _fail(f"error: {_usage_message(error)}")
+        return _print_failure(f"error: {_usage_message(error)}")
     except FromServer as error:
-        return _fail(str(error))
+        return _print_failure(str(error))
     except GangerError as error:
-        return _fail(f"error: {error}")
+        return _print_failure(f"error: {error}")
     except OSError as error:
-        return _fail(f"error: {about_file(error)}")
+        return _print_failure(f"error: {format_os_error(error)}")
     except MemoryError as error:
-        error.__traceback__ = None  # its frames keep the memory that is needed to print the line
-        return _fail("error: out of memory: the input is too large for this machine, container or ulimit")
+        error.__traceback__ = None  # its frames retain the memory that is needed to print the line
+        return _print_failure(
+            "error: out of memory: the input is too large for this machine, container or ulimit"
+        )
     except Exception as error:  # a bug: Python would exit with 1, which means "no"
         if "GANGER_TRACEBACK" in os.environ:
             raise
         kind = type(error).__name__
-        return _fail(f"error: a bug in ganger: {kind}: {error} (GANGER_TRACEBACK=1 shows where)")
+        return _print_failure(f"error: a bug in ganger: {kind}: {error} (GANGER_TRACEBACK=1 shows where)")
 
 
 def kubectl_plugin() -> None:
@@ -211,13 +213,13 @@ def kubectl_plugin() -> None:
 
 def main(program: str = "ganger") -> None:
     """Run the command line of this process."""
-    gc.set_threshold(_GARBAGE_LIMIT)
+    gc.set_threshold(_GC_THRESHOLD)
     # ganger uses no linear algebra. numpy would start a thread for it on each core, which waits in a loop.
     os.environ.setdefault("OPENBLAS_NUM_THREADS", "1")
-    _open_what_is_closed()
+    _reopen_closed_streams()
     if isinstance(sys.stdout, TextIOWrapper):
-        codecs.register_error(_ESCAPED, _escaped)
-        sys.stdout.reconfigure(errors=_ESCAPED)
+        codecs.register_error(_ESCAPE_ERROR_HANDLER, _escape_unencodable)
+        sys.stdout.reconfigure(errors=_ESCAPE_ERROR_HANDLER)
     if "_GANGER_COMPLETE" in os.environ:
         ganger.main(prog_name="ganger")
     code = run(sys.argv[1:], program)
@@ -225,41 +227,41 @@ def main(program: str = "ganger") -> None:
     sys.exit(code)
 
 
-def _open_what_is_closed() -> None:
+def _reopen_closed_streams() -> None:
     """Open standard streams that the caller has closed (`>&-`), or the next file would get their number."""
     for name, mode in (("stdin", "r"), ("stdout", "w"), ("stderr", "w")):
         if getattr(sys, name) is None:
             setattr(sys, name, os.fdopen(os.open(os.devnull, os.O_RDWR), mode))
 
 
-def _escaped(error: UnicodeError) -> tuple[str, int]:
-    """JSON's escapes for letters that the locale does not have, so that JSON stays valid."""
+def _escape_unencodable(error: UnicodeError) -> tuple[str, int]:
+    """Return JSON escapes for characters that the locale cannot encode, so that JSON stays valid."""
     assert isinstance(error, UnicodeEncodeError), "only output has this handler"
     return json.dumps(error.object[error.start : error.end])[1:-1], error.end
 
 
 def _usage_message(error: click.ClickException) -> str:
     """The usage error in one line, with the command that prints the help."""
-    message = in_lower_case(error)
+    message = format_usage_error(error)
     context = error.ctx if isinstance(error, click.UsageError) else None
     if (
         context
         and isinstance(error, click.NoSuchOption)
-        and is_only_of_plugin(error.option_name, context.command)
+        and is_plugin_only_option(error.option_name, context.command)
     ):
         return f"no such option {error.option_name!r} here: give kubectl's flags to `kubectl ganger`"
     return message if context is None else f"{message} (see `{context.command_path} --help`)"
 
 
-def _fail(line: str) -> int:
-    print(visible(_one_line(line.splitlines())), file=sys.stderr)
-    return USE_OR_FAILURE
+def _print_failure(line: str) -> int:
+    print(visible(_join_lines(line.splitlines())), file=sys.stderr)
+    return EXIT_ERROR
 
 
-def _one_line(lines: Iterable[str]) -> str:
+def _join_lines(lines: Iterable[str]) -> str:
     return " ".join(line.strip() for line in lines if line.strip())
 
 
-def _forget_output() -> None:
+def _discard_stdout() -> None:
     """Discard what is left in the buffer of standard output, since its reader is gone."""
     os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING
 
 import click
 
-from ganger.cli.console import note
+from ganger.cli.console import print_note
 from ganger.domain.errors import Expired
 from ganger.history.times.written_times import AGE, local_time
 
@@ -19,49 +19,51 @@ if TYPE_CHECKING:
     from ganger.history.times.moments import Moment
     from ganger.worker.cluster import Cluster
 
-FORMS = "a position (120), a time (02:00, yesterday 14:30, 2026-12-17, or RFC 3339) or an age (2h)"
+MOMENT_FORMS_TEXT = (
+    "a position (120), a time (02:00, yesterday 14:30, 2026-12-17, or RFC 3339) or an age (2h)"
+)
 
-OF_STORES = re.compile(rf"\d+|{AGE.pattern}|\d{{4}}-\d\d-\d\dT\S+")
-"""The forms that stores and servers take, too, and check."""
+STORE_MOMENT_PATTERN = re.compile(rf"\d+|{AGE.pattern}|\d{{4}}-\d\d-\d\dT\S+")
+"""The forms of a moment that stores and servers accept and validate themselves."""
 
 
-class MomentText(click.ParamType):
-    """A moment. A local time becomes RFC 3339, and a note says which one was meant."""
+class MomentParam(click.ParamType):
+    """A moment as an option's value. A local time becomes RFC 3339, and a note shows the result."""
 
     name = "MOMENT"
     may_be_future = False
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        """`value` as stores and servers take it."""
+        """Return `value` in a form that stores and servers accept."""
         now = datetime.now(UTC)
         try:
             meant = local_time(value, now)
         except ValueError as error:
             self.fail(f"{value!r}: {error}", param, ctx)
         if meant is None:
-            if OF_STORES.fullmatch(value) is None:
-                self.fail(f"{value!r} must be {FORMS}", param, ctx)
+            if STORE_MOMENT_PATTERN.fullmatch(value) is None:
+                self.fail(f"{value!r} must be {MOMENT_FORMS_TEXT}", param, ctx)
             # Servers of earlier releases take an age only with its minus.
             return f"-{value.removeprefix('-')}" if AGE.fullmatch(value) else value
         if meant > now and not self.may_be_future:
-            self.fail(f"{value!r} is {_written(meant)}, which is in the future", param, ctx)
-        note(f"{value} is {_written(meant)}")
+            self.fail(f"{value!r} is {_format_local_time(meant)}, which is in the future", param, ctx)
+        print_note(f"{value} is {_format_local_time(meant)}")
         return meant.astimezone(UTC).isoformat().replace("+00:00", "Z")
 
 
-class WindowEdge(MomentText):
-    """An edge of a window of time, such as a month that is not over."""
+class WindowEdgeParam(MomentParam):
+    """The start or end of a time window. It may be in the future, as for a month that is not over."""
 
     may_be_future = True
 
 
-class Retention(click.ParamType):
-    """How long events are kept: `30d`."""
+class RetentionParam(click.ParamType):
+    """The retention period of events, such as `30d`."""
 
     name = "AGE"
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> int:
-        """`value` in microseconds."""
+        """Return `value` in microseconds."""
         from ganger.history.times.moments import span_of
 
         try:
@@ -70,7 +72,7 @@ class Retention(click.ParamType):
             self.fail(f"{value!r} {error}", param, ctx)
 
 
-def moment_of(
+def parse_moment_option(
     cluster: "Cluster", text: str | None, option: str = "--at", *, may_precede: bool = False
 ) -> "Moment | None":
     """The moment in `text`; None if it is None. With `may_precede`, it can be before the log begins.
@@ -92,8 +94,11 @@ def moment_of(
         raise Expired(f"{error}; a running or saved cluster shows one point in time: {way}") from None
 
 
-def time_of(cluster: "Cluster", text: str | None, option: str) -> int | None:
-    """The time in `text`, in microseconds. It may be outside of the log. Otherwise as `moment_of`."""
+def parse_time_option(cluster: "Cluster", text: str | None, option: str) -> int | None:
+    """The time in `text`, in microseconds.
+
+    It may be outside of the log. Otherwise as `parse_moment_option`.
+    """
     from ganger.history.times import moments
 
     with _as_usage_error(text, option):
@@ -109,7 +114,7 @@ def _as_usage_error(text: str | None, option: str) -> Iterator[None]:
         raise click.BadParameter(f"{text!r} {error}", context, param_hint=option) from error
 
 
-def _written(moment: datetime) -> str:
-    """`2026-12-16 02:00 CET`, with seconds only if there are any."""
+def _format_local_time(moment: datetime) -> str:
+    """Format as `2026-12-16 02:00 CET`, with seconds only if there are any."""
     local = moment.astimezone()
     return f"{local:%Y-%m-%d %H:%M}{f':{local:%S}' if local.second else ''} {local:%Z}"

@@ -1,9 +1,9 @@
-"""Objects by the names that people know: with or without a kind, or by what made them."""
+"""Finds objects by the names that users type: with or without a kind, or by the job that made them."""
 
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from ganger.cli.console import note
+from ganger.cli.console import print_note
 from ganger.cli.targets import NamedObject, NameParts, split_name
 from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.kinds import POD, POD_GROUP, WORKLOAD, Kind, find_kind
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
 def find_object(
     cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None, *, only: bool = False
 ) -> tuple[Kind, str]:
-    """The object that `words` mean, as of `position`. Notes say which one it is where they do not.
+    """Return the object that `words` name, as of `position`. A note names it if `words` are inexact.
 
     It can be in another namespace than `namespace`, unless `words` name one or it must be there `only`.
     """
@@ -30,26 +30,28 @@ def find_object(
     only |= parts.namespace is not None
     namespace, name = parts.namespace or namespace, parts.name.lower()
     state = cluster.state if position is None else cluster.state_at(position)
-    kind = None if parts.kind is None else _kind_of_gang(parts.kind)
+    kind = None if parts.kind is None else _non_job_kind_named(parts.kind)
     if kind is not None:
         expected = kind.key_of(namespace, name)
         key = expected if only else key_of(cluster, state, kind, name, namespace)
         if key != expected:
-            note(f"{name} is {kind.singular}/{key}")
+            print_note(f"{name} is {kind.singular}/{key}")
         return kind, key
     if parts.kind is None:
-        return _first(cluster, state, name, named_like(cluster, state, name, namespace, only=only))
-    return _first(cluster, state, name, made_by(cluster, state, parts.kind, name, namespace, only=only))
+        return _pick_first_match(cluster, state, name, named_like(cluster, state, name, namespace, only=only))
+    return _pick_first_match(
+        cluster, state, name, made_by(cluster, state, parts.kind, name, namespace, only=only)
+    )
 
 
-def find_asked(
+def find_job_or_object(
     cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None, *, only: bool = False
 ) -> Ref | tuple[Kind, str]:
-    """The job that `words` mean, or else an object as `find_gang` finds it."""
+    """Return the job that `words` name, or else an object as `find_gang` finds it."""
     from ganger.history.lookup.named_jobs import JobFinder
 
     parts = split_name(words)
-    if parts.kind is not None and _kind_of_gang(parts.kind) is not None:
+    if parts.kind is not None and _non_job_kind_named(parts.kind) is not None:
         return find_gang(cluster, words, namespace, position, only=only)
     only |= parts.namespace is not None
     namespace, name = parts.namespace or namespace, parts.name.lower()
@@ -57,26 +59,28 @@ def find_asked(
     finder = JobFinder(cluster, state, namespace, only=only)
     found = finder.of_any_kind(name) if parts.kind is None else finder.of_kind(parts.kind, name)
     if not isinstance(found, Ref):
-        return _first(cluster, state, name, found)
+        return _pick_first_match(cluster, state, name, found)
     if parts.kind is None or found.key != f"{namespace}/{name}":
-        note(f"{name} is {found.kind.lower()}/{found.key}")
+        print_note(f"{name} is {found.kind.lower()}/{found.key}")
     if cluster.is_observed:
         _note_lost_pods(cluster, state, found.name, found.namespace)
     return found
 
 
-def job_in(words: tuple[str, ...]) -> NameParts | None:
+def parse_job_name(words: tuple[str, ...]) -> NameParts | None:
     """The parts of `words` if they begin with a kind that can only be that of a job."""
     parts = split_name(words)
-    return parts if parts.kind is not None and _kind_of_gang(parts.kind) is None else None
+    return parts if parts.kind is not None and _non_job_kind_named(parts.kind) is None else None
 
 
-def _first(cluster: "Cluster", state: "State", name: str, found: "Sequence[FoundObject]") -> tuple[Kind, str]:
-    """The first of what was `found` for `name`, with a note."""
+def _pick_first_match(
+    cluster: "Cluster", state: "State", name: str, found: "Sequence[FoundObject]"
+) -> tuple[Kind, str]:
+    """Return the first match for `name`, and print a note that names it."""
     first, *others = found
     more = f", and {count_noun(len(others), 'other object')}" if others else ""
     verb = "has made" if first.asked else "is"
-    note(f"{first.asked or name} {verb} {first.kind.singular}/{first.key}{more}")
+    print_note(f"{first.asked or name} {verb} {first.kind.singular}/{first.key}{more}")
     if cluster.is_observed and first.kind is POD and not first.key.endswith(f"/{name}"):
         _note_lost_pods(cluster, state, name, first.key.partition("/")[0])
     return first.kind, first.key
@@ -86,13 +90,13 @@ def _note_lost_pods(cluster: "Cluster", state: "State", job: str, namespace: str
     from ganger.history.observed_preemptions import lost_pods
 
     if (lost := lost_pods(cluster, state, job, namespace)) is not None:
-        note(f"of its deleted Pods, {Audience().render(lost.phrase)}")
+        print_note(f"of its deleted Pods, {Audience().render(lost.phrase)}")
 
 
 def find_gang(
     cluster: "Cluster", words: tuple[str, ...], namespace: str, position: int | None, *, only: bool = False
 ) -> tuple[Kind, str]:
-    """As `find_object`. But a Workload of Kubernetes 1.35 means its gangs, and first one that waits."""
+    """Like `find_object`, but resolve a Kubernetes 1.35 Workload to its first gang, waiting ones first."""
     from ganger.history.lookup.find import gangs_of_workload
 
     kind, key = find_object(cluster, words, namespace, position, only=only)
@@ -102,12 +106,12 @@ def find_gang(
     if not gangs:
         return kind, key
     more = f", and {count_noun(len(gangs) - 1, 'other gang')}" if len(gangs) > 1 else ""
-    note(f"workload/{key} has podgroup/{gangs[0]}{more}")
+    print_note(f"workload/{key} has podgroup/{gangs[0]}{more}")
     return POD_GROUP, gangs[0]
 
 
-def existing(cluster: "Cluster", targets: Iterable[NamedObject]) -> list[tuple[Kind, str]]:
-    """The keys of `targets`. Raises NotFound, with the namespaces that have an object of that name."""
+def require_existing(cluster: "Cluster", targets: Iterable[NamedObject]) -> list[tuple[Kind, str]]:
+    """Return the kind and key of each target. Raises NotFound, naming namespaces that have that name."""
     from ganger.history.lookup.find import missing
 
     found = [(target.kind, target.key) for target in targets]
@@ -117,7 +121,7 @@ def existing(cluster: "Cluster", targets: Iterable[NamedObject]) -> list[tuple[K
     return found
 
 
-def _kind_of_gang(name: str) -> Kind | None:
+def _non_job_kind_named(name: str) -> Kind | None:
     """The kind that `name` means, None for a workload. As kubectl prints them, gangs of other systems have
     names such as `podgroup.scheduling.volcano.sh`."""
     if "." not in name:

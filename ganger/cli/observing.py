@@ -1,4 +1,4 @@
-"""Clusters that are read where they are, for one command: nothing is written but a folder that goes again."""
+"""Reads a saved or running cluster for one command. Only a temporary folder is written."""
 
 import gc
 from collections.abc import Iterator, Sequence
@@ -8,8 +8,8 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
-from ganger.cli.archives import first_line_of, kept, name_of
-from ganger.cli.console import Bar, counted, note, progress
+from ganger.cli.archives import display_name_of, first_line_of, rereadable_path
+from ganger.cli.console import ProgressBar, format_kind_counts, print_note, progress_bar
 from ganger.cli.errors import CannotDo
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, ObservedCluster
 from ganger.domain.kube.times import rfc3339
@@ -29,63 +29,66 @@ from ganger.worker.listed_cluster import ListedCluster
 if TYPE_CHECKING:
     from ganger.store.engine import Store
 
-_EXPORT = b'"format":"ganger-log"'
-_MOST_UNREAD = 5
-_QUICK = 1 << 20
-"""Bytes of a file that is read without a progress bar."""
+_EXPORT_MARKER = b'"format":"ganger-log"'
+_MAX_UNREAD_NOTES = 5
+_SMALL_FILE_BYTES = 1 << 20
+"""The largest file that is read without a progress bar."""
 
 
 @contextmanager
 def open_observed(
     observed: ObservedCluster, declarations: Sequence[JobKind] | None = None
 ) -> Iterator[Cluster]:
-    """The cluster that `observed` names, as it is there. Notes say what was read."""
+    """Open the saved or running cluster that `observed` names, and print notes on what was read."""
     with ExitStack() as opened:
-        paths = _paths(observed, opened)
+        paths = _rereadable_paths(observed, opened)
         exported = next(
-            (file for file, path in paths if path.is_file() and _EXPORT in first_line_of(path)), None
+            (file for file, path in paths if path.is_file() and _EXPORT_MARKER in first_line_of(path)), None
         )
         if exported is not None and len(paths) > 1:
-            raise CannotDo(f"{name_of(exported)} is an exported log: give it alone")
+            raise CannotDo(f"{display_name_of(exported)} is an exported log: give it alone")
         yield (
-            _filled(observed, paths, declarations or (), opened)
+            _cluster_from_sources(observed, paths, declarations or (), opened)
             if exported is None
-            else _imported(paths[0][1], opened)
+            else _cluster_from_export(paths[0][1], opened)
         )
 
 
-def _paths(observed: ObservedCluster, opened: ExitStack) -> list[tuple[Path, Path]]:
-    """Each file, and where its content is."""
-    return [(file, opened.enter_context(kept(file, folders=True))) for file in observed.files]
+def _rereadable_paths(observed: ObservedCluster, opened: ExitStack) -> list[tuple[Path, Path]]:
+    """Return each file with a path at which its content can be read several times."""
+    return [(file, opened.enter_context(rereadable_path(file, folders=True))) for file in observed.files]
 
 
-def _imported(path: Path, opened: ExitStack) -> Cluster:
-    """The cluster of an exported log, whose last event is its present."""
+def _cluster_from_export(path: Path, opened: ExitStack) -> Cluster:
+    """Import an exported log into a temporary store. The cluster's clock is at the last event."""
     from ganger.replay.exporting.validate_log import validate
     from ganger.replay.replay import ArchivedLog
     from ganger.store.files.importing import import_log
 
     store = _temporary_store(opened)
-    with progress("reading") as bar, open_archive(path, "r") as source:
+    with progress_bar("reading") as bar, open_archive(path, "r") as source:
         validate(ArchivedLog(path), bar)
         head = import_log(store, DEFAULT_CLUSTER, read_lines(source), progress=bar)
     cluster = Cluster.open(store, DEFAULT_CLUSTER, clock=VirtualClock(0))
     cluster.clock = VirtualClock(cluster.state.at)
-    note(f"read an exported log up to position {head.position}; it ends at {rfc3339(cluster.state.at)}")
+    print_note(f"read an exported log up to position {head.position}; it ends at {rfc3339(cluster.state.at)}")
     return cluster
 
 
-def _filled(
+def _cluster_from_sources(
     observed: ObservedCluster,
     paths: Sequence[tuple[Path, Path]],
     declarations: Sequence[JobKind],
     opened: ExitStack,
 ) -> Cluster:
-    """A function of its own, so that only the cluster stays in memory."""
-    with progress("reading") if _is_slow(observed) else nullcontext(Bar("", None)) as bar, _no_collection():
+    """Read the sources into a temporary cluster. On return, only the cluster stays in memory."""
+    with (
+        progress_bar("reading") if _is_slow_to_read(observed) else nullcontext(ProgressBar("", None)) as bar,
+        _gc_disabled(),
+    ):
         tally, clock = Tally(on_count=bar, declarations=declarations), VirtualClock(0)
-        sources = sources_of(observed, paths, opened, tally)
-        is_log = has_log(sources)
+        sources = open_sources(observed, paths, opened, tally)
+        is_log = has_log_source(sources)
         cluster = opened.enter_context(_temporary_cluster(clock, in_memory=not is_log))
         if is_log:
             gc.enable()  # a log can have any length
@@ -98,18 +101,20 @@ def _filled(
         )
         if len(cluster.state.pods) > SMALL_CLUSTER_SIZE:
             gc.freeze()
-    tell_what_was_read(tally, unread, clock.now(), missing_in(cluster), log=is_log, of=cluster.state.observed)
+    print_read_summary(
+        tally, unread, clock.now(), missing_data_notes(cluster), log=is_log, of=cluster.state.observed
+    )
     return cluster
 
 
-def _is_slow(observed: ObservedCluster) -> bool:
+def _is_slow_to_read(observed: ObservedCluster) -> bool:
     """Whether reading may take long enough for a progress bar, which takes time to import."""
-    return any(not file.is_file() or file.stat().st_size > _QUICK for file in observed.files)
+    return any(not file.is_file() or file.stat().st_size > _SMALL_FILE_BYTES for file in observed.files)
 
 
 @contextmanager
-def _no_collection() -> Iterator[None]:
-    """Reading makes millions of objects that stay, which Python would search for garbage again and again."""
+def _gc_disabled() -> Iterator[None]:
+    """Pause garbage collection, which would rescan the millions of lasting objects that reading makes."""
     was_enabled = gc.isenabled()
     gc.disable()
     try:
@@ -119,10 +124,10 @@ def _no_collection() -> Iterator[None]:
 
 
 @contextmanager
-def open_compared(
+def open_comparison(
     first: ObservedCluster, second: ObservedCluster, declarations: Sequence[JobKind]
 ) -> Iterator[tuple[Cluster, LogMoment, LogMoment]]:
-    """A log with the cluster in `first` and what is different in `second`, and the moments of both.
+    """Yield a cluster whose log goes from `first` to `second`, and the moments of both.
 
     Raises CannotDo if one of them is not a list.
     """
@@ -130,12 +135,13 @@ def open_compared(
     with _temporary_cluster(clock) as cluster, ExitStack() as files:
         tallies = Tally(declarations=declarations), Tally(declarations=declarations)
         sources = [
-            _lists(observed, files, tally) for observed, tally in zip((first, second), tallies, strict=True)
+            _open_list_sources(observed, files, tally)
+            for observed, tally in zip((first, second), tallies, strict=True)
         ]
         compared = two_lists(*sources)
         unread = follow(cluster, clock, [compared.source], declarations=tallies[1].declarations)
-        tell_what_was_read(tallies[0], [], compared.before)
-        tell_what_was_read(tallies[1], unread, compared.after, compared.source.lacks)
+        print_read_summary(tallies[0], [], compared.before)
+        print_read_summary(tallies[1], unread, compared.after, compared.source.lacks)
         yield (
             cluster,
             LogMoment(cluster.log.position_at(compared.before), compared.before),
@@ -154,7 +160,7 @@ def _temporary_cluster(clock: VirtualClock, *, in_memory: bool = False) -> Itera
         )
         yield cluster
         for each in dict.fromkeys(cluster.notes):
-            note(each)
+            print_note(each)
 
 
 def _temporary_store(opened: ExitStack) -> "Store":
@@ -165,18 +171,18 @@ def _temporary_store(opened: ExitStack) -> "Store":
     return opened.enter_context(closing(open_store(str(path), create=True, durable=False)))
 
 
-def _lists(observed: ObservedCluster, opened: ExitStack, tally: Tally) -> list[Source]:
-    sources = sources_of(observed, _paths(observed, opened), opened, tally)
-    if has_log(sources):
-        name = name_of(observed.files[0])
+def _open_list_sources(observed: ObservedCluster, opened: ExitStack, tally: Tally) -> list[Source]:
+    sources = open_sources(observed, _rereadable_paths(observed, opened), opened, tally)
+    if has_log_source(sources):
+        name = display_name_of(observed.files[0])
         raise CannotDo(f"{name} is a log: use `ganger log import`, then compare two of its points in time")
     return sources
 
 
-def sources_of(
+def open_sources(
     observed: ObservedCluster, paths: Sequence[tuple[Path, Path]], opened: ExitStack, tally: Tally
 ) -> list[Source]:
-    """What says how the cluster is, open for as long as `opened` is."""
+    """Open the files or the API server of `observed`. They are closed with `opened`."""
     if not observed.files:
         from ganger.sources.api_server.opening import open_cluster
 
@@ -191,17 +197,17 @@ def sources_of(
         return [opened.enter_context(running)]
     namespace = observed.namespace or DEFAULT_NAMESPACE
     return [
-        opened.enter_context(opened_source(path, name_of(file), tally, namespace, observed.kind))
+        opened.enter_context(opened_source(path, display_name_of(file), tally, namespace, observed.kind))
         for file, path in paths
     ]
 
 
-def has_log(sources: Sequence[Source]) -> bool:
-    """Whether one of `sources` says what happened, not only how the cluster is at one moment."""
+def has_log_source(sources: Sequence[Source]) -> bool:
+    """Return True if a source has changes over time, not only the cluster at one moment."""
     return any(source.kind not in SNAPSHOT_SOURCES for source in sources)
 
 
-def tell_what_was_read(
+def print_read_summary(
     tally: Tally,
     unread: Sequence[NotUnderstood],
     now: int,
@@ -210,25 +216,25 @@ def tell_what_was_read(
     log: bool = False,
     of: ClusterObserved | None = None,
 ) -> None:
-    """Say in a line what there was, then what is `missing`, and name what could not be read.
+    """Print notes: the counts of what was read, what is `missing`, and what was not understood.
 
     An answer can be about an earlier time of a `log`, so the line says that it ends `now`.
     """
-    skipped = f"; skipped: {counted(tally.skipped)}" if tally.skipped else ""
+    skipped = f"; skipped: {format_kind_counts(tally.skipped)}" if tally.skipped else ""
     moment = "the log ends at" if log else "the cluster as of"
     rules = "" if of is None else f"; {of.version.description}"
     when = f"{moment} {rfc3339(now)}" if now else "the objects have no times"
-    note(f"read {counted(tally.read)}{skipped}; {when}{rules}")
+    print_note(f"read {format_kind_counts(tally.read)}{skipped}; {when}{rules}")
     for sentence in (*tally.notes, *summarize_missing_rights(missing)):
-        note(sentence)
-    for each in unread[:_MOST_UNREAD]:
-        note(f"not understood: {each.kind} {each.key}: {each.error}")
-    if len(unread) > _MOST_UNREAD:
-        note(f"not understood: {len(unread) - _MOST_UNREAD} more objects")
+        print_note(sentence)
+    for each in unread[:_MAX_UNREAD_NOTES]:
+        print_note(f"not understood: {each.kind} {each.key}: {each.error}")
+    if len(unread) > _MAX_UNREAD_NOTES:
+        print_note(f"not understood: {len(unread) - _MAX_UNREAD_NOTES} more objects")
 
 
-def missing_in(cluster: Cluster) -> list[str]:
-    """Sentences about what the sources of an observed cluster leave out."""
+def missing_data_notes(cluster: Cluster) -> list[str]:
+    """Return sentences about what the sources of an observed cluster leave out."""
     state = cluster.state
     missing = [] if state.observed is None else list(state.observed.lacks)
     if not missing and not state.node_records:

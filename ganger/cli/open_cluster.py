@@ -5,7 +5,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from ganger.cli.console import note
+from ganger.cli.console import print_note
 from ganger.cli.errors import CannotDo
 from ganger.cli.settings import Settings
 from ganger.domain.errors import GangerError
@@ -19,28 +19,28 @@ from ganger.worker.folded_log import save_missing_snapshots
 
 
 @contextmanager
-def open_stored(settings: Settings, *, writable: bool = False) -> Iterator[Cluster]:
+def open_stored_cluster(settings: Settings, *, writable: bool = False) -> Iterator[Cluster]:
     """A cluster of the store that has events. The store is not changed unless it is `writable`.
 
     Raises StoreMissing, and CannotDo if it has no events.
     """
-    with opened(settings, create=False, writable=writable) as store:
+    with opened_store(settings, create=False, writable=writable) as store:
         cluster = Cluster.open(store, settings.cluster, clock=SystemClock())
         if cluster.state.position == 0:
-            raise _no_such_cluster(store, settings.cluster)
+            raise _no_such_cluster_error(store, settings.cluster)
         if cluster.state.observed is not None and cluster.log.recorded_until() is None:
-            cluster.clock = VirtualClock(cluster.state.at)  # what an import has last is its present
+            cluster.clock = VirtualClock(cluster.state.at)  # an imported cluster's clock is at its last event
         yield cluster
-        _print_notes(cluster)
+        _print_cluster_notes(cluster)
 
 
 @contextmanager
 def open_log(settings: Settings, *, writable: bool = False) -> Iterator[EventLog]:
-    """The log of a cluster that has events, without its State. Raises as `open_stored`."""
-    with opened(settings, create=False, writable=writable) as store:
+    """The log of a cluster that has events, without its State. Raises as `open_stored_cluster`."""
+    with opened_store(settings, create=False, writable=writable) as store:
         log = EventLog(store, settings.cluster)
         if log.head().position == 0:
-            raise _no_such_cluster(store, settings.cluster)
+            raise _no_such_cluster_error(store, settings.cluster)
         yield log
 
 
@@ -52,16 +52,16 @@ def open_for_writing(
 
     If it is not `durable`, the last events may be lost when the machine fails.
     """
-    with opened(settings, create=True, durable=durable) as store:
+    with opened_store(settings, create=True, durable=durable) as store:
         cluster = Cluster.open(store, settings.cluster, clock=clock or SystemClock(), verify=verify)
-        _check_name(cluster, settings)
+        _validate_new_cluster_name(cluster, settings)
         yield cluster
-        _print_notes(cluster)
+        _print_cluster_notes(cluster)
 
 
 @contextmanager
-def open_for_trying(settings: Settings) -> Iterator[Cluster]:
-    """A cluster for a dry run; an empty one if there is no store."""
+def open_for_dry_run(settings: Settings) -> Iterator[Cluster]:
+    """Open the cluster read-only; an empty one if there is no store."""
     try:
         store = open_store(settings.store, create=False, read_only=True)
     except StoreMissing:
@@ -72,14 +72,14 @@ def open_for_trying(settings: Settings) -> Iterator[Cluster]:
         return
     try:
         cluster = Cluster.open(store, settings.cluster, clock=SystemClock())
-        _check_name(cluster, settings)
+        _validate_new_cluster_name(cluster, settings)
         yield cluster
     finally:
         store.close()
 
 
 @contextmanager
-def opened(
+def opened_store(
     settings: Settings, *, create: bool, writable: bool = False, durable: bool = True
 ) -> Iterator[Store]:
     """The store; with `create` a new one if it does not exist. Without `create` or `writable`, read-only.
@@ -95,11 +95,11 @@ def opened(
         store.close()
 
 
-def may_keep_caches(settings: Settings) -> bool:
+def may_write_caches(settings: Settings) -> bool:
     """Whether a question may open the store for writing. It must not upgrade tables that others still use."""
     try:
         return settings.observed is None and can_write_caches(settings.store)
-    except StoreError:  # opening it for reading says why
+    except StoreError:  # opening it for reading reports the error
         return False
 
 
@@ -109,7 +109,7 @@ def save_snapshots(store: Store, names: Iterable[str]) -> None:
         try:
             save_missing_snapshots(EventLog(store, name))
         except GangerError as error:
-            note(f"snapshots of cluster {name!r} were not saved: {error}")
+            print_note(f"snapshots of cluster {name!r} were not saved: {error}")
 
 
 def check_cluster_name(name: str) -> None:
@@ -118,24 +118,24 @@ def check_cluster_name(name: str) -> None:
         raise CannotDo(f"--cluster: {name!r} {CLUSTER_NAME_RULE}")
 
 
-def _check_name(cluster: Cluster, settings: Settings) -> None:
-    """Check the name of a new cluster. Existing clusters may have any name."""
+def _validate_new_cluster_name(cluster: Cluster, settings: Settings) -> None:
+    """Validate the name if the cluster is new. Existing clusters may have any name."""
     if cluster.state.position == 0:
         check_cluster_name(settings.cluster)
 
 
-def _no_such_cluster(store: Store, name: str) -> CannotDo:
+def _no_such_cluster_error(store: Store, name: str) -> CannotDo:
     known = ", ".join(stream_names(store)) or "no clusters"
     return CannotDo(f"cluster {name!r} does not exist in {store.where}; it has: {known}")
 
 
-def _print_notes(cluster: Cluster) -> None:
+def _print_cluster_notes(cluster: Cluster) -> None:
     for each in dict.fromkeys(cluster.notes):
-        note(each)
+        print_note(each)
 
 
 @contextmanager
-def whole_cluster_or_none(settings: Settings, clock: "Clock") -> "Iterator[Cluster]":
+def create_cluster_atomically(settings: Settings, clock: "Clock") -> "Iterator[Cluster]":
     """Yield a new cluster in a temporary store. If nothing fails, copy it to the store in one transaction."""
     from tempfile import TemporaryDirectory, TemporaryFile
 
@@ -149,6 +149,6 @@ def whole_cluster_or_none(settings: Settings, clock: "Clock") -> "Iterator[Clust
                 yield cluster
                 export_log(cluster.log, archive)
         archive.seek(0)
-        with opened(settings, create=True) as store:
+        with opened_store(settings, create=True) as store:
             import_log(store, settings.cluster, archive)
             save_snapshots(store, [settings.cluster])

@@ -11,20 +11,20 @@ import click
 from click.core import ParameterSource
 from click.shell_completion import CompletionItem
 
-from ganger.cli.moments import OF_STORES, MomentText
+from ganger.cli.moments import STORE_MOMENT_PATTERN, MomentParam
 from ganger.cli.settings import DEFAULT_NAMESPACE, ObservedCluster, Settings
 from ganger.domain.admission.label_selectors import LabelSelector, parse_label_selector
 from ganger.domain.kube.kinds import KINDS
 from ganger.sources.api_server.overrides import NO_OVERRIDES
 
-STANDARD = Path("-")
+STDIO_PATH = Path("-")
 """The file name that means standard input or output."""
 
 Command = TypeVar("Command", bound=Callable[..., object])
 Decorator = Callable[[Command], Command]
 
 
-class KindName(click.ParamType):
+class KindParam(click.ParamType):
     """A kind by any of its names, or `KIND/NAME`."""
 
     name = "KIND"
@@ -38,7 +38,7 @@ class KindName(click.ParamType):
         ]
 
 
-class MomentOrFile(MomentText):
+class MomentOrFileParam(MomentParam):
     """A moment, or the path of an existing file with a list of a cluster's objects."""
 
     name = "MOMENT|FILE"
@@ -46,24 +46,21 @@ class MomentOrFile(MomentText):
     def convert(  # type: ignore[override]
         self, value: str | Path, param: click.Parameter | None, ctx: click.Context | None
     ) -> str | Path:
-        """`value` as a path if there is such a file, else as a moment."""
+        """Return `value` as a path if there is such a file, else as a moment."""
         path = Path(value)
-        if path == STANDARD or path.exists():
+        if path == STDIO_PATH or path.exists():
             return path
-        if path.suffix and OF_STORES.fullmatch(str(value)) is None:
+        if path.suffix and STORE_MOMENT_PATTERN.fullmatch(str(value)) is None:
             self.fail(f"there is no file {str(value)!r}", param, ctx)
         return super().convert(str(value), param, ctx)
 
 
-class SelectorText(click.ParamType):
-    """A label selector."""
-
+class SelectorParam(click.ParamType):
     name = "SELECTOR"
 
     def convert(
         self, value: str | LabelSelector, param: click.Parameter | None, ctx: click.Context | None
     ) -> LabelSelector:
-        """`value` as a selector."""
         if not isinstance(value, str):
             return value
         try:
@@ -72,13 +69,12 @@ class SelectorText(click.ParamType):
             self.fail(f"{value!r}: {error}", param, ctx)
 
 
-class SecondsText(click.ParamType):
+class SecondsParam(click.ParamType):
     """A number of seconds, with or without an `s`."""
 
     name = "SECONDS"
 
     def convert(self, value: str | float, param: click.Parameter | None, ctx: click.Context | None) -> float:
-        """`value` as seconds."""
         if not isinstance(value, str):
             return value
         number = value.removesuffix("s")
@@ -87,25 +83,21 @@ class SecondsText(click.ParamType):
         return float(number)
 
 
-class HostName(click.ParamType):
+class HostNameParam(click.ParamType):
     """The name of a host, without a scheme or a port."""
 
     name = "NAME"
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        """`value` itself."""
         if re.fullmatch(r"\w[-\w.]*", value, flags=re.ASCII) is None:
             self.fail(f"{value!r} is not a host name, such as ganger.example.com", param, ctx)
         return value
 
 
-class NamespaceName(click.ParamType):
-    """The name of a namespace."""
-
+class NamespaceParam(click.ParamType):
     name = "NAME"
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        """`value` itself."""
         if re.fullmatch(r"[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?", value) is None:
             self.fail(f"{value!r} must be a lowercase RFC 1123 label, such as team-a", param, ctx)
         return value
@@ -138,13 +130,13 @@ followed_namespaces_option: Decorator = click.option(
     "-n",
     "--namespace",
     "namespaces",
-    type=NamespaceName(),
+    type=NamespaceParam(),
     multiple=True,
     help="Follow only this namespace of a running cluster; can be repeated. Default: all.",
 )
 at_option: Decorator = click.option(
     "--at",
-    type=MomentText(),
+    type=MomentParam(),
     help="Use the state at a position (120), a time (02:00, 'yesterday 14:30') or an age (2h).",
 )
 server_option: Decorator = click.option(
@@ -161,12 +153,12 @@ kubeconfig_option: Decorator = click.option(
 )
 
 
-def _read_kinds(context: click.Context, _: click.Parameter, paths: tuple[str, ...]) -> None:
+def _load_kinds_option(context: click.Context, _: click.Parameter, paths: tuple[str, ...]) -> None:
     paths = tuple(filter(None, paths))  # as in PATH, the variable can have an empty entry
     if paths and not context.resilient_parsing:
-        from ganger.cli.files import read_kinds
+        from ganger.cli.manifest_files import read_job_kinds
 
-        context.obj = replace(_settings(context), declarations=read_kinds(paths))
+        context.obj = replace(_settings_of(context), declarations=read_job_kinds(paths))
 
 
 kinds_option: Decorator = click.option(
@@ -177,31 +169,31 @@ kinds_option: Decorator = click.option(
     envvar="GANGER_KINDS",
     show_envvar=True,
     expose_value=False,
-    callback=_read_kinds,
+    callback=_load_kinds_option,
     help="Read the kinds of job that the JobKinds in this file declare. Can be repeated.",
 )
 
 
 def observed_options(*names: str, files: str = "--from") -> Decorator:
-    """`names`, `--from` (or `files`), `--context` and `--kubeconfig`: ask about a cluster as it is."""
+    """Add the options that read a saved or running cluster: `names`, `files`, `--context` and so on."""
 
     def decorate(command: Command) -> Command:
         @wraps(command)
-        def read(
+        def apply_source_options(
             *args: object,
             sources: tuple[Path, ...],
             context: str | None,
             kubeconfig: Path | None,
             **options: Any,
         ) -> object:
-            _refuse_files(options.get("words", ()), names[0] if names else files)
-            overrides = _settings(click.get_current_context()).overrides
+            _reject_file_arguments(options.get("words", ()), names[0] if names else files)
+            overrides = _settings_of(click.get_current_context()).overrides
             asked = ObservedCluster(sources, context, kubeconfig, overrides)
             if asked != ObservedCluster():
-                _observe(asked, options.get("server"))
-            if is_given("namespace"):
-                _observe_in(options["namespace"])
-            return command(*args, **_in_namespace_of_context(options))
+                _set_observed_cluster(asked, options.get("server"))
+            if is_option_given("namespace"):
+                _set_observed_namespace(options["namespace"])
+            return command(*args, **_with_context_namespace(options))
 
         for option in (
             kinds_option,
@@ -218,13 +210,13 @@ def observed_options(*names: str, files: str = "--from") -> Decorator:
                 "support bundle, a recorded watch, or an audit log. Can be repeated.",
             ),
         ):
-            read = option(read)
-        return cast(Command, read)
+            apply_source_options = option(apply_source_options)
+        return cast(Command, apply_source_options)
 
     return decorate
 
 
-def _refuse_files(words: Iterable[str], option: str) -> None:
+def _reject_file_arguments(words: Iterable[str], option: str) -> None:
     """Raise a usage error if one of `words`, which name objects, is a file."""
     for word in words:
         if Path(word).suffix and Path(word).is_file():
@@ -232,7 +224,7 @@ def _refuse_files(words: Iterable[str], option: str) -> None:
             raise click.UsageError(text, click.get_current_context())
 
 
-def _observe(cluster: ObservedCluster, server: object) -> None:
+def _set_observed_cluster(cluster: ObservedCluster, server: object) -> None:
     """Have this command read `cluster` instead of the store."""
     context = click.get_current_context()
     if server is not None:
@@ -241,21 +233,21 @@ def _observe(cluster: ObservedCluster, server: object) -> None:
         raise click.UsageError("give either --from or --context, not both", context)
     if cluster.files and cluster.overrides != NO_OVERRIDES:
         raise click.UsageError("kubectl's flags are for a running cluster, not for a file", context)
-    context.obj = replace(_settings(context), observed=cluster)
+    context.obj = replace(_settings_of(context), observed=cluster)
 
 
-def _observe_in(namespace: str) -> None:
+def _set_observed_namespace(namespace: str) -> None:
     context = click.get_current_context()
-    if (observed := _settings(context).observed) is not None:
-        context.obj = replace(_settings(context), observed=replace(observed, namespace=namespace))
+    if (observed := _settings_of(context).observed) is not None:
+        context.obj = replace(_settings_of(context), observed=replace(observed, namespace=namespace))
 
 
-def _in_namespace_of_context(options: dict[str, Any]) -> dict[str, Any]:
+def _with_context_namespace(options: dict[str, Any]) -> dict[str, Any]:
     """`options`, with the namespace of the kubeconfig's context if a running cluster is asked and `-n` is not
     given, as for kubectl."""
-    cluster = _settings(click.get_current_context()).observed
+    cluster = _settings_of(click.get_current_context()).observed
     is_running = cluster is not None and not cluster.files and options.get("server") is None
-    if cluster is None or not is_running or "namespace" not in options or is_given("namespace"):
+    if cluster is None or not is_running or "namespace" not in options or is_option_given("namespace"):
         return options
     from ganger.sources.api_server.opening import find_access
 
@@ -263,13 +255,13 @@ def _in_namespace_of_context(options: dict[str, Any]) -> dict[str, Any]:
     return {**options, "namespace": access.namespace}
 
 
-def is_given(option: str) -> bool:
+def is_option_given(option: str) -> bool:
     """Whether the user has given this option of the current command."""
     source = click.get_current_context().get_parameter_source(option)
     return source not in (None, ParameterSource.DEFAULT)
 
 
-def _settings(context: click.Context) -> Settings:
+def _settings_of(context: click.Context) -> Settings:
     settings = context.find_object(Settings)
     assert settings is not None, "the group has made it"
     return settings
@@ -290,5 +282,5 @@ dry_run_option: Decorator = click.option(
 
 
 def output_option(*formats: str) -> Decorator:
-    """`-o` with one of `formats`; None if it is not given."""
+    """Return the option `-o`, which takes one of `formats` and defaults to None."""
     return click.option("-o", "--output", type=click.Choice(formats), help="Output format.")

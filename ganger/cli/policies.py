@@ -13,20 +13,19 @@ if TYPE_CHECKING:
     from ganger.domain.log.events import SchedulerConfigured
 
 
-def config_of_policy(name: str) -> "SchedulerConfigured":
-    """The policy with all settings at their defaults."""
+def default_policy_config(name: str) -> "SchedulerConfigured":
     from ganger.domain.log.events import SchedulerConfigured
 
     return SchedulerConfigured(gpu=GpuPolicy() if name == GPU else None)
 
 
-def config_in_file(path: str) -> "SchedulerConfigured":
-    """What a KubeSchedulerConfiguration says. Raises CannotDo with all its faults."""
-    from ganger.cli import files
+def read_scheduler_config(path: str) -> "SchedulerConfigured":
+    """Read a KubeSchedulerConfiguration file. Raises CannotDo with all its faults."""
+    from ganger.cli import manifest_files
     from ganger.domain.admission.configuration.read import read_configuration
 
-    documents = files.read_configuration(path)
-    with files.naming_the_place(documents):
+    documents = manifest_files.read_configuration(path)
+    with manifest_files.errors_with_location(documents):
         read = read_configuration(documents[0])
     for note in read.notes:
         warn(note)
@@ -34,7 +33,7 @@ def config_in_file(path: str) -> "SchedulerConfigured":
 
 
 def policy_options(command: Callable[..., None]) -> Callable[..., None]:
-    """`--policy` and `--config`. The command gets `config`, which is None without either."""
+    """Add `--policy` and `--config`. The command gets `config`, which is None without either."""
 
     @click.option("--policy", type=click.Choice(POLICIES), help="Decide by this policy, with its defaults.")
     @click.option("--config", metavar="FILE", help="Decide by this KubeSchedulerConfiguration.")
@@ -43,7 +42,9 @@ def policy_options(command: Callable[..., None]) -> Callable[..., None]:
         if policy is not None and config is not None:
             rule = "give --policy or --config, not both: a file has the policy under ganger.policy"
             raise click.UsageError(rule, click.get_current_context())
-        chosen = config_in_file(config) if config is not None else policy and config_of_policy(policy)
+        chosen = (
+            read_scheduler_config(config) if config is not None else policy and default_policy_config(policy)
+        )
         command(*args, config=chosen or None, **options)
 
     return choose

@@ -14,9 +14,9 @@ from typing import Final, Protocol, runtime_checkable
 import click
 
 from ganger.api.auth.server_options import ServerOptions
-from ganger.cli.console import note
+from ganger.cli.console import print_note
 from ganger.cli.settings import Settings
-from ganger.cli.stop_signals import Ending
+from ganger.cli.stop_signals import Shutdown
 from ganger.domain.kube.times import rfc3339
 from ganger.record.progress import RecorderProgress
 from ganger.schedule.figures import SchedulerFigures
@@ -30,8 +30,8 @@ _M_ARENA_MAX: Final = -8
 """The parameter of `mallopt`, from glibc's malloc.h."""
 
 
-class Follower(Protocol):
-    """A recorder, or a scheduler, which records too."""
+class RecorderOrScheduler(Protocol):
+    """A recorder, or a scheduler, which also records."""
 
     progress: RecorderProgress
 
@@ -41,19 +41,21 @@ class Follower(Protocol):
 
 
 @runtime_checkable
-class _Scheduling(Protocol):
+class _HasSchedulerFigures(Protocol):
     figures: SchedulerFigures
 
 
 @contextmanager
-def recording(recorder: Follower, ending: Ending, *, reports: bool = True) -> Iterator[None]:
-    """`recorder` runs in the context. Its error ends `ending`, and is raised afterwards."""
+def run_recorder_thread(
+    recorder: RecorderOrScheduler, ending: Shutdown, *, reports: bool = True
+) -> Iterator[None]:
+    """Run `recorder` in a thread during the context. Its error ends `ending`, and is raised afterwards."""
     ending.working = True
     done = Event()
     with ThreadPoolExecutor(2) as threads:
         tasks = [threads.submit(recorder.run)]
         if reports:
-            tasks.append(threads.submit(_report, recorder.progress, done))
+            tasks.append(threads.submit(_print_progress_loop, recorder.progress, done))
         for task in tasks:
             task.add_done_callback(lambda _: ending.end())
         try:
@@ -63,14 +65,14 @@ def recording(recorder: Follower, ending: Ending, *, reports: bool = True) -> It
             recorder.stop()
             for task in tasks:
                 task.result()
-            note(f"stopped after {recorder.progress.figures().events:,} events")
+            print_note(f"stopped after {recorder.progress.figures().events:,} events")
 
 
 @contextmanager
-def monitored(
-    cluster: Cluster, follower: Follower, host: str, port: int | None, *, names_namespaces: bool
+def serve_metrics(
+    cluster: Cluster, follower: RecorderOrScheduler, host: str, port: int | None, *, names_namespaces: bool
 ) -> Iterator[None]:
-    """Metrics and probes are answered in the context, if there is a `port`. Raises CannotListen."""
+    """Serve metrics and probes during the context, if there is a `port`. Raises CannotListen."""
     if port is None:
         yield
         return
@@ -86,13 +88,15 @@ def monitored(
         names_namespaces=names_namespaces,
     )
     with open_listener(host, port) as listener, serve_in_thread(app, listener):
-        note(f"metrics at {listener_url(listener)}/metrics")
+        print_note(f"metrics at {listener_url(listener)}/metrics")
         yield
 
 
 @contextmanager
-def prepared_server(settings: Settings, options: ServerOptions) -> Iterator[Callable[[Follower], int]]:
-    """A function which serves. Wrong `options` are refused at once, before anything is recorded."""
+def prepare_server(
+    settings: Settings, options: ServerOptions
+) -> Iterator[Callable[[RecorderOrScheduler], int]]:
+    """Yield a function that runs the server. Invalid `options` fail before anything is recorded."""
     from ganger.api.server import open_endpoint, serve
 
     with open_endpoint(options, settings.cluster) as endpoint:
@@ -106,7 +110,7 @@ def prepared_server(settings: Settings, options: ServerOptions) -> Iterator[Call
         )
 
 
-def serve_until(ending: Ending, serve: Callable[[], object]) -> None:
+def serve_until_shutdown(ending: Shutdown, serve: Callable[[], object]) -> None:
     """Call `serve`, which runs until a signal comes, and send it one at the `ending`."""
     served = Event()
 
@@ -125,25 +129,25 @@ def serve_until(ending: Ending, serve: Callable[[], object]) -> None:
             ending.end()
 
 
-def _scheduler_figures(follower: Follower) -> SchedulerFigures | None:
-    return follower.figures if isinstance(follower, _Scheduling) else None
+def _scheduler_figures(follower: RecorderOrScheduler) -> SchedulerFigures | None:
+    return follower.figures if isinstance(follower, _HasSchedulerFigures) else None
 
 
-def _report(progress: RecorderProgress, done: Event) -> None:
+def _print_progress_loop(progress: RecorderProgress, done: Event) -> None:
     """Print a line every few seconds until the first lists are read, then one a minute."""
     before, since, every_s = progress.figures(), time.monotonic(), PROGRESS_EVERY_S
     while not done.wait(every_s):
         figures, now = progress.figures(), time.monotonic()
-        note(f"{rfc3339(wall_us())} {figures.line(before, now - since, now)}")
+        print_note(f"{rfc3339(wall_us())} {figures.line(before, now - since, now)}")
         if not any(kind.listing for kind in figures.kinds.values()):
             every_s = REPORT_EVERY_S
         before, since = figures, now
 
 
-def use_one_arena() -> None:
+def use_one_malloc_arena() -> None:
     """Let the threads that start later share one heap, so that the memory does not grow for hours.
 
-    By default, glibc has up to eight heaps for each core, and each heap keeps the memory of its largest
+    By default, glibc has up to eight heaps for each core, and each heap retains the memory of its largest
     scrape. Python runs one thread at a time, so more heaps gain no speed. MALLOC_ARENA_MAX overrides this.
     """
     if "MALLOC_ARENA_MAX" not in os.environ and platform.libc_ver()[0] == "glibc":

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import msgspec
 
+from ganger.cli.atomic_write import write_atomically
 from ganger.cli.errors import CannotDo
-from ganger.cli.whole_files import whole_or_not_at_all
 
 FORMAT = "ganger-pseudonyms"
 
 
-class _File(msgspec.Struct, frozen=True, kw_only=True):
+class _CodebookFile(msgspec.Struct, frozen=True, kw_only=True):
     codes: dict[str, str]
     format: str
     version: int
@@ -26,29 +26,28 @@ class Codebook:
     codes: Mapping[str, str]
 
     @classmethod
-    def new(cls, path: Path | None) -> "Codebook":
-        """One without pseudonyms."""
+    def empty(cls, path: Path | None) -> "Codebook":
         return cls(path, {})
 
     @classmethod
     def read(cls, path: Path) -> "Codebook":
-        """The one at `path`, or a new one if there is no file. Raises CannotDo for another kind of file."""
+        """Read the file at `path`; empty if there is none. Raises CannotDo for another kind of file."""
         try:
             content = path.read_bytes()
         except FileNotFoundError:
-            return cls.new(path)
+            return cls.empty(path)
         try:
-            found = msgspec.json.decode(content, type=_File)
+            found = msgspec.json.decode(content, type=_CodebookFile)
         except msgspec.DecodeError as error:
             raise CannotDo(f"{path} is not a file of pseudonyms: {error}") from error
         if (found.format, found.version) != (FORMAT, 1):
             raise CannotDo(f"{path} is not a file of pseudonyms: its format is {found.format!r}")
         return cls(path, found.codes)
 
-    def keep(self, codes: Mapping[str, str]) -> None:
+    def save(self, codes: Mapping[str, str]) -> None:
         """Save these pseudonyms; only the owner can read the file."""
         if self.path is None:
             return
-        content = _File(codes=dict(sorted(codes.items())), format=FORMAT, version=1)
-        with whole_or_not_at_all(self.path, private=True) as part:
+        content = _CodebookFile(codes=dict(sorted(codes.items())), format=FORMAT, version=1)
+        with write_atomically(self.path, private=True) as part:
             part.write_bytes(msgspec.json.format(msgspec.json.encode(content), indent=1))

@@ -18,16 +18,16 @@ DEFAULT_NAMESPACE = "default"
 
 @dataclass(frozen=True)
 class ObservedCluster:
-    """A cluster that is read where it is: in `files`, or at the API server of a kubeconfig's context."""
+    """A cluster to read without a store: from `files`, or from the API server of a kubeconfig context."""
 
     files: tuple[Path, ...] = ()
     context: str | None = None
     kubeconfig: Path | None = None
     overrides: Overrides = NO_OVERRIDES
     namespace: str | None = None
-    """What `-n` says. Objects in `files` that name none are in it. If a user may not list all, it is read."""
+    """The value of `-n`: the default for objects in `files`, and what is read if listing all is denied."""
     kind: str = ""
-    """The kind in the question. It is read, whichever it is."""
+    """The kind that the question names. It is read in addition to the usual kinds."""
 
 
 @dataclass(frozen=True)
@@ -45,7 +45,7 @@ class Settings:
 
     @property
     def overrides(self) -> Overrides:
-        """What the flags of `kubectl ganger` put in place of the kubeconfig's entries."""
+        """The kubeconfig entries that the flags of `kubectl ganger` override."""
         return NO_OVERRIDES if self.observed is None else self.observed.overrides
 
 

@@ -10,14 +10,13 @@ from typing import Final, Self
 
 import click
 
-CODES: Final = {signal.SIGTERM: 0, signal.SIGINT: 130}
-"""The exit code after each signal."""
-WAKE_S: Final = 0.2
+EXIT_CODE_BY_SIGNAL: Final = {signal.SIGTERM: 0, signal.SIGINT: 130}
+SIGNAL_POLL_S: Final = 0.2
 """Any thread can get a signal, as often happens after SIGSTOP. That does not wake the main thread, in which
 alone Python runs handlers. So the main thread never waits for longer than this."""
 
 
-class Ending:
+class Shutdown:
     """A context in which `wait` returns after a signal, or when another thread calls `end`.
 
     A signal handler can interrupt any code. If it raised an error, a lock might never be released. So it only
@@ -34,20 +33,20 @@ class Ending:
         """End the work, because it is done or because of `error`."""
         self._ends.put(error)
 
-    def has_come(self) -> bool:
+    def is_requested(self) -> bool:
         """Whether `wait` would return at once."""
         return not self._ends.empty()
 
     def wait(self) -> None:
         """Wait for the end of the work. Raises the error that ended it, and Exit after a signal."""
-        end = self._next_end()
+        end = self._wait_for_cause()
         if isinstance(end, Exception):
             raise end
         if end is not None:
-            raise click.exceptions.Exit(CODES[signal.Signals(end)])
+            raise click.exceptions.Exit(EXIT_CODE_BY_SIGNAL[signal.Signals(end)])
 
     def __enter__(self) -> Self:
-        self._before = {each: signal.signal(each, self._handle) for each in CODES}
+        self._before = {each: signal.signal(each, self._on_signal) for each in EXIT_CODE_BY_SIGNAL}
         return self
 
     def __exit__(
@@ -56,21 +55,21 @@ class Ending:
         for each, handler in self._before.items():  # a second signal changes nothing
             signal.signal(each, handler if self._number is None else signal.SIG_IGN)
 
-    def _next_end(self) -> Exception | int | None:
+    def _wait_for_cause(self) -> Exception | int | None:
         while True:
             with suppress(Empty):
-                return self._ends.get(timeout=WAKE_S)
+                return self._ends.get(timeout=SIGNAL_POLL_S)
 
-    def _handle(self, number: int, frame: FrameType | None) -> None:
+    def _on_signal(self, number: int, frame: FrameType | None) -> None:
         if not self.working:
-            os._exit(CODES[signal.Signals(number)])
+            os._exit(EXIT_CODE_BY_SIGNAL[signal.Signals(number)])
         self._number = number
         self._ends.put(number)
 
 
 @contextmanager
-def unwinding() -> Iterator[None]:
-    """SIGTERM and a closed terminal end the context as Ctrl-C does, so that temporary files are removed."""
+def signals_as_interrupt() -> Iterator[None]:
+    """Raise KeyboardInterrupt on SIGTERM and SIGHUP in the context, so that temporary files are removed."""
 
     def interrupt(number: int, frame: FrameType | None) -> None:
         raise KeyboardInterrupt

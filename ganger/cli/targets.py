@@ -1,4 +1,4 @@
-"""Words of a command line that name objects."""
+"""Parses the words of a command line that name objects."""
 
 from collections.abc import Callable
 from dataclasses import replace
@@ -23,7 +23,7 @@ class NamedObject(NamedTuple):
         return self.kind.key_of(self.namespace, self.name)
 
 
-class AskedName(NamedTuple):
+class NameQuery(NamedTuple):
     """The `words` for a job or an object. It is looked for in `namespace` first, or there `only`."""
 
     words: tuple[str, ...]
@@ -31,7 +31,7 @@ class AskedName(NamedTuple):
     only: bool
 
 
-class AskedPeriod(NamedTuple):
+class PeriodQuery(NamedTuple):
     """Two moments as the user wrote them; None is no limit. A `uid` limits a history to one object's life."""
 
     since: str | None = None
@@ -40,7 +40,7 @@ class AskedPeriod(NamedTuple):
 
 
 class NameParts(NamedTuple):
-    """What a user says of an object; None is what he leaves out."""
+    """The parts of an object's name as the user typed it; None for a part that was left out."""
 
     kind: str | None
     namespace: str | None
@@ -53,11 +53,11 @@ def split_name(words: tuple[str, ...]) -> NameParts:
     if len(parts) == 1 and parts[0] and find_kind(parts[0]) is None:
         return NameParts(None, None, parts[0])
     if len(words) > 2 or len(parts) not in (2, 3) or not all(parts):
-        raise _usage("give one object: KIND/NAME, KIND/NAMESPACE/NAME or a name")
+        raise _usage_error("give one object: KIND/NAME, KIND/NAMESPACE/NAME or a name")
     return NameParts(parts[0], parts[1] if len(parts) == 3 else None, parts[-1])
 
 
-def names_one(words: tuple[str, ...]) -> bool:
+def is_single_name(words: tuple[str, ...]) -> bool:
     """Whether `words` have the form of one name, with or without a kind."""
     if "/" in words[0]:
         return len(words) == 1
@@ -66,20 +66,20 @@ def names_one(words: tuple[str, ...]) -> bool:
 
 def parse_target(words: tuple[str, ...], namespace: str) -> NamedObject:
     """The object in `KIND NAME` or `KIND/NAME`. Raises NotFound for an unknown kind."""
-    targets = parse_named(words, namespace)
+    targets = parse_named_targets(words, namespace)
     if len(targets) != 1:
-        raise _usage("give one object: KIND NAME or KIND/NAME")
+        raise _usage_error("give one object: KIND NAME or KIND/NAME")
     (target,) = targets
     return target
 
 
-def parse_named(
+def parse_named_targets(
     words: tuple[str, ...], namespace: str, find: Callable[[str], Kind] = kind_named
 ) -> list[NamedObject]:
     """The objects in `KIND NAME…` or `KIND/NAME…`. Raises NotFound for an unknown kind."""
     targets = parse_targets(words, namespace, find)
     if not all(target.name for target in targets):
-        raise _usage("give objects as KIND NAME or KIND/NAME")
+        raise _usage_error("give objects as KIND NAME or KIND/NAME")
     return targets
 
 
@@ -92,44 +92,48 @@ def parse_targets(
     a name, and raises NotFound if there is none.
     """
     if not words:
-        raise _usage("give objects as KIND NAME or KIND/NAME")
+        raise _usage_error("give objects as KIND NAME or KIND/NAME")
     if "/" not in words[0]:
         kinds = [find(name) for name in words[0].split(",")]
-        return [_target(kind, namespace, name) for kind in kinds for name in words[1:] or ("",)]
+        return [
+            _parse_namespaced_name(kind, namespace, name) for kind in kinds for name in words[1:] or ("",)
+        ]
     targets = []
     for word in words:
         kind, _, name = word.partition("/")
         if not name:
-            raise _usage(f"{word!r} is not of the form KIND/NAME")
-        targets.append(_target(find(kind), namespace, name))
+            raise _usage_error(f"{word!r} is not of the form KIND/NAME")
+        targets.append(_parse_namespaced_name(find(kind), namespace, name))
     return targets
 
 
-def _target(kind: Kind, namespace: str, text: str) -> NamedObject:
-    """The object that `NAME` or `NAMESPACE/NAME` means."""
+def _parse_namespaced_name(kind: Kind, namespace: str, text: str) -> NamedObject:
+    """Parse `NAME` or `NAMESPACE/NAME`."""
     given, slash, name = text.rpartition("/")
     if not slash:
         return NamedObject(kind, namespace, name)
     if not given or not name or "/" in given or not kind.namespaced:
-        raise _usage(f"'{kind.singular}/{text}' is not of the form KIND/NAME or KIND/NAMESPACE/NAME")
+        raise _usage_error(f"'{kind.singular}/{text}' is not of the form KIND/NAME or KIND/NAMESPACE/NAME")
     return NamedObject(kind, given, name)
 
 
-def _usage(text: str) -> click.UsageError:
+def _usage_error(text: str) -> click.UsageError:
     return click.UsageError(text, click.get_current_context(silent=True))
 
 
-def read_for(words: tuple[str, ...], observed: ObservedCluster) -> tuple[tuple[str, ...], ObservedCluster]:
-    """`words` with the full name of their kind, and `observed` with that kind."""
-    words = _with_full_kind(words, observed)
+def narrow_source_to_target(
+    words: tuple[str, ...], observed: ObservedCluster
+) -> tuple[tuple[str, ...], ObservedCluster]:
+    """Return `words` with their kind's full name, and `observed` set to read that kind and namespace."""
+    words = _expand_short_kind(words, observed)
     name = split_name(words)
     if name.namespace and not observed.files:  # it may be the only namespace that the user can read
         observed = replace(observed, namespace=name.namespace)
     return words, replace(observed, kind=name.kind or "")
 
 
-def _with_full_kind(words: tuple[str, ...], observed: ObservedCluster) -> tuple[str, ...]:
-    """A running cluster knows the short names of all its kinds."""
+def _expand_short_kind(words: tuple[str, ...], observed: ObservedCluster) -> tuple[str, ...]:
+    """Replace an unknown short name of a kind by the full name that a running cluster reports."""
     kind = split_name(words).kind
     if kind is None or observed.files:
         return words

@@ -1,4 +1,4 @@
-"""`ganger why --wait`: asks again and again, until the job has started or waiting is of no use."""
+"""`ganger why --wait`: polls until the job has started, or cannot start by waiting."""
 
 import gc
 import time
@@ -8,23 +8,22 @@ from dataclasses import dataclass
 from threading import Thread
 from typing import Final, NamedTuple
 
-from ganger.cli.console import collected_notes, note
+from ganger.cli.console import collect_notes, print_note
 from ganger.cli.errors import CannotDo
 from ganger.cli.settings import Settings
 from ganger.cli.source.choose import open_questions
-from ganger.cli.targets import AskedName
+from ganger.cli.targets import NameQuery
 from ganger.domain.describing.figures import VerdictKind
 from ganger.domain.errors import GangerError
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Outlook
 from ganger.why.answer.explanation import Explanation
 
-PAUSE_S: Final = 1.0
-SETTLED_S: Final = 10.0
+POLL_INTERVAL_S: Final = 1.0
+MIN_STUCK_S: Final = 10.0
 """A cause must last so long to end the wait: a new job lacks its Pods for a moment."""
-PATIENCE_S: Final = 15.0
-"""For how long a question may stay without an answer."""
-_PAUSE_FACTOR: Final = 4
+ANSWER_TIMEOUT_S: Final = 15.0
+_POLL_DELAY_FACTOR: Final = 4
 """Each question to an API server lists the cluster. So the pause grows with the time that this takes."""
 
 
@@ -39,18 +38,18 @@ class RepeatedQuestion:
 
     settings: Settings
     server: str | None
-    target: AskedName
+    target: NameQuery
     level: int
     deadline: float | None
 
     def ask(self, known: Hashable) -> _Answer:
-        """Remedies are searched for only if the cause is not the `known` one."""
-        with collected_notes() as notes, open_questions(self.settings, self.server) as questions:
-            told, _ = questions.why(self.target, at=None, level=min(self.level, 1), deadline=0.0)
-            if self.level and _cause_of(told) != known:
-                told, _ = questions.why(self.target, at=None, level=self.level, deadline=self.deadline)
+        """Run `why` once. Search for remedies only if the cause is not the `known` one."""
+        with collect_notes() as notes, open_questions(self.settings, self.server) as questions:
+            explanation, _ = questions.why(self.target, at=None, level=min(self.level, 1), deadline=0.0)
+            if self.level and _cause_fingerprint(explanation) != known:
+                explanation, _ = questions.why(self.target, at=None, level=self.level, deadline=self.deadline)
         gc.unfreeze()  # reading a large cluster freezes it, and it is garbage now
-        return _Answer(told, notes)
+        return _Answer(explanation, notes)
 
 
 def wait_for_start(question: RepeatedQuestion, timeout_s: float, show: Callable[[Explanation], None]) -> int:
@@ -60,67 +59,71 @@ def wait_for_start(question: RepeatedQuestion, timeout_s: float, show: Callable[
     """
     began = time.monotonic()
     end, since, took = began + timeout_s, began, 0.0
-    known: Hashable = None
-    answer = question.ask(known)
+    last_cause: Hashable = None
+    answer = question.ask(last_cause)
     while True:
-        told, now = answer.told, time.monotonic()
-        if _cause_of(told) != known:
+        answered, now = answer.told, time.monotonic()
+        if _cause_fingerprint(answered) != last_cause:
             for each in answer.notes:
-                note(each)
-            show(told)
-            known, since = _cause_of(told), now
-        if told.started:
+                print_note(each)
+            show(answered)
+            last_cause, since = _cause_fingerprint(answered), now
+        if answered.started:
             return 0
-        if told.verdict is VerdictKind.PRESENT or told.object.kind == "Node":
-            raise CannotDo(f"--wait: {told.object.title} does not start: name a job, a group or a Pod")
-        if told.verdict is VerdictKind.DELETED or (_is_hopeless(told) and now - since >= SETTLED_S):
-            note("waiting will not start it")
+        if answered.verdict is VerdictKind.PRESENT or answered.object.kind == "Node":
+            raise CannotDo(f"--wait: {answered.object.title} does not start: name a job, a group or a Pod")
+        if answered.verdict is VerdictKind.DELETED or (
+            _is_waiting_useless(answered) and now - since >= MIN_STUCK_S
+        ):
+            print_note("waiting will not start it")
             return 1
         if now >= end:
-            note(f"the time of --wait is over: {timeout_s:g}s")
+            print_note(f"the time of --wait is over: {timeout_s:g}s")
             return 1
         before, took = took, now - began  # one slow answer, such as the first, makes no long pause
-        time.sleep(min(max(PAUSE_S, _PAUSE_FACTOR * min(before, took)), end - now))
-        began, answer = _next_answer(question, known, end, spare_s=PATIENCE_S / 3 + _PAUSE_FACTOR * took)
+        time.sleep(min(max(POLL_INTERVAL_S, _POLL_DELAY_FACTOR * min(before, took)), end - now))
+        began, answer = _ask_with_retries(
+            question, last_cause, end, spare_s=ANSWER_TIMEOUT_S / 3 + _POLL_DELAY_FACTOR * took
+        )
 
 
-def _cause_of(told: Explanation) -> Hashable:
-    """Texts have ages and counts of attempts, which are no news."""
-    headline = [(each.code, each.status, each.summary) for each in told.findings[:1]]
-    return told.started, told.outlook, bool(told.not_watched), *headline
+def _cause_fingerprint(answer: Explanation) -> Hashable:
+    """Return a key that changes only with the cause. It omits texts, which have ages and attempt counts."""
+    headline = [(each.code, each.status, each.summary) for each in answer.findings[:1]]
+    return answer.started, answer.outlook, bool(answer.not_watched), *headline
 
 
-def _is_hopeless(told: Explanation) -> bool:
-    is_due_later = any(each.code == Code.CONTROLLER_NO_JOB_YET for each in told.findings)
-    return told.outlook in (Outlook.STUCK, Outlook.IDLE) and not (is_due_later or told.not_watched)
+def _is_waiting_useless(answer: Explanation) -> bool:
+    is_due_later = any(each.code == Code.CONTROLLER_NO_JOB_YET for each in answer.findings)
+    return answer.outlook in (Outlook.STUCK, Outlook.IDLE) and not (is_due_later or answer.not_watched)
 
 
-def _next_answer(
-    question: RepeatedQuestion, known: Hashable, end: float, *, spare_s: float
+def _ask_with_retries(
+    question: RepeatedQuestion, last_cause: Hashable, end: float, *, spare_s: float
 ) -> tuple[float, _Answer]:
-    """When it was asked, and its answer. That may come `spare_s` after the patience or the `end`."""
-    last, is_told = min(time.monotonic() + PATIENCE_S, end), False
+    """Return when the question was sent, and its answer, which may come `spare_s` after the time limit."""
+    last, has_warned = min(time.monotonic() + ANSWER_TIMEOUT_S, end), False
     while True:
         began = time.monotonic()
         try:
-            return began, _in_background(question, known).result(max(last - began, 0) + spare_s)
+            return began, _ask_in_background(question, last_cause).result(max(last - began, 0) + spare_s)
         except (GangerError, OSError) as error:
             problem = str(error) or "the cluster does not answer"
-            if time.monotonic() + PAUSE_S >= last:
+            if time.monotonic() + POLL_INTERVAL_S >= last:
                 raise CannotDo(f"cannot tell any longer whether it starts: {problem}") from error
-            if not is_told:
-                note(f"no answer, trying again: {problem}")
-            is_told = True
-        time.sleep(PAUSE_S)
+            if not has_warned:
+                print_note(f"no answer, trying again: {problem}")
+            has_warned = True
+        time.sleep(POLL_INTERVAL_S)
 
 
-def _in_background(question: RepeatedQuestion, known: Hashable) -> Future[_Answer]:
-    """A connection that hangs must not outlast the timeout, so no exit waits for this thread."""
+def _ask_in_background(question: RepeatedQuestion, last_cause: Hashable) -> Future[_Answer]:
+    """Ask in a daemon thread, so that a connection that hangs cannot delay the exit."""
     answer: Future[_Answer] = Future()
 
     def ask() -> None:
         try:
-            answer.set_result(question.ask(known))
+            answer.set_result(question.ask(last_cause))
         except Exception as error:  # noqa: BLE001 - `result` raises it
             answer.set_exception(error)
 

@@ -12,9 +12,9 @@ if TYPE_CHECKING:
     from rich.console import Console
 
 _COMMAND: Final = re.compile(r"`((?:kubectl|ganger) [^`]*)`[.,;]?")
-_TOGETHER: Final = re.compile(rf"{_COMMAND.pattern}|\(not (?:tested|enough)")
-"""A line that began with `tested)` would say the opposite."""
-_GLUE: Final = "\ue000"
+_UNBREAKABLE: Final = re.compile(rf"{_COMMAND.pattern}|\(not (?:tested|enough)")
+"""Text that is never broken: a command, or `(not tested`, whose second half would mean the opposite."""
+_NO_BREAK_PLACEHOLDER: Final = "\ue000"
 """Stands for a space at which no line may end. Unicode leaves this character to private use."""
 
 
@@ -32,19 +32,21 @@ def wrap_text(text: Text, width: int, hang: int = 0) -> list[Text]:
             lines = [*wrap_text(before, width, hang), own, *wrap_text(after[1:], width - hang)]
             return [line for line in lines if line.plain.strip()]
     glued = text.copy()
-    glued.plain = _TOGETHER.sub(lambda found: found[0].replace(" ", _GLUE), visible(text.plain))
+    glued.plain = _UNBREAKABLE.sub(
+        lambda found: found[0].replace(" ", _NO_BREAK_PLACEHOLDER), visible(text.plain)
+    )
     glued.expand_tabs()
-    first, *further = glued.wrap(_console(), width)
+    first, *further = glued.wrap(_wrapping_console(), width)
     if hang and further:
-        further = list(glued[len(first) :].wrap(_console(), width - hang))
+        further = list(glued[len(first) :].wrap(_wrapping_console(), width - hang))
     lines = [first, *(line[len(line) - len(line.plain.lstrip()) :] for line in further if line.plain.strip())]
     for line in lines:
-        line.plain = line.plain.replace(_GLUE, " ").rstrip()
+        line.plain = line.plain.replace(_NO_BREAK_PLACEHOLDER, " ").rstrip()
     return lines
 
 
 @cache
-def _console() -> "Console":
+def _wrapping_console() -> "Console":
     """Return the console that rich asks for to wrap a text. Nothing is printed to it."""
     from rich.console import Console
 

@@ -9,10 +9,10 @@ from typing import Any, TypeAlias
 
 import click
 
-from ganger.cli.console import collected_notes, notes_from
-from ganger.cli.errors import CannotDo, about_file, in_lower_case
-from ganger.cli.files import PastedText
-from ganger.cli.moments import MomentText, WindowEdge
+from ganger.cli.console import collect_notes, print_logs_as_notes
+from ganger.cli.errors import CannotDo, format_os_error, format_usage_error
+from ganger.cli.manifest_files import PastedText
+from ganger.cli.moments import MomentParam, WindowEdgeParam
 
 StrPath: TypeAlias = str | PathLike[str]
 When: TypeAlias = int | str | datetime | timedelta
@@ -25,12 +25,12 @@ Document: TypeAlias = StrPath | Mapping[str, Any]
 def quietly() -> Iterator[None]:
     """Nothing is printed in the context, and what a command would print as its error is a GangerError."""
     try:
-        with collected_notes(), notes_from("ganger"):
+        with collect_notes(), print_logs_as_notes("ganger"):
             yield
     except click.ClickException as error:
-        raise CannotDo(in_lower_case(error)) from error
+        raise CannotDo(format_usage_error(error)) from error
     except OSError as error:
-        raise CannotDo(about_file(error)) from error
+        raise CannotDo(format_os_error(error)) from error
 
 
 def moment_text(when: When | None, name: str, *, may_be_future: bool = False) -> str | None:
@@ -42,7 +42,7 @@ def moment_text(when: When | None, name: str, *, may_be_future: bool = False) ->
     if isinstance(when, timedelta):
         return f"-{abs(when) // timedelta(seconds=1)}s"
     try:
-        return (WindowEdge if may_be_future else MomentText)().convert(str(when), None, None)
+        return (WindowEdgeParam if may_be_future else MomentParam)().convert(str(when), None, None)
     except click.BadParameter as error:
         raise CannotDo(f"{name}: {error.message}") from error
 

@@ -8,12 +8,17 @@ from datetime import timedelta
 from typing import Literal, Self
 
 from ganger.cli.errors import CannotDo
-from ganger.cli.files import read_configuration
+from ganger.cli.manifest_files import read_configuration
 from ganger.cli.settings import Settings
-from ganger.cli.source.changes import AskedChanges, Simulation, node_changes, read_applied
-from ganger.cli.source.kept_open import KeptSource
+from ganger.cli.source.cached_source import CachedSource
+from ganger.cli.source.changes import (
+    RequestedChanges,
+    WhatIfOptions,
+    parse_node_changes,
+    read_change_manifests,
+)
 from ganger.cli.source.local_questions import LocalQuestions
-from ganger.cli.targets import AskedName, AskedPeriod, parse_named, read_for
+from ganger.cli.targets import NameQuery, PeriodQuery, narrow_source_to_target, parse_named_targets
 from ganger.domain.log.events import PAYLOADS
 from ganger.history.log_pages import LogPage
 from ganger.history.times.moments import span_of
@@ -37,7 +42,7 @@ class OpenedCluster:
 
     def __init__(self, settings: Settings, namespace: str) -> None:
         self._settings, self._namespace = settings, namespace
-        self._source = KeptSource(settings)
+        self._source = CachedSource(settings)
         self._source.open()
         self._finalizer = weakref.finalize(self, self._source.close)
         self.notes: tuple[str, ...] = tuple(self._source.notes)
@@ -134,20 +139,22 @@ class OpenedCluster:
         with self._asking() as questions:
             applied, deleted = documents(manifests, "manifests"), several(delete)
             config = None if configuration is None else documents(configuration, "configuration")[0]
-            changes = AskedChanges(
+            changes = RequestedChanges(
                 namespace=home,
                 config=None if config is None else read_configuration(config),
-                delete=parse_named(deleted, home, kind_to_delete) if deleted else (),
-                apply=read_applied(self._settings, applied) if applied and dry_run == "none" else None,
-                nodes=node_changes(list(added.values()), list(added), several(cordon), several(drain)),
+                delete=parse_named_targets(deleted, home, kind_to_delete) if deleted else (),
+                apply=read_change_manifests(self._settings, applied)
+                if applied and dry_run == "none"
+                else None,
+                nodes=parse_node_changes(list(added.values()), list(added), several(cordon), several(drain)),
             )
             if dry_run == "server":
                 if (observed := self._settings.observed) is None or observed.files or not applied:
                     raise CannotDo(
                         "dry_run: 'server' needs manifests, and context= or kubeconfig= in ganger.open"
                     )
-                changes = changes.after_dry_run(self._settings, applied)
-            return questions.whatif(Simulation(changes, moment_text(at, "at"), _span_text(span), deadline))
+                changes = changes.with_server_dry_run(self._settings, applied)
+            return questions.whatif(WhatIfOptions(changes, moment_text(at, "at"), _span_text(span), deadline))
 
     def replay(self, *, against_current: bool = False) -> ReplayResult:
         """Make each decision of the log again. The result is `same`, or has the first `divergence`."""
@@ -161,7 +168,7 @@ class OpenedCluster:
     def _asking(self) -> Iterator[LocalQuestions]:
         if not self._finalizer.alive:
             raise CannotDo("the cluster is closed: call ganger.open again")
-        with quietly(), self._source.question(self._settings) as (questions, notes):
+        with quietly(), self._source.open_for_question(self._settings) as (questions, notes):
             assert isinstance(questions, LocalQuestions), "no server is asked"
             try:
                 yield questions
@@ -169,17 +176,17 @@ class OpenedCluster:
                 self.notes = tuple(dict.fromkeys((*notes, *questions.cluster.notes)))
 
     @contextmanager
-    def _asking_about(self, name: str, namespace: str | None) -> Iterator[tuple[LocalQuestions, AskedName]]:
+    def _asking_about(self, name: str, namespace: str | None) -> Iterator[tuple[LocalQuestions, NameQuery]]:
         """The source is read again for a custom kind, and a running cluster also for another namespace."""
         words: tuple[str, ...] = tuple(name.split()) or ("",)
         if (before := self._settings.observed) is not None:
             with quietly():
                 place = before.namespace if before.files else namespace or self._namespace
-                words, observed = read_for(words, replace(before, namespace=place))
+                words, observed = narrow_source_to_target(words, replace(before, namespace=place))
             kind = observed.kind if is_unknown_word(observed.kind) else before.kind
             self._settings = replace(self._settings, observed=replace(observed, kind=kind))
         with self._asking() as questions:
-            yield questions, AskedName(words, namespace or self._namespace, only=namespace is not None)
+            yield questions, NameQuery(words, namespace or self._namespace, only=namespace is not None)
 
 
 def _check_choice(name: str, value: object, choices: Iterable[object]) -> None:
@@ -187,8 +194,8 @@ def _check_choice(name: str, value: object, choices: Iterable[object]) -> None:
         raise CannotDo(f"{name}: {value!r} must be one of {', '.join(map(str, known))}")
 
 
-def _period(since: When | None, until: When | None, *, may_be_future: bool = False) -> AskedPeriod:
-    return AskedPeriod(
+def _period(since: When | None, until: When | None, *, may_be_future: bool = False) -> PeriodQuery:
+    return PeriodQuery(
         moment_text(since, "since", may_be_future=may_be_future),
         moment_text(until, "until", may_be_future=may_be_future),
     )

@@ -6,7 +6,7 @@ from os import PathLike, fspath
 from pathlib import Path
 
 from ganger.cli.errors import CannotDo
-from ganger.cli.files import read_kinds
+from ganger.cli.manifest_files import read_job_kinds
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, DEFAULT_STORE, ObservedCluster, Settings
 from ganger.domain.nodes.plugins.installed import set_plugin_loader
 from ganger.library.arguments import StrPath, quietly
@@ -35,7 +35,7 @@ def open(  # noqa: A001 - as in `gzip.open`
     with quietly():
         settings = _settings(source, cluster, context, kubeconfig)
         if kinds is not None:
-            settings = replace(settings, declarations=read_kinds(_paths_in(kinds)))
+            settings = replace(settings, declarations=read_job_kinds(_paths_in(kinds)))
         if (observed := settings.observed) is None:
             return OpenedCluster(settings, namespace or DEFAULT_NAMESPACE)
         if not observed.files:

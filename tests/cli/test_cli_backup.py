@@ -18,9 +18,9 @@ LITTLE_DISK = f"import resource; resource.setrlimit(resource.RLIMIT_FSIZE, (1000
 KILLED = """
 import os, signal
 from pathlib import Path
-from ganger.cli.whole_files import whole_or_not_at_all
+from ganger.cli.atomic_write import write_atomically
 
-with whole_or_not_at_all(Path("b"), private=True) as part:
+with write_atomically(Path("b"), private=True) as part:
     part.write_bytes(b"half")
     os.kill(os.getpid(), signal.SIGKILL)
 """

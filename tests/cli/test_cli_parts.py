@@ -5,7 +5,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from ganger.cli.commands.test import parse_keywords
-from ganger.cli.console import align
+from ganger.cli.console import align_columns
 from ganger.domain.kube.ages import format_age, format_duration
 from ganger.domain.kube.times import SECOND, rfc3339
 
@@ -75,4 +75,4 @@ def test_what_is_no_expression(text: str) -> None:
 
 
 def test_columns_stand_under_each_other_and_nothing_trails() -> None:
-    assert align([["A", "BB", ""], ["aaa", "", "c"]]) == ["A     BB       <none>", "aaa   <none>   c"]
+    assert align_columns([["A", "BB", ""], ["aaa", "", "c"]]) == ["A     BB       <none>", "aaa   <none>   c"]

@@ -119,7 +119,7 @@ def test_timeline_from_a_server(position: str, reader: str, ganger: Ganger, abou
 def test_long_histories_come_page_by_page(
     position: str, reader: str, ganger: Ganger, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("ganger.cli.source.client.PAGE", 2)
+    monkeypatch.setattr("ganger.cli.source.client.HISTORY_PAGE_SIZE", 2)
 
     assert ganger.out("history", "pg", "big", "--server", reader) == ganger.out("history", "pg", "big")
 

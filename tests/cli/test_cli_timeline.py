@@ -55,7 +55,7 @@ def test_no_line_is_wider_than_a_terminal(story: MemoryCluster, ganger: Ganger) 
 def test_without_block_characters(
     story: MemoryCluster, ganger: Ganger, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr("ganger.cli.commands.timeline._can_print", lambda _: False)
+    monkeypatch.setattr("ganger.cli.commands.timeline._stdout_can_encode", lambda _: False)
 
     assert ganger.out("timeline").isascii()
 

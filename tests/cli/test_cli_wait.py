@@ -10,7 +10,7 @@ import pytest
 from ganger.cli import waiting
 from ganger.cli.errors import CannotDo
 from ganger.cli.settings import Settings
-from ganger.cli.targets import AskedName
+from ganger.cli.targets import NameQuery
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.api_servers.shared_planes import shared_api_server
 from support.commands.cli_world import Ganger
@@ -25,8 +25,8 @@ JOBS = "/apis/batch/v1/namespaces/default/jobs"
 
 @pytest.fixture
 def ganger(capsys, monkeypatch):
-    monkeypatch.setattr(waiting, "SETTLED_S", 0.1)
-    monkeypatch.setattr(waiting, "PAUSE_S", 0.1)
+    monkeypatch.setattr(waiting, "MIN_STUCK_S", 0.1)
+    monkeypatch.setattr(waiting, "POLL_INTERVAL_S", 0.1)
     return Ganger(capsys, monkeypatch)
 
 
@@ -119,11 +119,11 @@ def test_a_server_is_asked_until_it_runs(tmp_path):
 
 @pytest.mark.parametrize("stop", [signal.SIGKILL, signal.SIGSTOP])
 def test_a_server_that_stops_answering_is_no_success(tmp_path, monkeypatch, stop):
-    monkeypatch.setattr(waiting, "PATIENCE_S", 0.3)
-    monkeypatch.setattr(waiting, "_PAUSE_FACTOR", 0)
+    monkeypatch.setattr(waiting, "ANSWER_TIMEOUT_S", 0.3)
+    monkeypatch.setattr(waiting, "_POLL_DELAY_FACTOR", 0)
     with serving(tmp_path) as server:
         server.post(PODS, pod_for("alone"))
-        target = AskedName(("pod/alone",), "default", True)
+        target = NameQuery(("pod/alone",), "default", True)
         question = waiting.RepeatedQuestion(Settings("", "default"), server.url, target, 0, None)
         with pytest.raises(CannotDo, match="cannot tell any longer whether it starts"):
             waiting.wait_for_start(question, math.inf, lambda _: server.process.send_signal(stop))

@@ -9,9 +9,9 @@ import pytest
 
 PROGRAM = """
 import ctypes, threading
-from ganger.cli.recording import use_one_arena
+from ganger.cli.recording import use_one_malloc_arena
 
-use_one_arena()
+use_one_malloc_arena()
 together = threading.Barrier(4)
 threads = [threading.Thread(target=lambda: (bytearray(10_000), together.wait())) for _ in range(4)]
 for step in (threading.Thread.start, threading.Thread.join):

@@ -7,7 +7,7 @@ from datetime import UTC, datetime
 import click
 import pytest
 
-from ganger.cli.moments import MomentText
+from ganger.cli.moments import MomentParam
 from ganger.history.times.written_times import local_time
 from support.commands.cli_world import Ganger, MemoryCluster
 
@@ -76,7 +76,7 @@ def test_other_forms(text: str) -> None:
 )
 def test_what_is_refused(text: str, told: str) -> None:
     with pytest.raises(click.BadParameter, match=told):
-        MomentText().convert(text, None, None)
+        MomentParam().convert(text, None, None)
 
 
 @pytest.mark.parametrize("zone", ["Europe/Berlin"], indirect=True)

@@ -11,8 +11,8 @@ from typing import Any
 import pytest
 import yaml
 
-from ganger.cli.files import read_kinds
-from ganger.cli.policies import config_in_file
+from ganger.cli.manifest_files import read_job_kinds
+from ganger.cli.policies import read_scheduler_config
 from ganger.domain.admission.configuration.policy import dump_policy
 from ganger.domain.kube.policy import ORDERS, POLICIES, GpuPolicy
 from ganger.domain.log.scheduler_version import VERSION
@@ -154,7 +154,7 @@ def test_the_scheduler_reads_its_settings_and_starts_again_for_others(tmp_path: 
     ((name, text),) = objects[f"ConfigMap/{volume['configMap']['name']}"]["data"].items()
     assert f"--config={folder}/{name}" in container["args"]
     (tmp_path / name).write_text(text)
-    assert dump_policy(config_in_file(str(tmp_path / name)).gpu) == {"policy": "gpu", **SETTINGS}
+    assert dump_policy(read_scheduler_config(str(tmp_path / name)).gpu) == {"policy": "gpu", **SETTINGS}
     assert _pod(_rendered({"policy": SETTINGS | {"holdAfter": "2h"}}), "scheduler") != pod
 
 
@@ -169,7 +169,7 @@ def test_own_kinds_are_read_from_a_file_and_may_be_watched(tmp_path: Path, mode:
     ((name, text),) = objects[f"ConfigMap/{volume['configMap']['name']}"]["data"].items()
     assert f"--kinds={folder}/{name}" in container["args"]
     (tmp_path / name).write_text(text)
-    assert list(map(as_manifest, read_kinds([str(tmp_path / name)]))) == kinds
+    assert list(map(as_manifest, read_job_kinds([str(tmp_path / name)]))) == kinds
     rule = {"apiGroups": ["elastic.example.com"], "resources": ["elasticjobs"], "verbs": ["list", "watch"]}
     role = "ClusterRole/ganger-recorder"
     assert objects[role]["rules"] == plain[role]["rules"] + [rule] * len(kinds)

@@ -5,7 +5,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from ganger.cli.policies import config_of_policy
+from ganger.cli.policies import default_policy_config
 from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical_json
@@ -52,7 +52,7 @@ def load_of(queues, jobs, nodes=4, **fields):
 
 
 def run(load, policy="kube-scheduler"):
-    return run_load(load, load.nodes, config_of_policy(policy), policy=policy, count=0)
+    return run_load(load, load.nodes, default_policy_config(policy), policy=policy, count=0)
 
 
 def assert_waits(load, waits, preemptions=0):

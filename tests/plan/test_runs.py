@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from ganger.cli.policies import config_of_policy
+from ganger.cli.policies import default_policy_config
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.stored_manifests import RUN_SECONDS, read_template
@@ -29,7 +29,7 @@ from support.objects.job_objects import batch_job, owned
 from support.running.observed import observed, recorded
 from support.suite.rounds import rounds
 
-POLICIES = {name: config_of_policy(name) for name in ("gpu", "kube-scheduler")}
+POLICIES = {name: default_policy_config(name) for name in ("gpu", "kube-scheduler")}
 
 
 def run(load, policy="gpu", count=None, like=None):

@@ -7,7 +7,7 @@ from pathlib import Path
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from ganger.cli.policies import config_of_policy
+from ganger.cli.policies import default_policy_config
 from ganger.domain.gpus.cards import CARD
 from ganger.plan.load import load_of_trace
 from ganger.plan.recorded_load import load_of_store
@@ -59,7 +59,7 @@ def planned(load, config):
 @example([(0, 300, 2, 4, 0), (100, 20, 1, 8, 10)], 1, "kube-scheduler")
 @example([(0, 51, 2, 2, 0), (0, 2, 2, 2, 0), (1, 1, 1, 1, 10)], 1, "kube-scheduler")  # two equal victims
 def test_all_commands_agree_on_a_trace(jobs, nodes, policy):
-    trace, clock, config = trace_of(jobs, nodes), VirtualClock(0), config_of_policy(policy)
+    trace, clock, config = trace_of(jobs, nodes), VirtualClock(0), default_policy_config(policy)
     with (
         tempfile.TemporaryDirectory() as folder,
         closing(open_store(str(Path(folder, "x.db")), create=True, durable=False)) as store,

@@ -51,7 +51,7 @@ class ToolFinding(ToolData):
 
     @field_validator("said", mode="before")
     @classmethod
-    def _marked(cls, said: Any) -> Any:
+    def _mark_as_quoted(cls, said: Any) -> Any:
         if not isinstance(said, ShownQuote):
             return said
         return Said(quoted=True, by=said.by, reason=said.reason, message=said.message, since=said.since)

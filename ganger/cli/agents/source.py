@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from ganger.cli.agents.results import SourceAge
 from ganger.cli.settings import Settings
+from ganger.cli.source.cached_source import CachedSource
 from ganger.cli.source.choose import Questions
-from ganger.cli.source.kept_open import KeptSource
 from ganger.cli.source.local_questions import LocalQuestions
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.workloads.read_scope import is_single_moment
@@ -16,7 +16,7 @@ from ganger.worker.clocks import wall_us
 
 
 class OpenQuestion(NamedTuple):
-    """What answers a question, how old its facts are, and the `notes` so far."""
+    """The backend for one question, the age of its facts, and the `notes` so far."""
 
     questions: Questions
     age: SourceAge | None
@@ -28,7 +28,7 @@ class OpenQuestion(NamedTuple):
         return isinstance(self.questions, LocalQuestions) and is_single_moment(self.questions.cluster.state)
 
 
-class ServedSource(KeptSource):
+class ServedSource(CachedSource):
     """A running cluster is listed when it is asked about. The other sources are opened at once."""
 
     def __init__(
@@ -39,13 +39,12 @@ class ServedSource(KeptSource):
             self.open()
 
     @contextmanager
-    def asked(self) -> Iterator[OpenQuestion]:
-        """The context of one question."""
-        with self.question() as (questions, notes):
-            yield OpenQuestion(questions, self._age(questions), notes)
+    def open_question(self) -> Iterator[OpenQuestion]:
+        with self.open_for_question() as (questions, notes):
+            yield OpenQuestion(questions, self._source_age(questions), notes)
 
-    def _age(self, questions: Questions) -> SourceAge | None:
-        """A record ends with the last heartbeat of its recorder. A server does not tell when that was."""
+    def _source_age(self, questions: Questions) -> SourceAge | None:
+        """A record ends with its recorder's last heartbeat. None for a server, which does not report it."""
         if not isinstance(questions, LocalQuestions):
             return None
         log, at = questions.cluster.log, questions.cluster.clock.now()

@@ -15,14 +15,25 @@ from pydantic import Field
 
 from ganger.cli.agents import results
 from ganger.cli.agents.source import OpenQuestion, ServedSource
-from ganger.cli.agents.views import history_step, pending_job, queue_view, whatif_view, why_view
-from ganger.cli.console import out_of_date
+from ganger.cli.agents.views import (
+    pending_job_fields,
+    quota_queue_fields,
+    story_item_fields,
+    whatif_result_fields,
+    why_result_fields,
+)
+from ganger.cli.console import staleness_notes
 from ganger.cli.errors import CannotDo
-from ganger.cli.files import PastedText
-from ganger.cli.source.changes import AskedChanges, Simulation, node_changes, read_applied
+from ganger.cli.manifest_files import PastedText
+from ganger.cli.source.changes import (
+    RequestedChanges,
+    WhatIfOptions,
+    parse_node_changes,
+    read_change_manifests,
+)
 from ganger.cli.source.choose import Questions
-from ganger.cli.source.job_names import hint_of_others, naming, nearest
-from ganger.cli.targets import AskedName, AskedPeriod, parse_named, split_name
+from ganger.cli.source.job_names import format_closest_names, resolve_job_name, waiting_jobs_hint
+from ganger.cli.targets import NameQuery, PeriodQuery, parse_named_targets, split_name
 from ganger.domain.errors import NotFound
 from ganger.report.summary import summary_of
 from ganger.report.totals import ALL_GROUPINGS, GroupBy
@@ -36,11 +47,11 @@ Answer: TypeAlias = dict[str, Any]
 NextPage: TypeAlias = Callable[[list[Answer]], str]
 """The argument with which a tool goes on after these `items`; empty if no others follow."""
 
-_FEW: Final = 3
+_MIN_ENTRIES: Final = 3
 _WHOLE_OR_NONE: Final = ("commands", "flavors", "counts")
 """A part of these would be wrong."""
 
-MOST_KB: Final = 8
+DEFAULT_MAX_KB: Final = 8
 _BYTES_PER_KB: Final = 900
 """A client may write the same JSON with spaces."""
 _ITEMS_PER_KB: Final = 5
@@ -61,11 +72,11 @@ At = Annotated[
     ),
 ]
 Offset = Annotated[int, Field(ge=0, description="How many items to skip.")]
-MostKb = Annotated[int, Field(ge=MOST_KB, le=512, description="The size limit of the answer, in kB.")]
+MaxKb = Annotated[int, Field(ge=DEFAULT_MAX_KB, le=512, description="The size limit of the answer, in kB.")]
 
 
 class _InnerLimits(NamedTuple):
-    """For each list within an entry, for each text, and for what is kept whole or not at all."""
+    """The limits for each list within an entry, for each text, and for fields that cannot be cut."""
 
     entries: int
     text_bytes: int
@@ -75,32 +86,36 @@ class _InnerLimits(NamedTuple):
 _STEPS: Final = (_InnerLimits(8, 1000, 1500), _InnerLimits(3, 400, 600), _InnerLimits(1, 120, 0))
 
 
-def as_text(value: object) -> str:
+def to_compact_json(value: object) -> str:
     return escaped(json.dumps(value, ensure_ascii=False, separators=(",", ":")))
 
 
-def fitted(answer: Answer, most_bytes: int, next_page: NextPage = lambda _: "") -> Answer:
+def truncate_to_fit(answer: Answer, most_bytes: int, next_page: NextPage = lambda _: "") -> Answer:
     """`answer` with as many entries of each list as fit. The entries are cut further until a few do."""
-    if _size(whole := _with_more(answer, Counter(), next_page)) <= most_bytes:
+    if _json_bytes(whole := _add_truncation_note(answer, Counter(), next_page)) <= most_bytes:
         return whole
     sizes = range(1, max(len(each) for each in (*answer.values(), [0]) if isinstance(each, list)) + 1)
 
     def shortened(entries: int, inner: _InnerLimits) -> Answer:
-        cutter = _Cutter(inner)
-        return _with_more(cutter.record(answer, entries), cutter.left_out, next_page)
+        cutter = _Truncator(inner)
+        return _add_truncation_note(cutter.truncate_record(answer, entries), cutter.left_out, next_page)
 
-    def most_entries(inner: _InnerLimits) -> int:
-        return bisect_left(sizes, True, key=lambda entries: _size(shortened(entries, inner)) > most_bytes)
+    def max_fitting_entries(inner: _InnerLimits) -> int:
+        return bisect_left(
+            sizes, True, key=lambda entries: _json_bytes(shortened(entries, inner)) > most_bytes
+        )
 
-    inner = next((each for each in _STEPS if most_entries(each) >= min(len(sizes), _FEW)), _STEPS[-1])
-    return shortened(max(most_entries(inner), 1), inner)
+    inner = next(
+        (each for each in _STEPS if max_fitting_entries(each) >= min(len(sizes), _MIN_ENTRIES)), _STEPS[-1]
+    )
+    return shortened(max(max_fitting_entries(inner), 1), inner)
 
 
-def _size(value: object) -> int:
-    return len(as_text(value).encode())
+def _json_bytes(value: object) -> int:
+    return len(to_compact_json(value).encode())
 
 
-def _with_more(answer: Answer, left_out: Counter[str], next_page: NextPage) -> Answer:
+def _add_truncation_note(answer: Answer, left_out: Counter[str], next_page: NextPage) -> Answer:
     sentences = []
     if left_out:
         parts = ", ".join(f"{count} {what}" for what, count in left_out.items())
@@ -110,32 +125,32 @@ def _with_more(answer: Answer, left_out: Counter[str], next_page: NextPage) -> A
     return {**answer, "more": " ".join(sentences)} if sentences else answer
 
 
-class _Cutter:
+class _Truncator:
     """Copies values within `limits`, and counts by field what is `left_out`."""
 
     def __init__(self, limits: _InnerLimits) -> None:
         self.left_out: Counter[str] = Counter()
         self._limits = limits
 
-    def record(self, fields: Answer, entries: int) -> Answer:
-        kept = {}
+    def truncate_record(self, fields: Answer, entries: int) -> Answer:
+        truncated = {}
         for name, value in fields.items():
             if name not in _WHOLE_OR_NONE:
-                kept[name] = self._value(name, value, entries)
-            elif _size(value) <= self._limits.whole_bytes:
-                kept[name] = value
+                truncated[name] = self._truncate_value(name, value, entries)
+            elif _json_bytes(value) <= self._limits.whole_bytes:
+                truncated[name] = value
             else:
                 self.left_out[f"of `{name}`"] += len(value)
-        return kept
+        return truncated
 
-    def _value(self, name: str, value: Any, entries: int) -> Any:
+    def _truncate_value(self, name: str, value: Any, entries: int) -> Any:
         if isinstance(value, dict):
-            return self.record(value, self._limits.entries)
+            return self.truncate_record(value, self._limits.entries)
         if isinstance(value, list):
             if len(value) > entries and name != "items":  # those are on the next page
                 self.left_out[f"of `{name}`"] += len(value) - entries
-            return [self._value(name, each, self._limits.entries) for each in value[:entries]]
-        if not isinstance(value, str) or (size := _size(value)) <= self._limits.text_bytes:
+            return [self._truncate_value(name, each, self._limits.entries) for each in value[:entries]]
+        if not isinstance(value, str) or (size := _json_bytes(value)) <= self._limits.text_bytes:
             return value
         length = len(value) * self._limits.text_bytes // size
         self.left_out[f"characters of `{name}`"] += len(value) - length
@@ -149,18 +164,18 @@ class Tools:
         self._source, self._namespace = source, namespace
 
     def why(
-        self, name: Name, namespace: Home = None, at: At = None, max_kb: MostKb = MOST_KB
+        self, name: Name, namespace: Home = None, at: At = None, max_kb: MaxKb = DEFAULT_MAX_KB
     ) -> Annotated[CallToolResult, results.WhyAnswer]:
         """Why a job, a gang or a Pod has not started, and which changes would start it.
 
         It checks all stages: controller, queue, creation of Pods, scheduling, binding and startup.
         """
         with (
-            self._source.asked() as asked,
-            naming(asked.questions, self._target(name, namespace), at) as target,
+            self._source.open_question() as asked,
+            resolve_job_name(asked.questions, self._name_to_look_up(name, namespace), at) as target,
         ):
             told, _ = asked.questions.why(target, at=at, level=1, deadline=None)
-        return _reply(asked, results.WhyAnswer, why_view(told), max_kb)
+        return _build_tool_result(asked, results.WhyAnswer, why_result_fields(told), max_kb)
 
     def pending(
         self,
@@ -168,27 +183,29 @@ class Tools:
         namespace: Within = None,
         at: At = None,
         offset: Offset = 0,
-        max_kb: MostKb = MOST_KB,
+        max_kb: MaxKb = DEFAULT_MAX_KB,
     ) -> Annotated[CallToolResult, results.PendingAnswer]:
         """The jobs that have not started, each with its main cause. The most frequent cause is first."""
-        with self._source.asked() as asked:
+        with self._source.open_question() as asked:
             found = asked.questions.overview(namespace or None, at=at)
             jobs = (
-                _jobs_called(asked.questions, self._target(name, namespace), at, found.items)
+                _filter_jobs_by_name(asked.questions, self._name_to_look_up(name, namespace), at, found.items)
                 if name
                 else found.items
             )
             if found.not_looked_at and not jobs:
                 asked.notes.append(found.not_looked_at)
             if namespace and not jobs:
-                asked.notes.extend(hint_of_others(asked.questions, name or namespace, at))
+                asked.notes.extend(waiting_jobs_hint(asked.questions, name or namespace, at))
         fields = {
-            "notes": [*out_of_date(found.not_watched), *found.lacks],
+            "notes": [*staleness_notes(found.not_watched), *found.lacks],
             "total": len(jobs),
             "causes": Counter(each.code for each in jobs),
-            "items": map(pending_job, jobs[offset:][: max_kb * _ITEMS_PER_KB]),
+            "items": map(pending_job_fields, jobs[offset:][: max_kb * _ITEMS_PER_KB]),
         }
-        return _reply(asked, results.PendingAnswer, fields, max_kb, _after(offset, len(jobs)))
+        return _build_tool_result(
+            asked, results.PendingAnswer, fields, max_kb, _offset_pager(offset, len(jobs))
+        )
 
     def history(
         self,
@@ -197,14 +214,14 @@ class Tools:
         before: Annotated[int | None, Field(ge=1, description="Only steps before this position.")] = None,
         since: At = None,
         until: At = None,
-        max_kb: MostKb = MOST_KB,
+        max_kb: MaxKb = DEFAULT_MAX_KB,
     ) -> Annotated[CallToolResult, results.HistoryAnswer]:
         """What happened to a job or an object, also a deleted one, with the cause of each rejection."""
         with (
-            self._source.asked() as asked,
-            naming(asked.questions, self._target(name, namespace), until) as target,
+            self._source.open_question() as asked,
+            resolve_job_name(asked.questions, self._name_to_look_up(name, namespace), until) as target,
         ):
-            period, limit = AskedPeriod(since, until), max_kb * _ITEMS_PER_KB
+            period, limit = PeriodQuery(since, until), max_kb * _ITEMS_PER_KB
             page = asked.questions.story(target, period, newest_first=True, limit=limit, before=before)
 
         def next_page(items: list[dict[str, Any]]) -> str:
@@ -214,9 +231,9 @@ class Tools:
         fields = {
             "notes": [_ONE_MOMENT] if asked.is_one_moment else [],
             "summary": page.summary or "",
-            "items": map(history_step, page.items),
+            "items": map(story_item_fields, page.items),
         }
-        return _reply(asked, results.HistoryAnswer, fields, max_kb, next_page)
+        return _build_tool_result(asked, results.HistoryAnswer, fields, max_kb, next_page)
 
     def quota(
         self,
@@ -224,21 +241,23 @@ class Tools:
         namespace: Annotated[Within, Field(description="Only the queues that it uses.")] = None,
         at: At = None,
         offset: Offset = 0,
-        max_kb: MostKb = MOST_KB,
+        max_kb: MaxKb = DEFAULT_MAX_KB,
     ) -> Annotated[CallToolResult, results.QuotaAnswer]:
         """The queues of Kueue, Volcano and KAI: their quota and use, and the jobs that use it or wait.
 
         A ResourceQuota is no queue. `why` tells if a ResourceQuota blocks a job.
         """
-        with self._source.asked() as asked:
+        with self._source.open_question() as asked:
             found = asked.questions.quota(at=at, queue=None)
-        found = _queues_called(found, name, namespace)
+        found = _filter_queues(found, name, namespace)
         fields = {
-            "notes": [*out_of_date(found.not_watched), *found.notes],
+            "notes": [*staleness_notes(found.not_watched), *found.notes],
             "total": len(found.queues),
-            "items": map(queue_view, found.queues[offset:][: max_kb * _ITEMS_PER_KB]),
+            "items": map(quota_queue_fields, found.queues[offset:][: max_kb * _ITEMS_PER_KB]),
         }
-        return _reply(asked, results.QuotaAnswer, fields, max_kb, _after(offset, len(found.queues)))
+        return _build_tool_result(
+            asked, results.QuotaAnswer, fields, max_kb, _offset_pager(offset, len(found.queues))
+        )
 
     def whatif(
         self,
@@ -254,33 +273,35 @@ class Tools:
         add_nodes: Annotated[int | None, Field(description="How many copies of the node `like`.")] = None,
         like: Word | None = None,
         at: At = None,
-        max_kb: MostKb = MOST_KB,
+        max_kb: MaxKb = DEFAULT_MAX_KB,
     ) -> Annotated[CallToolResult, results.WhatIfAnswer]:
         """Which jobs a change would start, stop or move. It is simulated on a copy, and changes nothing."""
         if not (manifests or delete or cordon or drain or add_nodes is not None or like):
             raise CannotDo("give a change: manifests, delete, cordon, drain, or add_nodes with like")
         if (add_nodes is None) != (like is None):
             raise CannotDo("give add_nodes and like together")
-        with self._source.asked() as asked:
-            target, about = self._target(name or "", namespace), None
+        with self._source.open_question() as asked:
+            target, about = self._name_to_look_up(name or "", namespace), None
             pasted = (
-                read_applied(self._source.settings, [PastedText("manifests", manifests)])
+                read_change_manifests(self._source.settings, [PastedText("manifests", manifests)])
                 if manifests
                 else None
             )
-            if name and not _is_among(target, pasted or ()):
-                with naming(asked.questions, target, at) as found_as:
+            if name and not _is_in_manifests(target, pasted or ()):
+                with resolve_job_name(asked.questions, target, at) as found_as:
                     about, _ = asked.questions.why(found_as, at=at, level=0, deadline=0)
             home = (about and about.object.namespace) or target.namespace
-            changes = AskedChanges(
+            changes = RequestedChanges(
                 namespace=home,
                 config=None,
-                delete=parse_named(delete, home, kind_to_delete) if delete else (),
+                delete=parse_named_targets(delete, home, kind_to_delete) if delete else (),
                 apply=pasted,
-                nodes=node_changes([add_nodes or 0] if like else [], [like] if like else [], cordon, drain),
+                nodes=parse_node_changes(
+                    [add_nodes or 0] if like else [], [like] if like else [], cordon, drain
+                ),
             )
-            found = asked.questions.whatif(Simulation(changes, at))
-        return _reply(asked, results.WhatIfAnswer, whatif_view(found, about), max_kb)
+            found = asked.questions.whatif(WhatIfOptions(changes, at))
+        return _build_tool_result(asked, results.WhatIfAnswer, whatif_result_fields(found, about), max_kb)
 
     def report(
         self,
@@ -290,14 +311,14 @@ class Tools:
         until: At = None,
         by: Annotated[GroupBy, Field(description=f"{ALL_GROUPINGS}.")] = "namespace",
         offset: Offset = 0,
-        max_kb: MostKb = MOST_KB,
+        max_kb: MaxKb = DEFAULT_MAX_KB,
     ) -> Annotated[CallToolResult, results.ReportAnswer]:
         """Who had the GPUs in a window of time, how long jobs waited, and how many GPUs were idle meanwhile.
 
         A wait is from the creation of a job to its first start. Default: all the time of the source.
         """
-        with self._source.asked() as asked:
-            found = asked.questions.report(AskedPeriod(since, until), by=by, namespace=namespace or None)
+        with self._source.open_question() as asked:
+            found = asked.questions.report(PeriodQuery(since, until), by=by, namespace=namespace or None)
         groups = [each for each in found.groups if (name or "") in each.name]
         if by == "job":
             groups.sort(key=lambda job: -job.wait_seconds.max)
@@ -306,13 +327,15 @@ class Tools:
             "summary": summary_of(found),
             "items": to_builtins(groups[offset:][: max_kb * _ITEMS_PER_KB]),
         }
-        return _reply(asked, results.ReportAnswer, fields, max_kb, _after(offset, len(groups)))
+        return _build_tool_result(
+            asked, results.ReportAnswer, fields, max_kb, _offset_pager(offset, len(groups))
+        )
 
-    def _target(self, name: str, namespace: str | None) -> AskedName:
-        return AskedName(tuple(name.split()), namespace or self._namespace, only=bool(namespace))
+    def _name_to_look_up(self, name: str, namespace: str | None) -> NameQuery:
+        return NameQuery(tuple(name.split()), namespace or self._namespace, only=bool(namespace))
 
 
-def _reply(
+def _build_tool_result(
     asked: OpenQuestion,
     model: type[results.ToolAnswer],
     fields: dict[str, Any],
@@ -323,27 +346,32 @@ def _reply(
     notes = [*fields.get("notes", ()), *reversed(asked.notes)]
     whole = model.model_validate({**fields, "source": asked.age, "notes": notes})
     data = whole.model_dump(mode="json", by_alias=True, exclude_defaults=True)
-    data = fitted(data, max_kb * _BYTES_PER_KB, next_page)
-    return CallToolResult(content=[TextContent(type="text", text=as_text(data))], structured_content=data)
+    data = truncate_to_fit(data, max_kb * _BYTES_PER_KB, next_page)
+    return CallToolResult(
+        content=[TextContent(type="text", text=to_compact_json(data))], structured_content=data
+    )
 
 
-def _after(offset: int, total: int) -> NextPage:
+def _offset_pager(offset: int, total: int) -> NextPage:
     return lambda items: f"offset={offset + len(items)}" if offset + len(items) < total else ""
 
 
-def _jobs_called(
-    questions: Questions, target: AskedName, at: str | None, jobs: Sequence[UnstartedJob]
+def _filter_jobs_by_name(
+    questions: Questions, target: NameQuery, at: str | None, jobs: Sequence[UnstartedJob]
 ) -> list[UnstartedJob]:
-    """Those of `jobs` with `target` in their name, or else the one that it means. Raises as `naming`."""
+    """Those of `jobs` with `target` in their name, or else the one that it means.
+
+    Raises as `resolve_job_name`.
+    """
     text = "/".join(target.words).lower()
     if found := [each for each in jobs if text in f"{each.job.kind.lower()}/{each.job.name}"]:
         return found
-    with naming(questions, target, at) as named:
+    with resolve_job_name(questions, target, at) as named:
         told, _ = questions.why(named, at=at, level=0, deadline=0)
     return [each for each in jobs if each.job == told.job or each.object == told.object]
 
 
-def _queues_called(listing: QuotaListing, name: str | None, namespace: str | None) -> QuotaListing:
+def _filter_queues(listing: QuotaListing, name: str | None, namespace: str | None) -> QuotaListing:
     """The queues around the one with `name`, of those that `namespace` uses. Raises CannotDo."""
     if namespace:
         own = f"Namespace/{namespace}"
@@ -353,12 +381,12 @@ def _queues_called(listing: QuotaListing, name: str | None, namespace: str | Non
     try:
         return filter_listing(listing, queue=name or None)
     except NotFound as error:
-        others = nearest(name or "", [each.name for each in listing.queues])
+        others = format_closest_names(name or "", [each.name for each in listing.queues])
         hints = [f"There are: {others}"] if others else listing.notes
         raise CannotDo(". ".join((str(error), *hints))) from error
 
 
-def _is_among(target: AskedName, manifests: Iterable[Mapping[str, Any]]) -> bool:
-    """Whether one of `manifests` has the name of `target`."""
+def _is_in_manifests(target: NameQuery, manifests: Iterable[Mapping[str, Any]]) -> bool:
+    """Return whether one of `manifests` has the name of `target`."""
     name, metadata = split_name(target.words).name, (each.get("metadata") for each in manifests)
     return any(isinstance(each, dict) and each.get("name") == name for each in metadata)

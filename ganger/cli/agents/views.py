@@ -1,4 +1,4 @@
-"""The fields of the tools' results, from the answers of the commands. Nothing here judges."""
+"""Converts the answers of the commands to the fields of the MCP tools' results. Nothing here judges."""
 
 from collections.abc import Iterator
 from typing import Any, Final
@@ -6,8 +6,8 @@ from typing import Any, Final
 from msgspec.structs import asdict, replace
 
 from ganger.cli.agents.results import Said
-from ganger.cli.console import out_of_date
-from ganger.cli.text.whatif import admission_lines, summary_of, warnings_of
+from ganger.cli.console import staleness_notes
+from ganger.cli.text.whatif import admission_lines, summary_line, warning_sentences
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log import events as ev
 from ganger.whatif.affected_jobs import JobDifference
@@ -31,14 +31,14 @@ from ganger.why.waiting.overview_items import UnstartedJob
 
 Fields = dict[str, Any]
 
-_HOLDERS: Final = 5
-_MAY_QUOTE: Final = tuple(
+_MAX_CAPACITY_USERS: Final = 5
+_QUOTING_EVENT_TYPES: Final = tuple(
     each.__name__ for each in (ev.BindingFailed, ev.NotUnderstood, ev.ObjectObserved, ev.VerdictObserved)
 )
 """The types of events whose line in a story can repeat a message."""
 
 
-def why_view(told: Explanation) -> Fields:
+def why_result_fields(told: Explanation) -> Fields:
     counts = f". Pods: {format_pod_counts(told)}" if told.job is not None and told.started else ""
     return {
         **asdict(told),
@@ -48,37 +48,37 @@ def why_view(told: Explanation) -> Fields:
             for about, each in unquoted_warnings(told, (each.said for each in told.findings if each.said))
         ],
         "would_help": remedies_of(told),
-        "holders": told.holders[:_HOLDERS],
-        "notes": [*out_of_date(told.not_watched), *_limits(told)],
+        "holders": told.holders[:_MAX_CAPACITY_USERS],
+        "notes": [*staleness_notes(told.not_watched), *_search_limit_notes(told)],
     }
 
 
-def _limits(told: Explanation) -> Iterator[str]:
-    if needs_explanation(told) and not told.findings:
+def _search_limit_notes(explanation: Explanation) -> Iterator[str]:
+    if needs_explanation(explanation) and not explanation.findings:
         yield "The server gave no findings. It may be of an earlier release"
-    if needs_explanation(told) and not told.would_help:
-        yield f"Would help: {no_remedy_message(told)}"
-    elif told.would_help_cut_off:
+    if needs_explanation(explanation) and not explanation.would_help:
+        yield f"Would help: {no_remedy_message(explanation)}"
+    elif explanation.would_help_cut_off:
         yield "The search for more changes that would help reached its limit"
-    yield from told.would_help_failures or ()
-    if left := untried_remedies_text(told):
+    yield from explanation.would_help_failures or ()
+    if left := untried_remedies_text(explanation):
         yield f"Changes that were {left}"
 
 
-def pending_job(each: UnstartedJob) -> Fields:
+def pending_job_fields(each: UnstartedJob) -> Fields:
     return {"job": each.job, "started": each.started, "cause": each.findings[0]}
 
 
-def history_step(item: StoryItem) -> Fields:
+def story_item_fields(item: StoryItem) -> Fields:
     cause = item.findings[0] if item.findings else None
-    if item.type not in _MAY_QUOTE:
+    if item.type not in _QUOTING_EVENT_TYPES:
         return {**asdict(item), "cause": cause}
     if cause is not None and cause.said is not None and cause.said.message in item.text:
         cause = replace(cause, said=None)
     return {**asdict(item), "text": "", "said": Said(quoted=True, message=item.text), "cause": cause}
 
 
-def queue_view(queue: QuotaQueue) -> Fields:
+def quota_queue_fields(queue: QuotaQueue) -> Fields:
     holders, waiters = (
         [{**asdict(job), "amounts": job.amounts_in_words()} for job in jobs]
         for jobs in (queue.holders, queue.waiters)
@@ -86,19 +86,19 @@ def queue_view(queue: QuotaQueue) -> Fields:
     return {**asdict(queue), "holders": holders, "waiters": waiters}
 
 
-def whatif_view(found: WhatIf, about: Explanation | None) -> Fields:
-    """`about` is the job of interest as it is without the change."""
-    said = {each.entity: "; ".join(each.said) for each in found.not_judged if each.said}
+def whatif_result_fields(found: WhatIf, about: Explanation | None) -> Fields:
+    """Convert a what-if to result fields. `about` explains the job of interest without the change."""
+    messages = {each.entity: "; ".join(each.said) for each in found.not_judged if each.said}
     affected = []
     for job in about_others(found).jobs:
-        message = next(filter(None, map(said.get, job.entities)), None)
+        message = next(filter(None, map(messages.get, job.entities)), None)
         affected.append({**asdict(job), "said": message and Said(quoted=True, message=message)})
     return {
-        "notes": out_of_date(found.not_watched),
-        "summary": summary_of(found),
-        "about": "" if about is None else _fate(found, about),
+        "notes": staleness_notes(found.not_watched),
+        "summary": summary_line(found),
+        "about": "" if about is None else _describe_job_outcome(found, about),
         "changes": found.changes,
-        "warnings": warnings_of(found, quoting=False),
+        "warnings": warning_sentences(found, quoting=False),
         "submitted": [
             {**asdict(job), "would_help": distinct_remedies(job.would_help)} for job in found.submitted
         ],
@@ -108,12 +108,14 @@ def whatif_view(found: WhatIf, about: Explanation | None) -> Fields:
     }
 
 
-def _fate(found: WhatIf, about: Explanation) -> str:
-    """A what-if knows a job by its own name, or by that of its gang."""
+def _describe_job_outcome(result: WhatIf, about: Explanation) -> str:
+    """Describe what the change does to one job, found by its own name or by that of its gang."""
     name = about.object.subject if about.job is None else about.job.subject
     names = {name, about.object.subject, about.entity, about.group}
-    parts = [_effect(each) for each in found.jobs if not names.isdisjoint((each.job, *each.entities))]
-    for same in found.waiting_by_cause:
+    parts = [
+        _describe_effect(each) for each in result.jobs if not names.isdisjoint((each.job, *each.entities))
+    ]
+    for same in result.waiting_by_cause:
         if same.jobs[0] in names:
             parts.append(f"it still waits: {same.because}")
         elif not names.isdisjoint(same.jobs):
@@ -125,6 +127,6 @@ def _fate(found: WhatIf, about: Explanation) -> str:
     return f"{name}: {'; '.join(parts)}"
 
 
-def _effect(job: JobDifference) -> str:
+def _describe_effect(job: JobDifference) -> str:
     waits = f", and {count_noun(job.waiting, 'Pod')} of it would have no node" if job.waiting else ""
     return f"the effect on it is `{job.effect}`{waits}"

@@ -6,7 +6,7 @@ import click
 
 from ganger.cli import options
 from ganger.cli.console import warn
-from ganger.cli.files import Manifests, naming_the_place, read_manifests
+from ganger.cli.manifest_files import Manifests, errors_with_location, read_manifests
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.objects import RequestResult
 
@@ -41,21 +41,25 @@ def command(
         from ganger.cli.source.remote import RemoteObjects
 
         remote = RemoteObjects(server, settings.cluster)
-        with naming_the_place(manifests):
+        with errors_with_location(manifests):
             for manifest in manifests:
-                _report([remote.apply(manifest, namespace=namespace, dry_run=dry_run)], dry_run=dry_run)
+                _print_results(
+                    [remote.apply(manifest, namespace=namespace, dry_run=dry_run)], dry_run=dry_run
+                )
     else:
-        _report(_apply(settings, manifests, namespace=namespace, dry_run=dry_run), dry_run=dry_run)
+        _print_results(
+            _apply_manifests(settings, manifests, namespace=namespace, dry_run=dry_run), dry_run=dry_run
+        )
 
 
-def _apply(
+def _apply_manifests(
     settings: Settings, manifests: Manifests, *, namespace: str | None, dry_run: bool
 ) -> list[RequestResult]:
     """Apply `manifests` as one batch. Raises CannotDo, with the place of the one that is refused."""
-    from ganger.cli.open_cluster import open_for_trying, open_for_writing
+    from ganger.cli.open_cluster import open_for_dry_run, open_for_writing
 
-    opening = open_for_trying(settings) if dry_run else open_for_writing(settings)
-    with opening as cluster, naming_the_place(manifests):
+    opening = open_for_dry_run(settings) if dry_run else open_for_writing(settings)
+    with opening as cluster, errors_with_location(manifests):
         outcomes = cluster.apply(manifests, namespace=namespace, dry_run=dry_run)
     return [
         RequestResult(outcome.kind, outcome.key.rpartition("/")[2], outcome.change, outcome.warnings)
@@ -63,7 +67,7 @@ def _apply(
     ]
 
 
-def _report(changes: Sequence[RequestResult], *, dry_run: bool) -> None:
+def _print_results(changes: Sequence[RequestResult], *, dry_run: bool) -> None:
     suffix = " (dry run)" if dry_run else ""
     for change in changes:
         for warning in change.warnings:

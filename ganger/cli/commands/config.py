@@ -9,10 +9,10 @@ import click
 from ganger.cli import options
 from ganger.cli.console import warn
 from ganger.cli.errors import FromServer
-from ganger.cli.files import Manifests, naming_the_place, read_configuration
-from ganger.cli.moments import moment_of
+from ganger.cli.manifest_files import Manifests, errors_with_location, read_configuration
+from ganger.cli.moments import parse_moment_option
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.source.flags import after_store_options
+from ganger.cli.source.flags import skip_store_options
 from ganger.domain.admission.configuration.write import CONFIGURATION, dump_configuration
 
 
@@ -20,8 +20,8 @@ class _ShowByDefault(click.Group):
     """A group whose default command is `show`."""
 
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """The arguments, with `show` before them if there is no command."""
-        rest = after_store_options(args)
+        """Parse the arguments, with `show` before them if they name no command."""
+        rest = skip_store_options(args)
         named = bool(rest) and (not rest[0].startswith("-") or rest[0] in ctx.help_option_names)
         return super().parse_args(ctx, args if named else ["show", *args])
 
@@ -44,7 +44,7 @@ def show(settings: Settings, output: str | None, at: str | None, server: str | N
     """Print the current configuration. `set` accepts the output."""
     from ganger.tables.dumping import dump
 
-    sys.stdout.write(dump(_in_force(settings, at=at, server=server), output or "yaml"))
+    sys.stdout.write(dump(_current_configuration(settings, at=at, server=server), output or "yaml"))
 
 
 @command.command("set")
@@ -67,7 +67,7 @@ def set_(settings: Settings, file: str, dry_run: bool, server: str | None) -> No
     """
     documents = read_configuration(file)
     if server is None:
-        change, notes = _configure(settings, documents, dry_run=dry_run)
+        change, notes = _configure_in_store(settings, documents, dry_run=dry_run)
     else:
         change, notes = _configure_remotely(server, settings, documents, dry_run=dry_run)
     for note in notes:
@@ -75,7 +75,7 @@ def set_(settings: Settings, file: str, dry_run: bool, server: str | None) -> No
     print(f"{CONFIGURATION.singular} {change}{' (dry run)' if dry_run else ''}")
 
 
-def _in_force(settings: Settings, *, at: str | None, server: str | None) -> dict[str, Any]:
+def _current_configuration(settings: Settings, *, at: str | None, server: str | None) -> dict[str, Any]:
     if server is not None:
         from ganger.cli.source.client import Client
 
@@ -83,18 +83,19 @@ def _in_force(settings: Settings, *, at: str | None, server: str | None) -> dict
     from ganger.cli.source.choose import open_for_reading
 
     with open_for_reading(settings) as cluster:
-        moment = moment_of(cluster, at)
+        moment = parse_moment_option(cluster, at)
         state = cluster.state if moment is None else cluster.state_at(moment.position)
         return dump_configuration(state.config)
 
 
-def _configure(settings: Settings, documents: Manifests, *, dry_run: bool) -> tuple[str, Sequence[str]]:
-    """What changed (`configured` or `unchanged`), and warnings. Raises CannotDo with the place in the
-    file."""
-    from ganger.cli.open_cluster import open_for_trying, open_for_writing
+def _configure_in_store(
+    settings: Settings, documents: Manifests, *, dry_run: bool
+) -> tuple[str, Sequence[str]]:
+    """Return (`configured` or `unchanged`, warnings). Raises CannotDo with the place in the file."""
+    from ganger.cli.open_cluster import open_for_dry_run, open_for_writing
 
-    opening = open_for_trying(settings) if dry_run else open_for_writing(settings)
-    with opening as cluster, naming_the_place(documents):
+    opening = open_for_dry_run(settings) if dry_run else open_for_writing(settings)
+    with opening as cluster, errors_with_location(documents):
         outcome = cluster.configure(documents[0], dry_run=dry_run)
     return outcome.change, outcome.warnings
 
@@ -102,7 +103,7 @@ def _configure(settings: Settings, documents: Manifests, *, dry_run: bool) -> tu
 def _configure_remotely(
     server: str, settings: Settings, documents: Manifests, *, dry_run: bool
 ) -> tuple[str, Sequence[str]]:
-    """The same on a server. Raises FromServer."""
+    """Like `_configure_in_store`, but on a server. Raises FromServer."""
     from ganger.cli.source.client import Client
 
     client = Client(server, settings.cluster)

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, BinaryIO
 
 import click
 
-from ganger.cli.console import note, print_json, progress
-from ganger.cli.options import STANDARD, output_option
+from ganger.cli.console import print_json, print_note, progress_bar
+from ganger.cli.options import STDIO_PATH, output_option
 from ganger.cli.settings import Settings, pass_settings
 
 if TYPE_CHECKING:
@@ -33,16 +33,20 @@ def backup(settings: Settings, file: Path) -> None:
     Servers may keep writing: the backup has the store as it was when the command began. An existing FILE
     is replaced only when the backup is complete. Only you can read FILE.
     """
-    from ganger.cli.open_cluster import opened
+    from ganger.cli.open_cluster import opened_store
     from ganger.store.files.backup import write_backup
 
-    with opened(settings, create=False) as store, _writing(file) as out, progress("saving") as bar:
+    with (
+        opened_store(settings, create=False) as store,
+        _open_backup_output(file) as out,
+        progress_bar("saving") as bar,
+    ):
         saved = write_backup(store, out, progress=bar)
-    if file == STANDARD:
-        note(f"saved {_clusters(saved)}")
+    if file == STDIO_PATH:
+        print_note(f"saved {_cluster_count_text(saved)}")
     else:
-        _print(saved)
-        print(f"saved {_clusters(saved)} in {file}")
+        _print_cluster_heads(saved)
+        print(f"saved {_cluster_count_text(saved)} in {file}")
 
 
 @command.command()
@@ -54,31 +58,31 @@ def restore(settings: Settings, file: Path) -> None:
     The new store may be another kind of database. Nothing is restored if FILE is incomplete or was
     changed.
     """
-    from ganger.cli.archives import kept, name_of
+    from ganger.cli.archives import display_name_of, rereadable_path
     from ganger.cli.errors import CannotDo
-    from ganger.cli.open_cluster import opened, save_snapshots
+    from ganger.cli.open_cluster import opened_store, save_snapshots
     from ganger.store.errors import BadBackup, StoreMissing
     from ganger.store.files.backup import check_backup, require_empty_store, restore_backup
 
-    with kept(file) as path:
+    with rereadable_path(file) as path:
         with path.open("rb") as content:
-            with suppress(StoreMissing), opened(settings, create=False) as store:
+            with suppress(StoreMissing), opened_store(settings, create=False) as store:
                 require_empty_store(store)
             try:
-                with progress("checking") as bar:
+                with progress_bar("checking") as bar:
                     check_backup(content, progress=bar)
             except BadBackup as error:
-                raise CannotDo(f"{name_of(file)}: {error}") from error
+                raise CannotDo(f"{display_name_of(file)}: {error}") from error
         with (
-            opened(settings, create=True) as store,
+            opened_store(settings, create=True) as store,
             path.open("rb") as content,
-            progress("restoring") as bar,
+            progress_bar("restoring") as bar,
         ):
             restored = restore_backup(store, content, progress=bar)
             save_snapshots(store, [each.name for each in restored])
             where = store.where
-    _print(restored)
-    print(f"restored {_clusters(restored)} into {where}")
+    _print_cluster_heads(restored)
+    print(f"restored {_cluster_count_text(restored)} into {where}")
 
 
 @command.command()
@@ -86,16 +90,16 @@ def restore(settings: Settings, file: Path) -> None:
 @pass_settings
 def size(settings: Settings, output: str | None) -> None:
     """Show what takes the space: by table, and by cluster and type of event."""
-    from ganger.cli.open_cluster import opened
-    from ganger.cli.text.store_size import print_size
+    from ganger.cli.open_cluster import opened_store
+    from ganger.cli.text.store_size import print_store_size
     from ganger.store.retention.sizes import measure_store_size
 
-    with opened(settings, create=False) as store:
+    with opened_store(settings, create=False) as store:
         found = measure_store_size(store)
     if output == "json":
         print_json(found)
     else:
-        print_size(found)
+        print_store_size(found)
 
 
 @command.command()
@@ -130,7 +134,7 @@ def upgrade(settings: Settings) -> None:
 
 
 def _save_report_cache(store: "Store", name: str) -> None:
-    """For readers that cannot write. It is a cache, so a failure is only a note."""
+    """Save the report cache for readers that cannot write. A failure only prints a note."""
     from ganger.domain.errors import GangerError
     from ganger.report.projection import projection_of
     from ganger.worker.clocks import SystemClock
@@ -140,27 +144,27 @@ def _save_report_cache(store: "Store", name: str) -> None:
         cluster = Cluster.open(store, name, clock=SystemClock())
         projection_of(cluster, since=cluster.clock.now())
     except GangerError as error:
-        note(f"the cache of reports of cluster {name!r} was not saved: {error}")
+        print_note(f"the cache of reports of cluster {name!r} was not saved: {error}")
         return
     for each in cluster.notes:
-        note(each)
+        print_note(each)
 
 
 @contextmanager
-def _writing(file: Path) -> Iterator[BinaryIO]:
-    """The compressed stream to which a backup is written."""
-    from ganger.cli.whole_files import whole_or_not_at_all
+def _open_backup_output(file: Path) -> Iterator[BinaryIO]:
+    """Open the compressed stream to which a backup is written."""
+    from ganger.cli.atomic_write import write_atomically
     from ganger.store.files.compression import open_zstd_writer
 
-    if file == STANDARD:
+    if file == STDIO_PATH:
         with open_zstd_writer(sys.stdout.buffer, close=False) as out:
             yield out
         return
-    with whole_or_not_at_all(file, private=True) as part, open_zstd_writer(part.open("wb")) as out:
+    with write_atomically(file, private=True) as part, open_zstd_writer(part.open("wb")) as out:
         yield out
 
 
-def _print(saved: "Sequence[BackedUpCluster]") -> None:
+def _print_cluster_heads(saved: "Sequence[BackedUpCluster]") -> None:
     """Print the head of each cluster, as `ganger log head` does."""
     if saved:
         rows = [[name, str(head.position), head.hash.hex()] for name, head in saved]
@@ -169,5 +173,5 @@ def _print(saved: "Sequence[BackedUpCluster]") -> None:
         print_table(["CLUSTER", "POSITION", "HASH"], rows)
 
 
-def _clusters(saved: "Sequence[BackedUpCluster]") -> str:
+def _cluster_count_text(saved: "Sequence[BackedUpCluster]") -> str:
     return "1 cluster" if len(saved) == 1 else f"{len(saved)} clusters"

@@ -6,16 +6,16 @@ from typing import Any
 import click
 
 from ganger.cli import options
-from ganger.cli.console import note
-from ganger.cli.files import naming_the_place, read_manifests
-from ganger.cli.named_objects import existing
+from ganger.cli.console import print_note
+from ganger.cli.manifest_files import errors_with_location, read_manifests
+from ganger.cli.named_objects import require_existing
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.objects import RequestResult
 from ganger.cli.targets import NamedObject, parse_targets
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.kinds import kind_of
 
-PROTECTED = {
+REMOVAL_CONDITIONS = {
     "PodGroup": "its Pods have ended",
     "CompositePodGroup": "no group names it as its parent",
 }
@@ -23,7 +23,7 @@ PROTECTED = {
 
 
 @click.command()
-@click.argument("words", metavar="[KIND NAME...]", nargs=-1, type=options.KindName())
+@click.argument("words", metavar="[KIND NAME...]", nargs=-1, type=options.KindParam())
 @options.files_option
 @options.recursive_option
 @options.namespace_option
@@ -53,7 +53,7 @@ def command(
     Name objects by KIND NAME or KIND/NAME, or give their manifests with -f. If one object does not
     exist, none is deleted. With --server they are deleted one by one.
     """
-    targets = _targets(words, files, namespace, recursive=recursive)
+    targets = _targets_to_delete(words, files, namespace, recursive=recursive)
     if server is not None:
         from ganger.cli.source.remote import RemoteObjects
 
@@ -61,17 +61,19 @@ def command(
             targets, grace=grace_period, ignore_not_found=ignore_not_found, dry_run=dry_run
         )
     else:
-        changes = _delete(
+        changes = _delete_from_store(
             settings, targets, grace=grace_period, ignore_not_found=ignore_not_found, dry_run=dry_run
         )
     suffix = " (dry run)" if dry_run else ""
     for change in changes:
         print(f'{change.kind.singular} "{change.name}" deleted{suffix}')
-        if change.change == "terminating" and change.kind.name in PROTECTED:
-            note(f'{change.kind.singular} "{change.name}" stays until {PROTECTED[change.kind.name]}')
+        if change.change == "terminating" and change.kind.name in REMOVAL_CONDITIONS:
+            print_note(
+                f'{change.kind.singular} "{change.name}" stays until {REMOVAL_CONDITIONS[change.kind.name]}'
+            )
 
 
-def _targets(
+def _targets_to_delete(
     words: tuple[str, ...], files: tuple[str, ...], namespace: str, *, recursive: bool
 ) -> list[NamedObject]:
     if words and files:
@@ -84,19 +86,19 @@ def _targets(
             raise click.UsageError(f"no name given: name the {targets[0].kind.plural} to delete")
         return targets
     manifests = read_manifests(files, recursive=recursive)
-    with naming_the_place(manifests):
-        return [target_in(manifest, namespace) for manifest in manifests]
+    with errors_with_location(manifests):
+        return [target_in_manifest(manifest, namespace) for manifest in manifests]
 
 
-def target_in(manifest: Mapping[str, Any], namespace: str) -> NamedObject:
-    """The object in a manifest. Raises BadRequest if it has no name or kind."""
+def target_in_manifest(manifest: Mapping[str, Any], namespace: str) -> NamedObject:
+    """Return the object that a manifest names. Raises BadRequest if it has no name or kind."""
     metadata = manifest.get("metadata")
     if not isinstance(metadata, dict) or not isinstance(metadata.get("name"), str):
         raise BadRequest("metadata.name: Required value")
     return NamedObject(kind_of(manifest), metadata.get("namespace") or namespace, metadata["name"])
 
 
-def _delete(
+def _delete_from_store(
     settings: Settings,
     targets: Sequence[NamedObject],
     *,
@@ -111,6 +113,6 @@ def _delete(
             targets = [
                 target for target in targets if cluster.get_object(target.kind, target.key) is not None
             ]
-        keys = existing(cluster, targets)
+        keys = require_existing(cluster, targets)
         outcomes = cluster.delete(keys, grace=grace, dry_run=dry_run)
     return [RequestResult(each.kind, each.key.rpartition("/")[2], each.change) for each in outcomes]

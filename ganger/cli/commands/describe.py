@@ -7,19 +7,19 @@ from collections.abc import Sequence
 import click
 
 from ganger.cli import options
-from ganger.cli.console import fitted
+from ganger.cli.console import wrap_for_stream
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import Objects, open_objects
-from ganger.cli.source.objects import Shown
+from ganger.cli.source.objects import ApiObject
 from ganger.domain.kube.kinds import POD, Kind
 from ganger.tables.status_words import group_of
 from ganger.tables.unsafe_characters import visible
 
-LAST_ENTRIES = 10
+MAX_HISTORY_ENTRIES = 10
 
 
 @click.command()
-@click.argument("words", metavar="KIND NAME", nargs=-1, required=True, type=options.KindName())
+@click.argument("words", metavar="KIND NAME", nargs=-1, required=True, type=options.KindParam())
 @options.namespace_option
 @options.at_option
 @options.server_option
@@ -29,23 +29,27 @@ def command(
     settings: Settings, words: tuple[str, ...], namespace: str, at: str | None, server: str | None
 ) -> None:
     """Print an object in detail, with its Events and recent history."""
-    from ganger.cli.text.describe import Related, describe_lines
+    from ganger.cli.text.describe import RelatedItems, describe_lines
 
     with open_objects(settings, server=server, at=at) as objects:
         for number, (kind, place, name) in enumerate(objects.named(words, namespace)):
             shown = objects.one(kind, place, name)
-            entries = deque(objects.history(kind, place, name), maxlen=LAST_ENTRIES)
-            related = Related(_pods_of(objects, kind, shown), objects.events(kind, shown), entries)
+            entries = deque(objects.history(kind, place, name), maxlen=MAX_HISTORY_ENTRIES)
+            related = RelatedItems(
+                _pods_of_group_or_node(objects, kind, shown), objects.events(kind, shown), entries
+            )
             if number:
                 print("\n")
             lines = describe_lines(kind, shown, objects.facts(kind, shown), related)
             print(
-                "\n".join(fitted(line, sys.stdout, hang=4) for line in visible("\n".join(lines)).split("\n"))
+                "\n".join(
+                    wrap_for_stream(line, sys.stdout, hang=4)
+                    for line in visible("\n".join(lines)).split("\n")
+                )
             )
 
 
-def _pods_of(objects: Objects, kind: Kind, shown: Shown) -> Sequence[Shown]:
-    """The Pods of a group, or those on a node."""
+def _pods_of_group_or_node(objects: Objects, kind: Kind, shown: ApiObject) -> Sequence[ApiObject]:
     name = shown["metadata"]["name"]
     if kind.name == "PodGroup":
         return [pod for pod in objects.all(POD, shown["metadata"]["namespace"]) if group_of(pod) == name]

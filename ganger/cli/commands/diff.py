@@ -6,7 +6,7 @@ import click
 
 from ganger.cli import options
 from ganger.cli.console import current_screen, print_json, print_text
-from ganger.cli.moments import moment_of
+from ganger.cli.moments import parse_moment_option
 from ganger.cli.settings import ObservedCluster, Settings, pass_settings
 from ganger.domain.describing.difference import StateDifference
 
@@ -16,7 +16,7 @@ from ganger.domain.describing.difference import StateDifference
     "--since",
     "--from",
     "since",
-    type=options.MomentOrFile(),
+    type=options.MomentOrFileParam(),
     required=True,
     help="A position (120), a time, or an age (2h); or a file with the output of `kubectl get -o yaml`.",
 )
@@ -24,7 +24,7 @@ from ganger.domain.describing.difference import StateDifference
     "--until",
     "--to",
     "until",
-    type=options.MomentOrFile(),
+    type=options.MomentOrFileParam(),
     help="The same; default: now, in a store or with --context.",
 )
 @options.output_option("json", "wide")
@@ -53,19 +53,19 @@ def command(
     asked = ObservedCluster(context=context, kubeconfig=kubeconfig, overrides=settings.overrides)
     running = settings.observed if asked == ObservedCluster() else asked
     if isinstance(since, Path):
-        found = _between_lists(since, until, running, settings, server=server)
+        difference = _diff_against_file(since, until, running, settings, server=server)
     elif isinstance(until, Path) or running is not None:
         raise click.UsageError("a running cluster or a file has no past: --from must be a file, too")
     else:
-        found = _difference(settings, since, until, server=server)
+        difference = _diff_between_moments(settings, since, until, server=server)
     if output == "json":
-        print_json(found)
+        print_json(difference)
     else:
-        print_text(render_difference(found, wide=output == "wide", screen=current_screen()))
-    return 0 if found.same else 1
+        print_text(render_difference(difference, wide=output == "wide", screen=current_screen()))
+    return 0 if difference.same else 1
 
 
-def _between_lists(
+def _diff_against_file(
     since: Path,
     until: str | Path | None,
     running: ObservedCluster | None,
@@ -73,17 +73,17 @@ def _between_lists(
     *,
     server: str | None,
 ) -> StateDifference:
-    """The differences between a file and another one, or a running cluster."""
+    """Compare a saved file with another file, or with a running cluster."""
     if server is not None:
         raise click.UsageError("give either --server or files, not both")
     if isinstance(until, Path):
         running = ObservedCluster((until,))
     if running is None or isinstance(until, str):
         raise click.UsageError("give what to compare the file with: --to FILE or --context NAME")
-    from ganger.cli.observing import open_compared
+    from ganger.cli.observing import open_comparison
     from ganger.history.diff import compare
 
-    with open_compared(ObservedCluster((since,)), running, settings.declarations or ()) as (
+    with open_comparison(ObservedCluster((since,)), running, settings.declarations or ()) as (
         cluster,
         first,
         second,
@@ -91,7 +91,9 @@ def _between_lists(
         return compare(cluster, first, second)
 
 
-def _difference(settings: Settings, since: str, until: str | None, *, server: str | None) -> StateDifference:
+def _diff_between_moments(
+    settings: Settings, since: str, until: str | None, *, server: str | None
+) -> StateDifference:
     if server is not None:
         from ganger.cli.source.client import Client
 
@@ -100,6 +102,6 @@ def _difference(settings: Settings, since: str, until: str | None, *, server: st
     from ganger.history.diff import compare
 
     with open_for_reading(settings) as cluster:
-        first = moment_of(cluster, since, "--since/--from")
+        first = parse_moment_option(cluster, since, "--since/--from")
         assert first is not None
-        return compare(cluster, first, moment_of(cluster, until, "--until/--to"))
+        return compare(cluster, first, parse_moment_option(cluster, until, "--until/--to"))

@@ -7,8 +7,8 @@ from typing import TYPE_CHECKING
 import click
 
 from ganger.cli import options
-from ganger.cli.console import align, fitted, note, print_json
-from ganger.cli.moments import MomentText, moment_of
+from ganger.cli.console import align_columns, print_json, print_note, wrap_for_stream
+from ganger.cli.moments import MomentParam, parse_moment_option
 from ganger.cli.settings import Settings, pass_settings
 from ganger.domain.kube.wording import count_noun
 from ganger.tables.unsafe_characters import visible
@@ -18,10 +18,10 @@ if TYPE_CHECKING:
 
 
 @click.command()
-@click.argument("words", metavar="[[KIND/]NAME]", nargs=-1, type=options.KindName())
+@click.argument("words", metavar="[[KIND/]NAME]", nargs=-1, type=options.KindParam())
 @options.namespace_option
-@click.option("--since", type=MomentText(), help="Start at this position, time or age (2h).")
-@click.option("--until", type=MomentText(), help="End at this position, time or age.")
+@click.option("--since", type=MomentParam(), help="Start at this position, time or age (2h).")
+@click.option("--until", type=MomentParam(), help="End at this position, time or age.")
 @click.option(
     "--limit",
     type=options.WholeNumber(1),
@@ -55,53 +55,62 @@ def command(
 
     with open_for_reading(settings) as cluster:
         first, last = (
-            moment_of(cluster, since, "--since", may_precede=True),
-            moment_of(cluster, until, "--until"),
+            parse_moment_option(cluster, since, "--since", may_precede=True),
+            parse_moment_option(cluster, until, "--until"),
         )
         entity = None
         if words:
-            kind, key = find_object(cluster, words, namespace, None, only=options.is_given("namespace"))
+            kind, key = find_object(
+                cluster, words, namespace, None, only=options.is_option_given("namespace")
+            )
             entity = f"{kind.name}/{key}"
-        found = find_disagreements(cluster, since=first, until=last, entity=entity, limit=limit)
+        listing = find_disagreements(cluster, since=first, until=last, entity=entity, limit=limit)
     if output == "json":
-        print_json(found)
+        print_json(listing)
     elif output == "yaml":
-        print("---\n".join(map(_as_list, found.items)), end="")
-    elif found.items:
-        told = ((fitted(line, sys.stdout, hang=4) for line in _lines(each)) for each in found.items)
+        print("---\n".join(map(_format_as_yaml_list, listing.items)), end="")
+    elif listing.items:
+        told = (
+            (wrap_for_stream(line, sys.stdout, hang=4) for line in _disagreement_lines(each))
+            for each in listing.items
+        )
         print("\n\n".join(map("\n".join, told)))
-    _notes(found, output)
-    if found.items:
+    _print_notes(listing, output)
+    if listing.items:
         raise click.exceptions.Exit(1)
 
 
-def _lines(found: "SchedulerDisagreement") -> list[str]:
-    kinds = Counter(manifest["kind"] for manifest in found.manifests)
-    example = filter(None, (*(count_noun(number, kind) for kind, number in kinds.items()), found.note))
-    rows = [(found.scheduler, found.said), ("ganger", found.finding), ("example", ", ".join(example))]
+def _disagreement_lines(disagreement: "SchedulerDisagreement") -> list[str]:
+    kinds = Counter(manifest["kind"] for manifest in disagreement.manifests)
+    example = filter(None, (*(count_noun(number, kind) for kind, number in kinds.items()), disagreement.note))
+    rows = [
+        (disagreement.scheduler, disagreement.said),
+        ("ganger", disagreement.finding),
+        ("example", ", ".join(example)),
+    ]
     lines = [
-        f"{found.entity} at {found.at} (position {found.position})",
-        *(f"  {row}" for row in align(rows)),
+        f"{disagreement.entity} at {disagreement.at} (position {disagreement.position})",
+        *(f"  {row}" for row in align_columns(rows)),
     ]
     return [visible(" ".join(line.splitlines())) for line in lines]
 
 
-def _as_list(found: "SchedulerDisagreement") -> str:
+def _format_as_yaml_list(found: "SchedulerDisagreement") -> str:
     from ganger.tables.dumping import dump
 
-    comment = "".join(f"# {line}\n" for line in _lines(found))
+    comment = "".join(f"# {line}\n" for line in _disagreement_lines(found))
     return comment + dump({"apiVersion": "v1", "kind": "List", "items": list(found.manifests)}, "yaml")
 
 
-def _notes(found: "DisagreementList", output: str | None) -> None:
-    if not found.items:
-        note("No disagreements.")
+def _print_notes(listing: "DisagreementList", output: str | None) -> None:
+    if not listing.items:
+        print_note("No disagreements.")
     elif output is None:
-        note("For the manifests of one, add its name and `--limit 1 -o yaml`.")
-    if found.explained:
-        note(
-            f"Left out: {count_noun(found.explained, 'difference')} "
+        print_note("For the manifests of one, add its name and `--limit 1 -o yaml`.")
+    if listing.explained:
+        print_note(
+            f"Left out: {count_noun(listing.explained, 'difference')} "
             f"that events shortly before or after explain."
         )
-    if found.more:
-        note("There are older differences: use --limit or --until.")
+    if listing.more:
+        print_note("There are older differences: use --limit or --until.")

@@ -8,7 +8,7 @@ from tempfile import TemporaryFile
 import click
 
 from ganger.cli import options
-from ganger.cli.console import note
+from ganger.cli.console import print_note
 from ganger.cli.settings import Settings, pass_settings
 
 
@@ -49,8 +49,8 @@ def command(
     It is for `-f`: a List in JSON, with the cluster's version, the time, and the kinds that were listed or
     refused. It has only the fields that ganger reads: no Secret, ConfigMap, `env` or command line.
     """
-    from ganger.cli.console import counted
-    from ganger.cli.whole_files import whole_or_not_at_all
+    from ganger.cli.atomic_write import write_atomically
+    from ganger.cli.console import format_kind_counts
     from ganger.domain.workloads.read_scope import summarize_missing_rights
     from ganger.sources.api_server.opening import open_cluster
     from ganger.sources.reading.dumping import write_dump
@@ -73,11 +73,11 @@ def command(
                 whole.seek(0)
                 shutil.copyfileobj(whole, sys.stdout.buffer)
         else:
-            with whole_or_not_at_all(output, private=True) as part, open_archive(part, "w") as file:
+            with write_atomically(output, private=True) as part, open_archive(part, "w") as file:
                 saved, lacks = write_dump(source, file, tally.declarations)
     for sentence in (
-        f"saved {counted(saved) or 'no objects'}",
+        f"saved {format_kind_counts(saved) or 'no objects'}",
         *tally.notes,
         *summarize_missing_rights(lacks),
     ):
-        note(sentence)
+        print_note(sentence)

@@ -7,9 +7,9 @@ from pathlib import Path
 import click
 
 from ganger.cli import options
-from ganger.cli.console import note
+from ganger.cli.console import print_note
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.source.flags import flags_of
+from ganger.cli.source.flags import format_kubectl_flags
 from ganger.domain.kube.kinds import Kind
 
 
@@ -26,11 +26,14 @@ def command(settings: Settings, context: str | None, kubeconfig: Path | None) ->
     """
     where = [] if kubeconfig is None else ["--kubeconfig", str(kubeconfig)]
     where += [] if context is None else ["--context", context]
-    kinds = ",".join(kind.resource for kind in _kinds(context, kubeconfig, settings))
-    print(shlex.join(["kubectl", *where, "get", kinds, "-A", "-o", "json"]) + flags_of(settings.overrides))
+    kinds = ",".join(kind.resource for kind in _kinds_to_dump(context, kubeconfig, settings))
+    print(
+        shlex.join(["kubectl", *where, "get", kinds, "-A", "-o", "json"])
+        + format_kubectl_flags(settings.overrides)
+    )
 
 
-def _kinds(context: str | None, kubeconfig: Path | None, settings: Settings) -> Sequence[Kind]:
+def _kinds_to_dump(context: str | None, kubeconfig: Path | None, settings: Settings) -> Sequence[Kind]:
     """The kinds that the cluster serves, or those of every cluster if it cannot be asked."""
     from ganger.domain.workloads.needed_kinds import ALWAYS_SERVED_KINDS
     from ganger.sources.api_server.errors import NoKubeconfig, Unreachable
@@ -41,6 +44,8 @@ def _kinds(context: str | None, kubeconfig: Path | None, settings: Settings) -> 
             find_access(context, kubeconfig, overrides=settings.overrides), settings.declarations or ()
         )
     except (NoKubeconfig, Unreachable) as error:
-        note(str(error))
-        note("The command has the kinds that every cluster serves: no PodGroups, other gangs or devices.")
+        print_note(str(error))
+        print_note(
+            "The command has the kinds that every cluster serves: no PodGroups, other gangs or devices."
+        )
         return ALWAYS_SERVED_KINDS

@@ -1,4 +1,4 @@
-"""What `ganger record` and `ganger schedule` share: options, and the threads around their work."""
+"""The options and background threads that `ganger record` and `ganger schedule` share."""
 
 from collections.abc import Callable
 from contextlib import closing, nullcontext
@@ -11,20 +11,20 @@ import click
 from ganger.api.auth.server_options import ServerOptions
 from ganger.cli import options
 from ganger.cli.commands.serve import serve_options
-from ganger.cli.console import note, notes_from
-from ganger.cli.moments import Retention
+from ganger.cli.console import print_logs_as_notes, print_note
+from ganger.cli.moments import RetentionParam
 from ganger.cli.options import Command
 from ganger.cli.settings import Settings
-from ganger.cli.stop_signals import Ending
+from ganger.cli.stop_signals import Shutdown
 from ganger.sources.api_server.overrides import NO_OVERRIDES
 
 if TYPE_CHECKING:
-    from ganger.cli.recording import Follower
+    from ganger.cli.recording import RecorderOrScheduler
     from ganger.domain.log.events import Keep
     from ganger.sources.api_server.client import ApiClient
     from ganger.worker.cluster import Cluster
 
-KEEPS_ALL = (
+KEEP_ALL_WARNING = (
     "--keep all: whole manifests are recorded, with the env, args and annotations of Pods. Secrets in them "
     "stay in the log, and each reader of the store can see them"
 )
@@ -58,7 +58,9 @@ _OPTIONS = (
         help="Name the namespaces of waiting jobs on --metrics-port, to all who can reach it.",
     ),
     click.option(
-        "--retain", type=Retention(), help="Prune events older than this, such as 30d. Default: keep all."
+        "--retain",
+        type=RetentionParam(),
+        help="Prune events older than this, such as 30d. Default: keep all.",
     ),
     click.option(
         "--serve",
@@ -69,18 +71,18 @@ _OPTIONS = (
 )
 
 
-def following_options(command: Command) -> Command:
-    """Adds the options that `follow_cluster` takes, but for `--context` and `--kubeconfig`."""
+def recording_options(command: Command) -> Command:
+    """Add the options that `run_against_cluster` takes, except `--context` and `--kubeconfig`."""
     command = serve_options(command)
     for option in reversed(_OPTIONS):
         command = option(command)
     return command
 
 
-def follow_cluster(
+def run_against_cluster(
     settings: Settings,
     doing: "Callable[[Cluster], str]",
-    begin: "Callable[[Cluster, ApiClient, Keep], Follower]",
+    begin: "Callable[[Cluster, ApiClient, Keep], RecorderOrScheduler]",
     *,
     context: str | None,
     kubeconfig: Path | None,
@@ -92,39 +94,47 @@ def follow_cluster(
     serves: bool,
     serving: ServerOptions,
 ) -> None:
-    """Run what `begin` returns until a signal comes. `doing` begins the first note."""
+    """Run the recorder or scheduler that `begin` creates, until a signal. `doing` opens the first note."""
     if not serves:
         _refuse_serve_options()
     elif settings.overrides != NO_OVERRIDES:  # --auth kubernetes would ask without them
         raise click.UsageError("with --serve, put what kubectl's flags say into a context of the kubeconfig")
     for option in ("host", "namespaces"):
-        if metrics_port is None and options.is_given(f"metrics_{option}"):
+        if metrics_port is None and options.is_option_given(f"metrics_{option}"):
             raise click.UsageError(f"--metrics-{option} needs --metrics-port")
-    with Ending() as ending, notes_from("ganger.recorder"):
+    with Shutdown() as ending, print_logs_as_notes("ganger.recorder"):
         from ganger.cli.open_cluster import open_for_writing
-        from ganger.cli.recording import monitored, prepared_server, recording, serve_until, use_one_arena
+        from ganger.cli.recording import (
+            prepare_server,
+            run_recorder_thread,
+            serve_metrics,
+            serve_until_shutdown,
+            use_one_malloc_arena,
+        )
         from ganger.replay.exporting.retention import retaining
         from ganger.sources.api_server.client import ApiClient
         from ganger.sources.api_server.opening import find_access
 
-        use_one_arena()
+        use_one_malloc_arena()
         with (
-            prepared_server(settings, serving) if serves else nullcontext() as serve,
+            prepare_server(settings, serving) if serves else nullcontext() as serve,
             closing(ApiClient(find_access(context, kubeconfig, overrides=settings.overrides))) as client,
             open_for_writing(Settings(settings.store, settings.cluster)) as cluster,
         ):
             recorder = begin(cluster, client, keep)
             where = cluster.log.store.where
-            note(f"{doing(cluster)} {client.who} into cluster {settings.cluster!r} of {where}")
+            print_note(f"{doing(cluster)} {client.who} into cluster {settings.cluster!r} of {where}")
             if keep == "all":
-                note(KEEPS_ALL)
+                print_note(KEEP_ALL_WARNING)
             with (
-                monitored(cluster, recorder, metrics_host, metrics_port, names_namespaces=metrics_namespaces),
-                nullcontext() if retain is None else retaining(cluster, retain, note),
-                recording(recorder, ending),
+                serve_metrics(
+                    cluster, recorder, metrics_host, metrics_port, names_namespaces=metrics_namespaces
+                ),
+                nullcontext() if retain is None else retaining(cluster, retain, print_note),
+                run_recorder_thread(recorder, ending),
             ):
                 if serve is not None:
-                    serve_until(ending, lambda: serve(recorder))
+                    serve_until_shutdown(ending, lambda: serve(recorder))
                 else:
                     ending.wait()
 
@@ -132,5 +142,5 @@ def follow_cluster(
 def _refuse_serve_options() -> None:
     names = {field.name for field in fields(ServerOptions)} - {"context", "kubeconfig"}
     for option in click.get_current_context().command.params:
-        if option.name in names and options.is_given(option.name):
+        if option.name in names and options.is_option_given(option.name):
             raise click.UsageError(f"{option.opts[0]} needs --serve", click.get_current_context())

@@ -6,30 +6,30 @@ from collections.abc import Sequence
 import click
 
 from ganger.cli import options
-from ganger.cli.console import align, current_screen, note, one_line, wants_colour
+from ganger.cli.console import align_columns, current_screen, escape_to_one_line, print_note, wants_colour
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import Objects, open_objects
-from ganger.cli.source.objects import Shown, labels_of
+from ganger.cli.source.objects import ApiObject, labels_of
 from ganger.cli.targets import NamedObject, parse_targets
 from ganger.domain.admission.label_selectors import LabelSelector, matches_labels
 from ganger.domain.kube.kinds import Kind, readable_kind_named
 from ganger.history.lookup.find import found_in
 from ganger.tables.printer_columns import Header
 
-Tables = dict[tuple[Kind, tuple[Header, ...]], list[tuple[Shown, list[str]]]]
+Tables = dict[tuple[Kind, tuple[Header, ...]], list[tuple[ApiObject, list[str]]]]
 """Objects and their cells, by kind and the headers of the table."""
 
-_KEPT_COLUMNS = ("NAMESPACE", "NAME", "STATUS", "OBJECT", "MESSAGE")
+_ESSENTIAL_COLUMNS = ("NAMESPACE", "NAME", "STATUS", "OBJECT", "MESSAGE")
 
 
 @click.command()
-@click.argument("words", metavar="KIND [NAME]...", nargs=-1, required=True, type=options.KindName())
+@click.argument("words", metavar="KIND [NAME]...", nargs=-1, required=True, type=options.KindParam())
 @options.namespace_option
 @click.option("-A", "--all-namespaces", is_flag=True, help="List objects of all namespaces.")
 @click.option(
     "-l",
     "--selector",
-    type=options.SelectorText(),
+    type=options.SelectorParam(),
     default=(),
     help="Only objects with these labels: a=b, a!=b, a in (b,c), a notin (b,c), a, !a, joined by commas.",
 )
@@ -59,49 +59,49 @@ def command(
     place = None if all_namespaces else namespace
     with open_objects(settings, server=server, at=at) as objects:
         if output in (None, "wide"):
-            tables = _tables(objects, targets, place, selector)
+            tables = _build_tables(objects, targets, place, selector)
             _print_tables(tables, wide=output == "wide", namespaces=all_namespaces)
             nothing = not tables
         else:
             found = [
                 (kind, shown)
                 for kind, namespace, name in targets
-                for shown in _select(objects, kind, namespace if name else place, name, selector)
+                for shown in _select_objects(objects, kind, namespace if name else place, name, selector)
             ]
             if output == "name":
                 for kind, shown in found:
-                    print(one_line(f"{kind.singular}/{shown['metadata']['name']}"))
+                    print(escape_to_one_line(f"{kind.singular}/{shown['metadata']['name']}"))
             else:
-                _print_manifests([shown for _, shown in found], output, one=_names_one(targets))
+                _print_manifests([shown for _, shown in found], output, one=_is_single_named_object(targets))
             nothing = output == "name" and not found
         if nothing:
             _note_nothing_found(objects, targets, place, selector)
 
 
-def _select(
+def _select_objects(
     objects: Objects, kind: Kind, namespace: str | None, name: str, selector: LabelSelector
-) -> list[Shown]:
+) -> list[ApiObject]:
     if name:
         assert namespace is not None
         return [objects.one(kind, namespace, name)]
     return [shown for shown in objects.all(kind, namespace) if matches_labels(selector, labels_of(shown))]
 
 
-def _names_one(targets: Sequence[NamedObject]) -> bool:
+def _is_single_named_object(targets: Sequence[NamedObject]) -> bool:
     return len(targets) == 1 and bool(targets[0].name)
 
 
-def _print_manifests(found: Sequence[Shown], output: str, *, one: bool) -> None:
+def _print_manifests(found: Sequence[ApiObject], output: str, *, one: bool) -> None:
     from ganger.tables.dumping import dump
 
     body = found[0] if one else {"apiVersion": "v1", "kind": "List", "items": list(found)}
     sys.stdout.write(dump(body, output))
 
 
-def _tables(
+def _build_tables(
     objects: Objects, targets: Sequence[NamedObject], namespace: str | None, selector: LabelSelector
 ) -> Tables:
-    """The selected objects, in one table for each kind that has any."""
+    """Return the selected objects, in one table for each kind that has any."""
     tables: Tables = {}
     for kind, own, name in targets:
         found, table = objects.table(kind, own if name else namespace, name)
@@ -134,7 +134,7 @@ def _print_tables(tables: Tables, *, wide: bool, namespaces: bool) -> None:
 
 def _print_table(table: Sequence[Sequence[str]], *, wide: bool) -> None:
     """Print a table. A narrow screen loses its last columns, unless all were asked for."""
-    lines, screen = align(table), current_screen()
+    lines, screen = align_columns(table), current_screen()
     if not wants_colour(sys.stdout) and (screen.is_pipe or max(map(len, lines)) <= screen.width):
         print("\n".join(lines))  # the same lines, without the time to import rich
         return
@@ -142,7 +142,7 @@ def _print_table(table: Sequence[Sequence[str]], *, wide: bool) -> None:
 
     headers, *rows = table
     sides = "".join("~" if each == "MESSAGE" else "<" for each in headers)
-    spare = () if wide else [each for each in reversed(headers) if each not in _KEPT_COLUMNS]
+    spare = () if wide else [each for each in reversed(headers) if each not in _ESSENTIAL_COLUMNS]
     print_table(headers, rows, align=sides, spare=spare)
 
 
@@ -151,10 +151,10 @@ def _note_nothing_found(
 ) -> None:
     kinds = [kind for kind, _, _ in targets if kind.namespaced]
     if namespace is None or not kinds:
-        note("No resources found")
+        print_note("No resources found")
         return
-    note(f"No resources found in {namespace} namespace.")
-    elsewhere = [shown for kind in kinds for shown in _select(objects, kind, None, "", selector)]
+    print_note(f"No resources found in {namespace} namespace.")
+    elsewhere = [shown for kind in kinds for shown in _select_objects(objects, kind, None, "", selector)]
     if elsewhere:
         namespaces = sorted({shown["metadata"]["namespace"] for shown in elsewhere})
-        note(f"{found_in(namespaces)}: use -n or -A")
+        print_note(f"{found_in(namespaces)}: use -n or -A")

@@ -9,20 +9,20 @@ import msgspec
 
 from ganger.cli import options
 from ganger.cli.console import current_screen, print_json, print_text
-from ganger.cli.moments import MomentText
+from ganger.cli.moments import MomentParam
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
-from ganger.cli.targets import AskedName, AskedPeriod
+from ganger.cli.targets import NameQuery, PeriodQuery
 from ganger.domain.log.events import PAYLOADS
 from ganger.history.history import Entry
 from ganger.tables.unsafe_characters import escaped
 
 
 @click.command()
-@click.argument("words", metavar="[KIND/]NAME", nargs=-1, required=True, type=options.KindName())
+@click.argument("words", metavar="[KIND/]NAME", nargs=-1, required=True, type=options.KindParam())
 @options.namespace_option
-@click.option("--since", type=MomentText(), help="Start at this position, time or age (2h).")
-@click.option("--until", "--at", "until", type=MomentText(), help="End at this position, time or age.")
+@click.option("--since", type=MomentParam(), help="Start at this position, time or age (2h).")
+@click.option("--until", "--at", "until", type=MomentParam(), help="End at this position, time or age.")
 @click.option("--story", is_flag=True, help="A few lines: each wait once, with its length and its cause.")
 @click.option(
     "--type",
@@ -61,8 +61,8 @@ def command(
     from ganger.cli.text.history import render_history, render_story
 
     target, period = (
-        AskedName(words, namespace, options.is_given("namespace")),
-        AskedPeriod(since, until, uid),
+        NameQuery(words, namespace, options.is_option_given("namespace")),
+        PeriodQuery(since, until, uid),
     )
     with open_questions(settings, server) as questions:
         if story:
@@ -72,7 +72,7 @@ def command(
             else:
                 print_text(render_story(page, wide=output == "wide", screen=current_screen()))
             return
-        found = _between(questions.history(target, period), since, until)
+        found = _filter_by_position(questions.history(target, period), since, until)
         asked: Iterable[Entry] = (each for each in found if not types or each.type in types)
         entries = islice(reversed(deque(asked, limit)) if order == "newest" else asked, limit)
         if output == "json":
@@ -81,8 +81,8 @@ def command(
             print_text(render_history(entries, wide=output == "wide", screen=current_screen()))
 
 
-def _between(entries: Iterable[Entry], since: str | None, until: str | None) -> Iterable[Entry]:
-    """The `entries` from `since` up to `until`, if these are positions.
+def _filter_by_position(entries: Iterable[Entry], since: str | None, until: str | None) -> Iterable[Entry]:
+    """Return the `entries` from `since` up to `until`, if these are positions.
 
     They are selected by time before, but several events can have the same time.
     """

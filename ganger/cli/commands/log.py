@@ -9,16 +9,16 @@ from typing import TYPE_CHECKING, BinaryIO
 import click
 
 from ganger.cli import options
-from ganger.cli.archives import check_empty, first_line_of, import_exported
-from ganger.cli.console import note, progress
+from ganger.cli.archives import first_line_of, import_exported_log, require_empty_stream
+from ganger.cli.atomic_write import write_atomically
+from ganger.cli.console import print_note, progress_bar
 from ganger.cli.errors import CannotDo
-from ganger.cli.moments import MomentText, moment_of
-from ganger.cli.open_cluster import whole_cluster_or_none
-from ganger.cli.options import STANDARD, server_option
+from ganger.cli.moments import MomentParam, parse_moment_option
+from ganger.cli.open_cluster import create_cluster_atomically
+from ganger.cli.options import STDIO_PATH, server_option
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.stop_signals import unwinding
-from ganger.cli.targets import AskedPeriod
-from ganger.cli.whole_files import whole_or_not_at_all
+from ganger.cli.stop_signals import signals_as_interrupt
+from ganger.cli.targets import PeriodQuery
 from ganger.store.chain import LogHead
 
 if TYPE_CHECKING:
@@ -26,7 +26,6 @@ if TYPE_CHECKING:
     from ganger.worker.cluster import Cluster
 
 FILE = click.Path(path_type=Path)
-"""Bytes from which the format of a file is recognized."""
 
 
 @click.group()
@@ -45,7 +44,7 @@ def head(settings: Settings) -> None:
     from ganger.cli.open_cluster import open_log
 
     with open_log(settings) as log:
-        print(_line(log.head()))
+        print(_format_head(log.head()))
 
 
 @command.command()
@@ -59,19 +58,19 @@ def verify(settings: Settings) -> int:
     with open_log(settings) as log:
         newest = log.head()
         try:
-            with progress("verifying") as bar:
+            with progress_bar("verifying") as bar:
                 found = verify_log(log, deep=True, progress=lambda done: bar(done, newest.position))
         except CorruptLog as error:
             print(f"corrupt: {error}")
             return 1
-    print(f"{_line(found)} verified")
+    print(f"{_format_head(found)} verified")
     return 0
 
 
 @command.command()
 @click.argument("file", type=FILE, required=False)
-@click.option("--since", "--from", "since", type=MomentText(), help="Only events after this time.")
-@click.option("--until", "--to", "until", type=MomentText(), help="Only events up to this time.")
+@click.option("--since", "--from", "since", type=MomentParam(), help="Only events after this time.")
+@click.option("--until", "--to", "until", type=MomentParam(), help="Only events up to this time.")
 @click.option("--redact", is_flag=True, help="Replace names, labels and images by pseudonyms.")
 @click.option(
     "--redact-key",
@@ -96,19 +95,19 @@ def export(
     the state of the cluster at that time. KEYFILE tells which pseudonym stands for which name:
     keep it secret. With --server, you must be allowed to read all namespaces.
     """
-    codebook = None if not redact and redact_key is None else _codebook(redact_key)
-    with unwinding():
+    codebook = None if not redact and redact_key is None else _load_codebook(redact_key)
+    with signals_as_interrupt():
         if server is not None:
-            written = _export_of_server(server, settings.cluster, file, AskedPeriod(since, until), codebook)
+            written = _export_from_server(server, settings.cluster, file, PeriodQuery(since, until), codebook)
         elif since is None and until is None and codebook is None:
-            written = _export_all(settings, file)
+            written = _export_whole_log(settings, file)
         else:
             from ganger.cli.source.choose import open_for_reading
 
             with open_for_reading(settings) as cluster:
-                written = _export_window(cluster, file, *_window(cluster, since, until), codebook)
-    if file not in (None, STANDARD):
-        note(f"{file}: {_line(written)}")
+                written = _export_range(cluster, file, *_position_range(cluster, since, until), codebook)
+    if file not in (None, STDIO_PATH):
+        print_note(f"{file}: {_format_head(written)}")
 
 
 @command.command("import")
@@ -123,26 +122,28 @@ def import_(settings: Settings, files: Sequence[Path]) -> None:
     record: ganger explains it, and neither schedules in it nor takes changes. Several files are of one
     cluster.
     """
-    from ganger.cli.archives import kept
+    from ganger.cli.archives import rereadable_path
     from ganger.cli.open_cluster import check_cluster_name
     from ganger.store.files.archive import may_be_archive
 
     check_cluster_name(settings.cluster)
     with ExitStack() as opened:
-        paths = {file: opened.enter_context(kept(file, folders=True)) for file in files}
+        paths = {file: opened.enter_context(rereadable_path(file, folders=True)) for file in files}
         exported = [
             file for file, path in paths.items() if not path.is_dir() and may_be_archive(first_line_of(path))
         ]
         if exported and len(paths) > 1:
             raise CannotDo(f"{exported[0]} is an exported log: import it alone")
         head = (
-            import_exported(settings, paths[exported[0]]) if exported else _import_observed(settings, paths)
+            import_exported_log(settings, paths[exported[0]])
+            if exported
+            else _import_observed(settings, paths)
         )
-    print(_line(head))
+    print(_format_head(head))
 
 
 @command.command()
-@click.option("--before", type=MomentText(), required=True, help="An age (30d), a time or a position.")
+@click.option("--before", type=MomentParam(), required=True, help="An age (30d), a time or a position.")
 @click.option("--dry-run", is_flag=True, help="Only print what would be removed.")
 @pass_settings
 def prune(settings: Settings, before: str, dry_run: bool) -> None:
@@ -160,10 +161,10 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
     from ganger.worker.clocks import SystemClock, earliest_now
     from ganger.worker.cluster import Cluster
 
-    with open_log(settings, writable=not dry_run) as log, progress("pruning") as bar:
+    with open_log(settings, writable=not dry_run) as log, progress_bar("pruning") as bar:
         clock = SystemClock()
         cluster = Cluster.open(log.store, log.stream, clock=clock)
-        moment = moment_of(cluster, before, "--before", may_precede=True)
+        moment = parse_moment_option(cluster, before, "--before", may_precede=True)
         assert moment is not None
         at = moment.now
         if AGE.fullmatch(before):  # it counts from today, also if a wrong clock has dated the log later
@@ -176,31 +177,33 @@ def prune(settings: Settings, before: str, dry_run: bool) -> None:
     print(f"removed {count_noun(removed, 'event')}{' (dry run)' if dry_run else ''}")
     if base.position:
         print(f"kept {count_noun(carried, 'older event')} of objects that existed at {rfc3339(base.at)}")
-        print(f"the log {'would continue' if dry_run else 'continues'} {_line(base)}")
+        print(f"the log {'would continue' if dry_run else 'continues'} {_format_head(base)}")
 
 
 def _import_observed(settings: Settings, paths: Mapping[Path, Path]) -> LogHead:
-    """Import what was observed of a cluster. `paths` says where the content of each file is."""
-    from ganger.cli.archives import name_of
-    from ganger.cli.observing import has_log, missing_in, tell_what_was_read
+    """Import what was observed of a cluster. `paths` maps each file to the path of its content."""
+    from ganger.cli.archives import display_name_of
+    from ganger.cli.observing import has_log_source, missing_data_notes, print_read_summary
     from ganger.sources.reading.files import Tally, opened_source
     from ganger.sources.reading.following import follow
     from ganger.worker.clocks import VirtualClock
 
-    check_empty(settings)
+    require_empty_stream(settings)
     tally, clock = Tally(declarations=settings.declarations or ()), VirtualClock(0)
-    with ExitStack() as opened_files, whole_cluster_or_none(settings, clock) as cluster:
+    with ExitStack() as opened_files, create_cluster_atomically(settings, clock) as cluster:
         sources = [
-            opened_files.enter_context(opened_source(path, name_of(file), tally))
+            opened_files.enter_context(opened_source(path, display_name_of(file), tally))
             for file, path in paths.items()
         ]
         unread = follow(cluster, clock, sources, declarations=tally.declarations)
-        missing, head = missing_in(cluster), cluster.log.head()
-    tell_what_was_read(tally, unread, clock.now(), missing, log=has_log(sources), of=cluster.state.observed)
+        missing, head = missing_data_notes(cluster), cluster.log.head()
+    print_read_summary(
+        tally, unread, clock.now(), missing, log=has_log_source(sources), of=cluster.state.observed
+    )
     return head
 
 
-def _export_all(settings: Settings, file: Path | None) -> LogHead:
+def _export_whole_log(settings: Settings, file: Path | None) -> LogHead:
     from ganger.cli.open_cluster import open_log
     from ganger.store.files.archive import export_log
     from ganger.store.verify import check_beginning
@@ -208,20 +211,20 @@ def _export_all(settings: Settings, file: Path | None) -> LogHead:
     with (
         open_log(settings) as live,
         live.frozen_view() as log,
-        _writing(file) as out,
-        progress("exporting") as bar,
+        _open_export_output(file) as out,
+        progress_bar("exporting") as bar,
     ):
         check_beginning(log)
         newest = log.head()
         return export_log(log, out, progress=lambda done: bar(done, newest.position))
 
 
-def _window(cluster: "Cluster", since: str | None, until: str | None) -> tuple[int, int | None]:
+def _position_range(cluster: "Cluster", since: str | None, until: str | None) -> tuple[int, int | None]:
     """The position after which to begin, and the last position; 0 and None: no limit. Batches stay whole."""
     from ganger.replay.exporting.log_window import whole_batches
 
-    since_when = moment_of(cluster, since, "--since", may_precede=True)
-    until_when = moment_of(cluster, until, "--until")
+    since_when = parse_moment_option(cluster, since, "--since", may_precede=True)
+    until_when = parse_moment_option(cluster, until, "--until")
     begin, end = whole_batches(
         cluster.log, since_when and since_when.position, until_when and until_when.position
     )
@@ -230,7 +233,7 @@ def _window(cluster: "Cluster", since: str | None, until: str | None) -> tuple[i
     return begin, end
 
 
-def _export_window(
+def _export_range(
     cluster: "Cluster", file: Path | None, begin: int, end: int | None, codebook: "Codebook | None"
 ) -> LogHead:
     """Write the events after `begin` up to `end`, with the pseudonyms of `codebook` if there is one."""
@@ -240,14 +243,14 @@ def _export_window(
     from ganger.replay.exporting.redact import redact_log
     from ganger.store.files.archive import export_log
 
-    with _writing(file) as out, progress("exporting") as bar:
+    with _open_export_output(file) as out, progress_bar("exporting") as bar:
 
-        def show(done: int) -> None:
+        def show_progress(done: int) -> None:
             bar(done, cluster.state.position)
 
         if codebook is None:
             beginning = beginning_at(cluster, begin)
-            return export_log(cluster.log, out, beginning=beginning, until=end, progress=show)
+            return export_log(cluster.log, out, beginning=beginning, until=end, progress=show_progress)
         carried = carried_positions(cluster.log, cluster.state_at(begin)) if begin else ()
         with cluster.log.frozen_view() as log:
             head, codes = redact_log(
@@ -258,61 +261,61 @@ def _export_window(
                 after=begin,
                 carried=carried,
                 until=end,
-                progress=show,
+                progress=show_progress,
             )
-        codebook.keep(codes)
+        codebook.save(codes)
         return head
 
 
-def _export_of_server(
-    url: str, name: str, file: Path | None, period: AskedPeriod, codebook: "Codebook | None"
+def _export_from_server(
+    url: str, name: str, file: Path | None, period: PeriodQuery, codebook: "Codebook | None"
 ) -> LogHead:
-    """Pseudonyms are made on this machine, so that the key file stays here.
+    """Export a server's log. Pseudonyms are made on this machine, so that the key file stays here.
 
     Redacting reads the log from its beginning, several times. So that log goes into a temporary store first.
     """
     from tempfile import TemporaryDirectory
 
-    from ganger.cli.open_cluster import opened
+    from ganger.cli.open_cluster import opened_store
     from ganger.cli.source.choose import open_for_reading
     from ganger.cli.source.client import Client
-    from ganger.cli.source.remote_export import download, lines_from, positions_of
+    from ganger.cli.source.remote_export import download_export, export_position_range, stream_export_lines
     from ganger.store.files.importing import import_log
 
     client = Client(url, name)
     if codebook is None:
-        with _writing(file) as out:
-            return download(client, period, out)
-    begin, end = (0, None) if period == AskedPeriod() else positions_of(client, period)
+        with _open_export_output(file) as out:
+            return download_export(client, period, out)
+    begin, end = (0, None) if period == PeriodQuery() else export_position_range(client, period)
     with TemporaryDirectory(prefix="ganger-") as folder:
         copy = Settings(str(Path(folder) / "export.db"), name)
         with (
-            opened(copy, create=True, durable=False) as store,
-            lines_from(client, AskedPeriod(until=None if end is None else str(end))) as lines,
-            progress("downloading") as bar,
+            opened_store(copy, create=True, durable=False) as store,
+            stream_export_lines(client, PeriodQuery(until=None if end is None else str(end))) as lines,
+            progress_bar("downloading") as bar,
         ):
             import_log(store, name, lines, progress=bar)
         with open_for_reading(copy) as cluster:
-            return _export_window(cluster, file, begin, end, codebook)
+            return _export_range(cluster, file, begin, end, codebook)
 
 
-def _codebook(path: Path | None) -> "Codebook":
+def _load_codebook(path: Path | None) -> "Codebook":
     from ganger.cli.redaction_key import Codebook
 
-    return Codebook.new(path) if path is None else Codebook.read(path)
+    return Codebook.empty(path) if path is None else Codebook.read(path)
 
 
 @contextmanager
-def _writing(file: Path | None) -> Iterator[BinaryIO]:
-    """The stream to which an export is written. A file appears only when it is complete."""
+def _open_export_output(file: Path | None) -> Iterator[BinaryIO]:
+    """Open the stream to which an export is written. A file appears only when it is complete."""
     from ganger.store.files.compression import open_archive
 
-    if file is None or file == STANDARD:
+    if file is None or file == STDIO_PATH:
         yield sys.stdout.buffer
         return
-    with whole_or_not_at_all(file) as part, open_archive(part, "w") as out:
+    with write_atomically(file) as part, open_archive(part, "w") as out:
         yield out
 
 
-def _line(head: LogHead) -> str:
+def _format_head(head: LogHead) -> str:
     return f"{head.position} {head.hash.hex()}"

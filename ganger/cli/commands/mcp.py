@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING
 import click
 
 from ganger.cli import options
-from ganger.cli.console import note
+from ganger.cli.console import print_note
 from ganger.cli.errors import CannotDo
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.stop_signals import Ending
+from ganger.cli.stop_signals import Shutdown
 
 if TYPE_CHECKING:
     from ganger.cli.agents.source import ServedSource
@@ -38,16 +38,16 @@ def command(settings: Settings, server: str | None, namespace: str) -> None:
         raise click.UsageError("standard input is for the client: give -f a file")
     from ganger.cli.agents.source import ServedSource
 
-    with closing(ServedSource(settings, server)) as source, Ending() as ending:
+    with closing(ServedSource(settings, server)) as source, Shutdown() as ending:
         for each in source.notes:
-            note(each)
+            print_note(each)
         ending.working = True
-        Thread(target=_serve, args=(source, namespace, ending), daemon=True).start()
+        Thread(target=_serve_mcp, args=(source, namespace, ending), daemon=True).start()
         ending.wait()
 
 
-def _serve(source: "ServedSource", namespace: str, ending: Ending) -> None:
-    """In a thread that no exit waits for: the SDK cannot be stopped while it waits for input."""
+def _serve_mcp(source: "ServedSource", namespace: str, ending: Shutdown) -> None:
+    """Run the MCP server. It needs a daemon thread: the SDK cannot be stopped while it waits for input."""
     try:
         from ganger.cli.agents.server import AgentServer
         from ganger.cli.agents.tools import Tools
@@ -60,4 +60,4 @@ def _serve(source: "ServedSource", namespace: str, ending: Ending) -> None:
 
 
 def _is_standard_input(file: Path) -> bool:
-    return file == options.STANDARD or (file.exists() and os.path.samestat(file.stat(), os.fstat(0)))
+    return file == options.STDIO_PATH or (file.exists() and os.path.samestat(file.stat(), os.fstat(0)))

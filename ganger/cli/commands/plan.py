@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING
 import click
 
 from ganger.cli import options
-from ganger.cli.console import current_screen, note, print_json, print_text, progress
+from ganger.cli.console import current_screen, print_json, print_note, print_text, progress_bar
 from ganger.cli.errors import CannotDo
-from ganger.cli.moments import MomentText, moment_of
-from ganger.cli.policies import config_in_file, config_of_policy
+from ganger.cli.moments import MomentParam, parse_moment_option
+from ganger.cli.policies import default_policy_config, read_scheduler_config
 from ganger.cli.settings import ObservedCluster, Settings, pass_settings
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER, POLICIES
 from ganger.domain.kube.quantities import parse_quantity
@@ -28,12 +28,12 @@ if TYPE_CHECKING:
     from ganger.plan.plan import Plan, RunName, Unchanged
 
 _RESOURCES = {"gpu": "nvidia.com/gpu", "cpu": "cpu", "memory": "memory"}
-_LEAST_MEMORY = 1 << 20
-_MOST = {"gpu": 10**6, "cpu": 10**6, "memory": 1 << 50}
+_MIN_MEMORY = 1 << 20
+_MAX_AMOUNTS = {"gpu": 10**6, "cpu": 10**6, "memory": 1 << 50}
 
 
-class NodeText(click.ParamType):
-    """What a node has, as quantities by resource."""
+class NodeResourcesParam(click.ParamType):
+    """The resources of a node, parsed to quantities by resource name."""
 
     name = "gpu=N,cpu=N,memory=SIZE"
 
@@ -51,16 +51,16 @@ class NodeText(click.ParamType):
                 amount = parse_quantity(text)
             except ValueError:
                 amount = Fraction(-1)
-            if not 0 <= amount <= _MOST[name] or (name == "gpu" and amount.denominator > 1):
+            if not 0 <= amount <= _MAX_AMOUNTS[name] or (name == "gpu" and amount.denominator > 1):
                 self.fail(f"{part!r} must have an amount as in gpu=8,cpu=96,memory=1Ti", param, ctx)
-            if name == "memory" and amount < _LEAST_MEMORY:
+            if name == "memory" and amount < _MIN_MEMORY:
                 self.fail(f"{part!r} must have a unit, such as Gi or Ti", param, ctx)
             has[_RESOURCES[name]] = text
         return has
 
 
-class Factor(click.ParamType):
-    """A decimal number, kept exact."""
+class FactorParam(click.ParamType):
+    """A positive decimal number, parsed to an exact fraction."""
 
     name = "FACTOR"
 
@@ -70,7 +70,7 @@ class Factor(click.ParamType):
         return Fraction(value)
 
 
-class _GoalText(click.ParamType):
+class _GoalParam(click.ParamType):
     name = "FIGURE=TIME"
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> "Goal":
@@ -106,20 +106,20 @@ class _GoalText(click.ParamType):
     metavar="N",
     help="Run with so many nodes; can be repeated.",
 )
-@click.option("--node", type=NodeText(), help="The kind of node, for a trace that lists no nodes.")
+@click.option("--node", type=NodeResourcesParam(), help="The kind of node, for a trace that lists no nodes.")
 @click.option("--like", metavar="NODE", help="Vary the nodes that are like this one; all others stay.")
 @click.option(
     "--goal",
-    type=_GoalText(),
+    type=_GoalParam(),
     help="Search the nodes that keep the wait of GPU jobs within a time: p95=1h, mean or max.",
 )
 @click.option(
-    "--since", type=MomentText(), help="Take the store's jobs from this position, time or age (30d)."
+    "--since", type=MomentParam(), help="Take the store's jobs from this position, time or age (30d)."
 )
-@click.option("--until", type=MomentText(), help="Take the store's jobs up to this position, time or age.")
+@click.option("--until", type=MomentParam(), help="Take the store's jobs up to this position, time or age.")
 @click.option(
     "--speedup",
-    type=Factor(),
+    type=FactorParam(),
     default="1",
     metavar="N",
     help="Let jobs arrive N times as fast: 4, 1.3 or 0.5.",
@@ -176,33 +176,48 @@ def command(
     from ganger.plan.node_pool import has_changed, nodes_at_most, pool_like, what_nodes_counts
     from ganger.plan.plan import Planner, RunName
 
-    settings = _with_source(settings, trace, context, kubeconfig, {"--since": since, "--until": until})
-    _refuse_together({"--dask": dask}, {"--workers": workers})
-    _check_folder_of(chart)
+    settings = _settings_with_source(
+        settings, trace, context, kubeconfig, {"--since": since, "--until": until}
+    )
+    _reject_option_conflict({"--dask": dask}, {"--workers": workers})
+    _require_chart_folder(chart)
     click.get_current_context().with_resource(within_free_memory())
-    asked = {name: _config_of(name) for name in named or (KUBE_SCHEDULER, GPU)}
-    load, own = _load(settings, trace, since, until, partial(_with_nodes, node=node, nodes=nodes, goal=goal))
+    configs = {name: _resolve_policy_config(name) for name in named or (KUBE_SCHEDULER, GPU)}
+    load, store_config = _read_load(
+        settings, trace, since, until, partial(_with_default_nodes, node=node, nodes=nodes, goal=goal)
+    )
     load = (as_it_was := without_misfits(load)).sped_up(speedup)
     pool = pool_like(load, like) if nodes or goal or like else nodes_at_most(load)
     # The run with the nodes and the policy of the store shows the error of the model.
-    same = None if own is None else next((name for name in asked if asked[name] == own), _name_of(own))
-    policies = asked if own is None or same is None else {same: own, **asked}
+    store_policy = (
+        None
+        if store_config is None
+        else next((name for name in configs if configs[name] == store_config), _policy_label(store_config))
+    )
+    policies = (
+        configs if store_config is None or store_policy is None else {store_policy: store_config, **configs}
+    )
     counts = [(each, False) for each in nodes] or [(len(pool), has_changed(load, pool) and goal is None)]
-    loads, baseline, series = _compared(
+    loads, baseline, series = _variants_to_compare(
         load,
         queues,
-        list(asked),
-        same,
-        counts[0] if nodes and not same else (len(pool), has_changed(load, pool)),
+        list(configs),
+        store_policy,
+        counts[0] if nodes and not store_policy else (len(pool), has_changed(load, pool)),
     )
     goal = goal and goal._replace(in_each_group=by is not None)
-    with processes(workers) if dask is None else dask_cluster(dask) as executor, progress("planning") as bar:
+    with (
+        processes(workers) if dask is None else dask_cluster(dask) as executor,
+        progress_bar("planning") as bar,
+    ):
         planner = Planner(load, pool, policies, executor, bar, with_queues=loads, by=by or "queue", goal=goal)
         is_complete = False
         with suppress(KeyboardInterrupt):
             planner.run([baseline, *(RunName(*each, *count) for each in series for count in counts)])
             if goal is not None:
-                planner.search(series, _unchanged(as_it_was, own, has_own_nodes=node is None))
+                planner.search(
+                    series, _recorded_baseline(as_it_was, store_config, has_own_nodes=node is None)
+                )
             is_complete = True
     plan = planner.plan(complete=is_complete)
     if output == "json":
@@ -214,20 +229,20 @@ def command(
             baseline,
             nodes or (len(pool),),
             by=by,
-            is_as_it_was=same is not None and speedup == 1,
+            is_as_it_was=store_policy is not None and speedup == 1,
             last_sentence=what_nodes_counts(load, pool),
             screen=current_screen(),
         )
         print_text(text)
     if chart is not None and plan.runs:
-        _draw(plan, goal, chart)
+        _write_chart(plan, goal, chart)
     if not is_complete:
         raise KeyboardInterrupt
     if any(each.nodes is None for each in plan.enough):
         click.get_current_context().exit(1)
 
 
-def _with_source(
+def _settings_with_source(
     settings: Settings,
     trace: Path | None,
     context: str | None,
@@ -237,71 +252,83 @@ def _with_source(
     """`settings`, with the running cluster if one is named. Only a store has a `window` of time."""
     if context is not None or kubeconfig is not None:
         settings = replace(settings, observed=ObservedCluster((), context, kubeconfig, settings.overrides))
-    _refuse_together({"TRACE": trace}, {"--context": context, "--kubeconfig": kubeconfig, **window})
-    _refuse_together({"a running cluster": settings.observed}, window)
+    _reject_option_conflict({"TRACE": trace}, {"--context": context, "--kubeconfig": kubeconfig, **window})
+    _reject_option_conflict({"a running cluster": settings.observed}, window)
     return settings
 
 
-def _unchanged(load: "Load", own: "SchedulerConfigured | None", *, has_own_nodes: bool) -> "Unchanged | None":
-    """What can be checked against the recorded waits. Only a store has its `own` configuration."""
+def _recorded_baseline(
+    load: "Load", store_config: "SchedulerConfigured | None", *, has_own_nodes: bool
+) -> "Unchanged | None":
+    """Return the setup whose run can be checked against the recorded waits; None if there is none."""
     from ganger.plan.plan import Unchanged
 
     if load.is_recorded and has_own_nodes:
-        return Unchanged(load, own or config_of_policy(KUBE_SCHEDULER))
+        return Unchanged(load, store_config or default_policy_config(KUBE_SCHEDULER))
     return None
 
 
-def _draw(plan: "Plan", goal: "Goal | None", chart: Path) -> None:
+def _write_chart(plan: "Plan", goal: "Goal | None", chart: Path) -> None:
     from ganger.api.pages.plan_chart import render_plan_chart
-    from ganger.cli.whole_files import whole_or_not_at_all
+    from ganger.cli.atomic_write import write_atomically
 
-    with whole_or_not_at_all(chart) as part:
+    with write_atomically(chart) as part:
         part.write_text(render_plan_chart(plan, goal), encoding="utf-8")
 
 
-def _refuse_together(one: dict[str, object], others: dict[str, object]) -> None:
+def _reject_option_conflict(one: dict[str, object], others: dict[str, object]) -> None:
     for name, value in one.items():
         for other in (other for other, given in others.items() if value is not None and given is not None):
             raise click.UsageError(f"{other} does not go with {name}", click.get_current_context())
 
 
-def _compared(
-    load: "Load", queues: tuple[str, ...], policies: list[str], same: str | None, nodes: tuple[int, bool]
+def _variants_to_compare(
+    load: "Load",
+    queues: tuple[str, ...],
+    policies: list[str],
+    store_policy: str | None,
+    nodes: tuple[int, bool],
 ) -> "tuple[dict[str | None, Load], RunName, list[tuple[str, str | None]]]":
     """The load with each set of queues, the baseline, and the pairs of policy and queues that were asked for.
 
-    The baseline has the store's policy, called `same`, and its queues. Without a store it has the first
-    policy, and the load's own queues if it has any, else the first set. `nodes` are its number of nodes,
-    and whether they are as recorded.
+    The baseline has the store's policy, called `store_policy`, and its queues. Without a store it has the
+    first policy, and the load's own queues if it has any, else the first set. `nodes` are its number of
+    nodes, and whether they are as recorded.
     """
     from ganger.plan.plan import RunName
     from ganger.plan.queues.files import own_queues, queue_sets
 
     own = own_queues(load)
-    loads = queue_sets(load, queues or (own or "none",), note)
+    loads = queue_sets(load, queues or (own or "none",), print_note)
     series = [(policy, name) for policy in policies for name in loads]
-    baseline = RunName(same or policies[0], own, *nodes) if same or own else RunName(*series[0], *nodes)
+    baseline = (
+        RunName(store_policy or policies[0], own, *nodes)
+        if store_policy or own
+        else RunName(*series[0], *nodes)
+    )
     if baseline.queues not in loads:
-        loads = queue_sets(load, (own or "none",), note) | loads
+        loads = queue_sets(load, (own or "none",), print_note) | loads
     return loads, baseline, series
 
 
-def _check_folder_of(chart: Path | None) -> None:
+def _require_chart_folder(chart: Path | None) -> None:
     if chart is not None and not chart.parent.is_dir():
         raise CannotDo(f"--chart {chart}: the folder {chart.parent} does not exist")
 
 
-def _config_of(name: str) -> "SchedulerConfigured":
+def _resolve_policy_config(name: str) -> "SchedulerConfigured":
     if name not in POLICIES and not Path(name).exists():
         raise CannotDo(f"--policy {name!r} must be {GPU}, {KUBE_SCHEDULER} or a file that exists")
-    return config_of_policy(name) if name in POLICIES else config_in_file(name)
+    return default_policy_config(name) if name in POLICIES else read_scheduler_config(name)
 
 
-def _name_of(config: "SchedulerConfigured") -> str:
-    return config.policy if config == config_of_policy(config.policy) else f"{config.policy}, as configured"
+def _policy_label(config: "SchedulerConfigured") -> str:
+    return (
+        config.policy if config == default_policy_config(config.policy) else f"{config.policy}, as configured"
+    )
 
 
-def _with_nodes(
+def _with_default_nodes(
     load: "Load", node: dict[str, str] | None, nodes: tuple[int, ...], goal: "Goal | None"
 ) -> "Load":
     from ganger.plan.node_pool import with_nodes_like
@@ -319,14 +346,14 @@ def _with_nodes(
     return with_nodes_like(load, node, None if goal else max(nodes))
 
 
-def _load(
+def _read_load(
     settings: Settings,
     trace: Path | None,
     since: str | None,
     until: str | None,
     with_nodes: "Callable[[Load], Load]",
 ) -> "tuple[Load, SchedulerConfigured | None]":
-    """The load; for that of a store also the configuration by which it was scheduled."""
+    """Return the load and, if it comes from a store, the configuration that scheduled it."""
     from ganger.cli.source.choose import open_for_reading
     from ganger.plan.file_load import load_of_file
     from ganger.plan.recorded_load import config_of_store, load_of_store
@@ -336,33 +363,33 @@ def _load(
         load, notes = load_of_file(trace, settings.declarations or ())
         load = with_nodes(load)
         for each in notes:
-            note(each)
+            print_note(each)
         return load, None
     with ExitStack() as stack:
         if settings.observed is not None:
-            return with_nodes(_load_of_running(settings.observed, settings, stack)), None
+            return with_nodes(_read_live_cluster_load(settings.observed, settings, stack)), None
         try:
             cluster = stack.enter_context(open_for_reading(settings))
         except StoreMissing:
             ways = "name a TRACE, a --context, or the --store of `ganger record` or `ganger schedule`"
             raise CannotDo(f"there is no store to plan with: {ways}") from None
         first, last = (
-            moment_of(cluster, since, "--since", may_precede=True),
-            moment_of(cluster, until, "--until"),
+            parse_moment_option(cluster, since, "--since", may_precede=True),
+            parse_moment_option(cluster, until, "--until"),
         )
         if first is not None and last is not None and last < first:
             raise CannotDo("--until must be after --since")
         return with_nodes(load_of_store(cluster, first, last)), config_of_store(cluster.state)
 
 
-def _load_of_running(observed: ObservedCluster, settings: Settings, opened: ExitStack) -> "Load":
-    from ganger.cli.observing import sources_of
+def _read_live_cluster_load(observed: ObservedCluster, settings: Settings, opened: ExitStack) -> "Load":
+    from ganger.cli.observing import open_sources
     from ganger.domain.workloads.read_scope import summarize_missing_rights
     from ganger.plan.saved_load import load_of_listed
     from ganger.sources.reading.files import Tally
 
-    (source,) = sources_of(observed, (), opened, tally := Tally(declarations=settings.declarations or ()))
+    (source,) = open_sources(observed, (), opened, tally := Tally(declarations=settings.declarations or ()))
     load = load_of_listed(source, "the cluster", tally.declarations)
     for sentence in (*tally.notes, *summarize_missing_rights(source.lacks)):
-        note(sentence)
+        print_note(sentence)
     return load

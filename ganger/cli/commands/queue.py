@@ -7,8 +7,8 @@ from msgspec import UnsetType
 from msgspec.structs import replace
 
 from ganger.cli import options
-from ganger.cli.console import note, out_of_date, print_json
-from ganger.cli.moments import moment_of
+from ganger.cli.console import print_json, print_note, staleness_notes
+from ganger.cli.moments import parse_moment_option
 from ganger.cli.settings import Settings, pass_settings
 from ganger.domain.describing.queue_listing import QueuedEntity, QueueListing
 from ganger.domain.kube.ages import format_duration
@@ -27,11 +27,11 @@ HEADERS = (
     "NEXT ATTEMPT",
 )
 WIDE_HEADERS = ("USED BY", "OVERTAKEN BY")
-_SPARE = ("ATTEMPTS", "BACKOFF ENDS", "PRIORITY", "PODS", "NEXT ATTEMPT", "QUEUED")
+_DROPPABLE_COLUMNS = ("ATTEMPTS", "BACKOFF ENDS", "PRIORITY", "PODS", "NEXT ATTEMPT", "QUEUED")
 
 
 @click.command()
-@click.option("-n", "--namespace", type=options.NamespaceName(), help="Print only this namespace.")
+@click.option("-n", "--namespace", type=options.NamespaceParam(), help="Print only this namespace.")
 @click.option("-A", "--all-namespaces", is_flag=True, help="Print all namespaces. This is the default.")
 @options.output_option("json", "wide")
 @options.at_option
@@ -56,31 +56,33 @@ def command(
     `-o wide` shows which jobs have the nodes that each one could use, and which were created later and
     started first.
     """
-    line = _line(settings, server=server, at=at, wide=output == "wide")
-    only = namespace if options.is_given("namespace") and not all_namespaces else None
+    listing = _read_queue_listing(settings, server=server, at=at, wide=output == "wide")
+    only = namespace if options.is_option_given("namespace") and not all_namespaces else None
     if only is not None:
-        line = replace(
-            line, waiters=tuple(each for each in line.waiters if each.entity.split("/")[1] == only)
+        listing = replace(
+            listing, waiters=tuple(each for each in listing.waiters if each.entity.split("/")[1] == only)
         )
-    for sentence in out_of_date(line.not_watched):
-        note(sentence)
+    for sentence in staleness_notes(listing.not_watched):
+        print_note(sentence)
     if output == "json":
-        print_json(line)
-    elif line.waiters:
+        print_json(listing)
+    elif listing.waiters:
         from ganger.cli.text.tables import print_table
 
-        rows = _rows(line.waiters, parse_rfc3339(line.time))
+        rows = _queue_rows(listing.waiters, parse_rfc3339(listing.time))
         if output == "wide":
-            for row, each in zip(rows, line.waiters, strict=True):
-                row += [_first(each.held_by), _first(each.overtaken_by)]
-            print_table((*HEADERS, *WIDE_HEADERS), rows, align="<<<<<<<<~~~", spare=_SPARE)
+            for row, each in zip(rows, listing.waiters, strict=True):
+                row += [_abbreviate_names(each.held_by), _abbreviate_names(each.overtaken_by)]
+            print_table((*HEADERS, *WIDE_HEADERS), rows, align="<<<<<<<<~~~", spare=_DROPPABLE_COLUMNS)
         else:
-            print_table(HEADERS, rows, align="<<<<<<<<~", spare=_SPARE[:4])
+            print_table(HEADERS, rows, align="<<<<<<<<~", spare=_DROPPABLE_COLUMNS[:4])
     else:
-        note("The queue is empty." if only is None else f"Nothing waits in namespace {only}.")
+        print_note("The queue is empty." if only is None else f"Nothing waits in namespace {only}.")
 
 
-def _line(settings: Settings, *, server: str | None, at: str | None, wide: bool) -> QueueListing:
+def _read_queue_listing(
+    settings: Settings, *, server: str | None, at: str | None, wide: bool
+) -> QueueListing:
     if server is not None:
         from ganger.cli.source.client import Client
 
@@ -89,13 +91,13 @@ def _line(settings: Settings, *, server: str | None, at: str | None, wide: bool)
     from ganger.why.waiting.queue import queue_listing_of
 
     with open_for_reading(settings) as cluster:
-        moment = moment_of(cluster, at)
+        moment = parse_moment_option(cluster, at)
         if moment is None:
             return queue_listing_of(cluster, cluster.state, cluster.clock.now(), wide=wide)
         return queue_listing_of(cluster, cluster.state_at(moment.position), moment.now, wide=wide)
 
 
-def _first(names: tuple[str, ...] | UnsetType) -> str:
+def _abbreviate_names(names: tuple[str, ...] | UnsetType) -> str:
     """The first name, and how many others there are; `-` if there is none, `?` if that was not looked up."""
     if isinstance(names, UnsetType):
         return "?"
@@ -104,7 +106,7 @@ def _first(names: tuple[str, ...] | UnsetType) -> str:
     return f"{names[0]} and {len(names) - 1} more" if len(names) > 1 else names[0]
 
 
-def _rows(waiters: Sequence[QueuedEntity], now: int) -> list[list[str]]:
+def _queue_rows(waiters: Sequence[QueuedEntity], now: int) -> list[list[str]]:
     return [
         [
             waiter.entity,

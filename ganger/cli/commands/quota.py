@@ -3,7 +3,7 @@
 import click
 
 from ganger.cli import options
-from ganger.cli.console import current_screen, note, out_of_date, print_json, print_text
+from ganger.cli.console import current_screen, print_json, print_note, print_text, staleness_notes
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
 
@@ -26,15 +26,15 @@ def command(
     With the name of a QUEUE or a cohort, it prints only that part of the tree, with all its jobs.
     """
     with open_questions(settings, server) as questions:
-        found = questions.quota(at=at, queue=queue)
-    for sentence in out_of_date(found.not_watched):
-        note(sentence)
+        quota = questions.quota(at=at, queue=queue)
+    for sentence in staleness_notes(quota.not_watched):
+        print_note(sentence)
     if output == "json":
-        print_json(found)
+        print_json(quota)
         return
-    if found.queues:
+    if quota.queues:
         from ganger.cli.text.quota import render_quota
 
-        print_text(render_quota(found, all_jobs=queue is not None, screen=current_screen()))
-    for sentence in found.notes:
-        note(sentence)
+        print_text(render_quota(quota, all_jobs=queue is not None, screen=current_screen()))
+    for sentence in quota.notes:
+        print_note(sentence)

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from ganger.cli import options
-from ganger.cli.commands.following import follow_cluster, following_options
+from ganger.cli.commands.following import recording_options, run_against_cluster
 from ganger.cli.settings import Settings, pass_settings
 
 if TYPE_CHECKING:
@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 @click.option("--context", metavar="NAME", help="Record the cluster of this kubeconfig context.")
 @options.kubeconfig_option
 @options.followed_namespaces_option
-@following_options
+@recording_options
 @pass_settings
 def command(settings: Settings, /, namespaces: tuple[str, ...], **given: Any) -> None:
     """Record a running cluster, so that you can ask about its past.
@@ -28,11 +28,11 @@ def command(settings: Settings, /, namespaces: tuple[str, ...], **given: Any) ->
     it is started again. Meanwhile why, history, queue and whatif answer from the store.
     """
 
-    def begin(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "LastingRecorder":
+    def create_recorder(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "LastingRecorder":
         from ganger.record.starting_over import LastingRecorder
 
         return LastingRecorder(
             cluster, client, namespaces=namespaces, keep=keep, declarations=settings.declarations
         )
 
-    follow_cluster(settings, lambda _: "recording", begin, **given)
+    run_against_cluster(settings, lambda _: "recording", create_recorder, **given)

@@ -6,7 +6,14 @@ from time import monotonic
 
 import click
 
-from ganger.cli.console import fitted, is_terminal, note, one_line, print_json, progress
+from ganger.cli.console import (
+    escape_to_one_line,
+    is_terminal,
+    print_json,
+    print_note,
+    progress_bar,
+    wrap_for_stream,
+)
 from ganger.cli.options import output_option
 from ganger.cli.settings import Settings, pass_settings
 
@@ -32,12 +39,12 @@ def command(settings: Settings, log: Path | None, against_current: bool, output:
     from ganger.replay.replay import ArchivedLog, StoredLog, replay, snapshots_of
 
     started = monotonic()
-    with progress("replaying") as bar:
+    with progress_bar("replaying") as bar:
         if log is not None:
-            from ganger.cli.archives import kept
+            from ganger.cli.archives import rereadable_path
             from ganger.replay.exporting.validate_log import validate
 
-            with kept(log) as file:
+            with rereadable_path(log) as file:
                 validate(ArchivedLog(file))
                 result = replay(ArchivedLog(file), bar, against_current=against_current)
         else:
@@ -51,9 +58,13 @@ def command(settings: Settings, log: Path | None, against_current: bool, output:
                 )
     if is_terminal(sys.stderr):
         seconds = monotonic() - started
-        note(f"{result.events} events in {seconds:.1f} s, {result.events / seconds:,.0f} a second")
+        print_note(f"{result.events} events in {seconds:.1f} s, {result.events / seconds:,.0f} a second")
     if output == "json":
         print_json(result)
     else:
-        print("\n".join(fitted(one_line(line), sys.stdout, hang=4) for line in result_lines(result)))
+        print(
+            "\n".join(
+                wrap_for_stream(escape_to_one_line(line), sys.stdout, hang=4) for line in result_lines(result)
+            )
+        )
     return 0 if result.same else 1

@@ -8,19 +8,19 @@ from typing import Any
 import click
 
 from ganger.cli import options
-from ganger.cli.console import current_screen, note, print_json, print_text
+from ganger.cli.console import current_screen, print_json, print_note, print_text
 from ganger.cli.errors import CannotDo
-from ganger.cli.moments import WindowEdge
-from ganger.cli.open_cluster import may_keep_caches
+from ganger.cli.moments import WindowEdgeParam
+from ganger.cli.open_cluster import may_write_caches
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
-from ganger.cli.targets import AskedPeriod
+from ganger.cli.targets import PeriodQuery
 from ganger.cli.text.report import render_report, report_csv
 from ganger.domain.errors import GangerError
 from ganger.report.totals import BY_LABEL, GROUPINGS, GroupBy, grouping_fault
 
 
-class PointsToPlan(click.Command):
+class CommandSuggestingPlan(click.Command):
     """A command whose error names `ganger plan` if it was given a log of sacct or a table of jobs.
 
     It looks at the files of `-f`, or at extra arguments, only after it has failed.
@@ -31,18 +31,18 @@ class PointsToPlan(click.Command):
             return super().parse_args(ctx, list(args))  # click empties the list
         except click.UsageError as error:
             words = (each for each in args if not each.startswith("-"))
-            _refuse_tables((Path(each) for each in words if each in error.message), ctx)
+            _reject_trace_files((Path(each) for each in words if each in error.message), ctx)
             raise
 
     def invoke(self, ctx: click.Context) -> Any:
         try:
             return super().invoke(ctx)
         except GangerError:
-            _refuse_tables(ctx.params["sources"], ctx)
+            _reject_trace_files(ctx.params["sources"], ctx)
             raise
 
 
-def _refuse_tables(paths: Iterable[Path], context: click.Context) -> None:
+def _reject_trace_files(paths: Iterable[Path], context: click.Context) -> None:
     from ganger.simulate.traces import kind_of_trace  # slow to import
 
     for path in paths:
@@ -54,24 +54,24 @@ def _refuse_tables(paths: Iterable[Path], context: click.Context) -> None:
             )
 
 
-class _Grouping(click.Choice[str]):
+class _GroupingChoice(click.Choice[str]):
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
         if fault := grouping_fault(value):
             self.fail(f"{value!r} {fault}", param, ctx)
         return value
 
 
-@click.command(cls=PointsToPlan)
-@click.option("--since", type=WindowEdge(), help="Start at this time, age (30d) or position.")
-@click.option("--until", type=WindowEdge(), help="End just before this time, age or position.")
+@click.command(cls=CommandSuggestingPlan)
+@click.option("--since", type=WindowEdgeParam(), help="Start at this time, age (30d) or position.")
+@click.option("--until", type=WindowEdgeParam(), help="End just before this time, age or position.")
 @click.option(
     "--by",
-    type=_Grouping((*GROUPINGS, f"{BY_LABEL}KEY")),
+    type=_GroupingChoice((*GROUPINGS, f"{BY_LABEL}KEY")),
     default="namespace",
     show_default=True,
     help="What a row is.",
 )
-@click.option("-n", "--namespace", type=options.NamespaceName(), help="Only this namespace. Default: all.")
+@click.option("-n", "--namespace", type=options.NamespaceParam(), help="Only this namespace. Default: all.")
 @options.output_option("json", "csv")
 @options.server_option
 @options.observed_options("-f")
@@ -92,15 +92,17 @@ def command(
     STARTUP until they run. GPU-HOURS are what Pods on nodes requested in the window, also for older jobs.
     A GPU is a card: a slice or a fraction counts with its share.
     """
-    only = namespace if options.is_given("namespace") else None  # not that of the kubeconfig's context
-    with open_questions(settings, server, writable=server is None and may_keep_caches(settings)) as questions:
-        found = questions.report(AskedPeriod(since, until), by=by, namespace=only)
+    only = namespace if options.is_option_given("namespace") else None  # not that of the kubeconfig's context
+    with open_questions(
+        settings, server, writable=server is None and may_write_caches(settings)
+    ) as questions:
+        report = questions.report(PeriodQuery(since, until), by=by, namespace=only)
     if output == "json":
-        print_json(found)
+        print_json(report)
         return
     if output == "csv":
-        print(report_csv(found, by))
+        print(report_csv(report, by))
     else:
-        print_text(render_report(found, by, current_screen()))
-    for sentence in found.notes:
-        note(sentence)
+        print_text(render_report(report, by, current_screen()))
+    for sentence in report.notes:
+        print_note(sentence)

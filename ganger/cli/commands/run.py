@@ -4,10 +4,10 @@ from collections.abc import Sequence
 
 import click
 
-from ganger.cli.console import note, notes_from, one_line
+from ganger.cli.console import escape_to_one_line, print_logs_as_notes, print_note
 from ganger.cli.errors import CannotDo
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.stop_signals import Ending
+from ganger.cli.stop_signals import Shutdown
 from ganger.domain.errors import PluginError
 from ganger.domain.log.events import Event, GroupAttempted, PodAssumed, PodBound
 from ganger.domain.state.state import State
@@ -23,11 +23,11 @@ def command(settings: Settings, until_settled: bool, virtual_time: bool) -> None
     The scheduler runs until it is interrupted and prints a line for each attempt. It also simulates the
     nodes. First it checks the hash chain of the log.
     """
-    with Ending() as ending:
-        _work(settings, ending, until_settled=until_settled, virtual_time=virtual_time)
+    with Shutdown() as ending:
+        _run_worker(settings, ending, until_settled=until_settled, virtual_time=virtual_time)
 
 
-def _work(settings: Settings, ending: Ending, *, until_settled: bool, virtual_time: bool) -> None:
+def _run_worker(settings: Settings, ending: Shutdown, *, until_settled: bool, virtual_time: bool) -> None:
     from ganger.cli.open_cluster import open_for_writing
     from ganger.domain.describing.queue_listing import list_queue
     from ganger.worker.clocks import SystemClock, VirtualClock
@@ -36,7 +36,7 @@ def _work(settings: Settings, ending: Ending, *, until_settled: bool, virtual_ti
 
     virtual = VirtualClock(SystemClock().now()) if virtual_time else None
 
-    def rest(due: int | None) -> None:
+    def on_idle(due: int | None) -> None:
         if due is not None and virtual is not None:
             virtual.advance_to(due)
         elif due is None and until_settled:
@@ -49,7 +49,7 @@ def _work(settings: Settings, ending: Ending, *, until_settled: bool, virtual_ti
             ending.end(error)
 
     with (
-        notes_from("ganger.worker"),
+        print_logs_as_notes("ganger.worker"),
         open_for_writing(settings, clock=virtual, verify=True) as cluster,
     ):
         if cluster.is_observed:
@@ -64,7 +64,7 @@ def _work(settings: Settings, ending: Ending, *, until_settled: bool, virtual_ti
             lambda _: Worker(cluster, limits=limits),
             only=name,
             final=(*FATAL_ERRORS, PluginError),
-            on_rest=rest,
+            on_rest=on_idle,
             on_end=ending.end,
         )
         ending.working = True
@@ -74,7 +74,9 @@ def _work(settings: Settings, ending: Ending, *, until_settled: bool, virtual_ti
         finally:
             pool.stop()
         waiting = len(list_queue(cluster.state, cluster.state.at).waiters)
-        note(f"Nothing more to do at position {cluster.state.position}; {waiting or 'nothing'} in the queue.")
+        print_note(
+            f"Nothing more to do at position {cluster.state.position}; {waiting or 'nothing'} in the queue."
+        )
 
 
 def _print_attempts(state: State, events: Sequence[Event]) -> None:
@@ -88,17 +90,21 @@ def _print_attempts(state: State, events: Sequence[Event]) -> None:
             assumed += 1
         elif isinstance(event.payload, GroupAttempted):
             attempt = event.payload
-            found = f"{bound} bound" if attempt.outcome == "scheduled" else _message(state, attempt.entity)
+            detail = (
+                f"{bound} bound"
+                if attempt.outcome == "scheduled"
+                else _refusal_message(state, attempt.entity)
+            )
             if assumed:
-                found += f", {assumed} waiting for volumes or devices"
-            lines.append(f"{event.position} {attempt.entity} {attempt.outcome}: {found}")
+                detail += f", {assumed} waiting for volumes or devices"
+            lines.append(f"{event.position} {attempt.entity} {attempt.outcome}: {detail}")
             bound = assumed = 0
     for line in reversed(lines):
-        print(one_line(line), flush=True)
+        print(escape_to_one_line(line), flush=True)
 
 
-def _message(state: State, entity: str) -> str:
-    """Kubernetes' text with the reason why `entity` was refused."""
+def _refusal_message(state: State, entity: str) -> str:
+    """Return Kubernetes' message with the reason why `entity` was refused."""
     kind, _, key = entity.partition("/")
     record = state.pods.get(key) if kind == "Pod" else state.group_of(entity)
     return (

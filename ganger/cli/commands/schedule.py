@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 import click
 
 from ganger.cli import options
-from ganger.cli.commands.following import follow_cluster, following_options
+from ganger.cli.commands.following import recording_options, run_against_cluster
 from ganger.cli.errors import CannotDo
 from ganger.cli.policies import policy_options
 from ganger.cli.settings import Settings, pass_settings
@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from ganger.worker.cluster import Cluster
 
 _LABEL = r"[a-z0-9]([-a-z0-9]*[a-z0-9])?"
-_LONGEST_NAME = 253
+_MAX_NAME_LENGTH = 253
 
 
 @click.command()
@@ -32,7 +32,7 @@ _LONGEST_NAME = 253
 )
 @click.option("-n", "--namespace", "namespaces", multiple=True, hidden=True, help="Refused, with the reason.")
 @policy_options
-@following_options
+@recording_options
 @pass_settings
 def command(
     settings: Settings,
@@ -51,10 +51,10 @@ def command(
     """
     if namespaces:
         raise CannotDo("a scheduler must see the Pods of all namespaces, since they share the nodes: drop -n")
-    if len(name) > _LONGEST_NAME or not re.fullmatch(rf"{_LABEL}(\.{_LABEL})*", name):
+    if len(name) > _MAX_NAME_LENGTH or not re.fullmatch(rf"{_LABEL}(\.{_LABEL})*", name):
         raise CannotDo(f"--name {name!r} must be a lowercase RFC 1123 subdomain, such as 'ganger'")
 
-    def begin(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "Replica":
+    def create_replica(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "Replica":
         from ganger.record.handover import SchedulerRole
         from ganger.schedule.scheduler import Replica
         from ganger.why.checks.runner import headline_text_for
@@ -70,9 +70,9 @@ def command(
             because=headline_text_for,
         )
 
-    def doing(cluster: "Cluster") -> str:
+    def describe_activity(cluster: "Cluster") -> str:
         return (
             f"scheduling as {name!r} with the policy {(config or cluster.state.config).policy}, and recording"
         )
 
-    follow_cluster(settings, doing, begin, **given)
+    run_against_cluster(settings, describe_activity, create_replica, **given)

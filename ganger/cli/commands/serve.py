@@ -29,7 +29,7 @@ _OPTIONS = (
     click.option(
         "--allowed-host",
         "allowed_hosts",
-        type=options.HostName(),
+        type=options.HostNameParam(),
         metavar="NAME",
         multiple=True,
         help="A host name that clients use, besides localhost and IP addresses; can be repeated.",
@@ -53,21 +53,21 @@ _OPTIONS = (
 
 
 def serve_options(command: Command) -> Command:
-    """Adds the options of a server, and passes them as `serving`, a ServerOptions.
+    """Add the options of a server, and pass them as `serving`, a ServerOptions.
 
     `command` must have its own `--context` and `--kubeconfig`. `--auth kubernetes` asks that cluster.
     """
 
     @wraps(command)
-    def collect(*args: object, **given: Any) -> object:
+    def collect_server_options(*args: object, **given: Any) -> object:
         serving = ServerOptions(**{field.name: given.pop(field.name) for field in fields(ServerOptions)})
         return command(
             *args, serving=serving, context=serving.context, kubeconfig=serving.kubeconfig, **given
         )
 
     for option in reversed(_OPTIONS):
-        collect = option(collect)
-    return cast(Command, collect)
+        collect_server_options = option(collect_server_options)
+    return cast(Command, collect_server_options)
 
 
 @click.command()

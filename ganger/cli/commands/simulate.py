@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING
 import click
 
 from ganger.cli import options
-from ganger.cli.console import note, progress
+from ganger.cli.console import print_note, progress_bar
 from ganger.cli.errors import CannotDo
 from ganger.cli.policies import policy_options
 from ganger.cli.settings import Settings, pass_settings
@@ -36,7 +36,7 @@ def command(
     TRACE is a folder with nodes.csv and jobs.csv. The cluster must be new. Afterwards, queue, why, history
     and replay show what happened.
     """
-    from ganger.cli.open_cluster import open_for_writing, whole_cluster_or_none
+    from ganger.cli.open_cluster import create_cluster_atomically, open_for_writing
     from ganger.cli.text.simulation import summary_lines
     from ganger.simulate.simulate import require_empty_cluster, simulate
     from ganger.simulate.traces import NAMESPACE, read_trace
@@ -50,14 +50,14 @@ def command(
     clock = VirtualClock(0)
     with open_for_writing(settings) as stored:  # before the long run
         require_empty_cluster(stored)
-    with whole_cluster_or_none(settings, clock) as cluster, progress("simulating") as bar:
+    with create_cluster_atomically(settings, clock) as cluster, progress_bar("simulating") as bar:
         summary = simulate(cluster, clock, read, nodes=nodes, speedup=speedup, config=config, progress=bar)
     for each in read.notes:
-        note(each)
+        print_note(each)
     print("\n".join(summary_lines(summary)))
     if summary.longest is not None:
         kind, _, key = summary.longest.partition("/")
         namespace, _, name = key.partition("/")
         name += "" if namespace == NAMESPACE else f" -n {namespace}"
         at = "" if summary.first_rejection is None else f" --at {summary.first_rejection}"
-        note(f"Try: `ganger why {kind}/{name}{at}`, `ganger history {kind} {name}`, `ganger replay`")
+        print_note(f"Try: `ganger why {kind}/{name}{at}`, `ganger history {kind} {name}`, `ganger replay`")

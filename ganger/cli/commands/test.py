@@ -7,22 +7,22 @@ from tempfile import TemporaryDirectory
 
 import click
 
-from ganger.cli.console import progress
+from ganger.cli.console import progress_bar
 from ganger.cli.errors import CannotDo
 from ganger.simulate.scenarios import Report, Scenario, find_scenarios, run_scenario
 
-Test = Callable[[str], bool]
+KeywordMatcher = Callable[[str], bool]
 
 _TOKEN = re.compile(r"\s*([()]|[^\s()]+)")
 
 
-def parse_keywords(text: str) -> Test:
+def parse_keywords(text: str) -> KeywordMatcher:
     """Parse `-k` as pytest does: words that a name contains, joined by and, or, not.
 
     The result tests lower-case names. Raises ValueError for a malformed expression.
     """
     tokens = _Tokens(text)
-    test = _any(tokens)
+    test = _parse_or_expression(tokens)
     if tokens.next is not None:
         raise ValueError(f"{text!r} is not valid from {tokens.next!r} on")
     return test
@@ -50,26 +50,26 @@ class _Tokens:
         return True
 
 
-def _any(tokens: _Tokens) -> Test:
-    tests = [_all(tokens)]
+def _parse_or_expression(tokens: _Tokens) -> KeywordMatcher:
+    tests = [_parse_and_expression(tokens)]
     while tokens.take_if("or"):
-        tests.append(_all(tokens))
+        tests.append(_parse_and_expression(tokens))
     return lambda name: any(test(name) for test in tests)
 
 
-def _all(tokens: _Tokens) -> Test:
-    tests = [_one(tokens)]
+def _parse_and_expression(tokens: _Tokens) -> KeywordMatcher:
+    tests = [_parse_operand(tokens)]
     while tokens.take_if("and"):
-        tests.append(_one(tokens))
+        tests.append(_parse_operand(tokens))
     return lambda name: all(test(name) for test in tests)
 
 
-def _one(tokens: _Tokens) -> Test:
+def _parse_operand(tokens: _Tokens) -> KeywordMatcher:
     if tokens.take_if("not"):
-        test = _one(tokens)
+        test = _parse_operand(tokens)
         return lambda name: not test(name)
     if tokens.take_if("("):
-        test = _any(tokens)
+        test = _parse_or_expression(tokens)
         if not tokens.take_if(")"):
             raise ValueError("a parenthesis is not closed")
         return test
@@ -77,7 +77,9 @@ def _one(tokens: _Tokens) -> Test:
     return lambda name: word in name
 
 
-def _parse_keywords(context: click.Context, parameter: click.Parameter, text: str | None) -> Test:
+def _parse_keywords_option(
+    context: click.Context, parameter: click.Parameter, text: str | None
+) -> KeywordMatcher:
     try:
         return (lambda name: True) if text is None else parse_keywords(text)
     except ValueError as error:
@@ -90,22 +92,22 @@ def _parse_keywords(context: click.Context, parameter: click.Parameter, text: st
     "-k",
     "wanted",
     metavar="WORDS",
-    callback=_parse_keywords,
+    callback=_parse_keywords_option,
     help="Only scenarios whose path, name or features contain these; with and, or, not.",
 )
 @click.option("-v", "--verbose", is_flag=True, help="Print a line for each scenario, not only for failures.")
 @click.option("--junit", metavar="FILE", type=click.Path(path_type=Path), help="Also write a JUnit file.")
-def command(paths: tuple[Path, ...], wanted: Test, verbose: bool, junit: Path | None) -> int:
+def command(paths: tuple[Path, ...], wanted: KeywordMatcher, verbose: bool, junit: Path | None) -> int:
     """Run scenario files.
 
     Each scenario runs in its own cluster and in virtual time. The store does not change.
     Exit code 0: all passed; 1: some failed.
     """
     found = list(find_scenarios(paths))
-    scenarios = [scenario for scenario in found if wanted(_searched(scenario))]
+    scenarios = [scenario for scenario in found if wanted(_searchable_text(scenario))]
     if not scenarios:
         raise CannotDo(f"-k selects none of {len(found)} scenarios" if found else "no scenario found")
-    reports = _run(scenarios, verbose=verbose)
+    reports = _run_scenarios(scenarios, verbose=verbose)
     if junit is not None:
         write_junit(junit, reports)
     failed = sum(not report.passed for report in reports)
@@ -113,11 +115,11 @@ def command(paths: tuple[Path, ...], wanted: Test, verbose: bool, junit: Path | 
     return 1 if failed else 0
 
 
-def _run(scenarios: Sequence[Scenario], *, verbose: bool) -> list[Report]:
+def _run_scenarios(scenarios: Sequence[Scenario], *, verbose: bool) -> list[Report]:
     from ganger.store.engine import open_store
 
     reports = []
-    with TemporaryDirectory() as folder, progress("running") as bar:
+    with TemporaryDirectory() as folder, progress_bar("running") as bar:
         store = open_store(str(Path(folder) / "scenarios.db"), create=True, durable=False)
         try:
             for number, scenario in enumerate(scenarios, 1):
@@ -139,7 +141,7 @@ def _print_report(report: Report, *, verbose: bool) -> None:
         print(f"PASSED {scenario.path}: {scenario.name} ({report.seconds:.2f}s)")
 
 
-def _searched(scenario: Scenario) -> str:
+def _searchable_text(scenario: Scenario) -> str:
     return " ".join((str(scenario.path), scenario.name, *scenario.features)).lower()
 
 
@@ -147,7 +149,7 @@ def write_junit(path: Path, reports: Sequence[Report]) -> None:
     """Write `reports` to `path` as one test suite of JUnit, which CI systems show."""
     from xml.etree import ElementTree
 
-    from ganger.cli.whole_files import whole_or_not_at_all
+    from ganger.cli.atomic_write import write_atomically
 
     suite = ElementTree.Element(
         "testsuite",
@@ -173,5 +175,5 @@ def write_junit(path: Path, reports: Sequence[Report]) -> None:
     suites = ElementTree.Element("testsuites")
     suites.append(suite)
     ElementTree.indent(suites)
-    with whole_or_not_at_all(path) as part:
+    with write_atomically(path) as part:
         ElementTree.ElementTree(suites).write(part, encoding="utf-8", xml_declaration=True)

@@ -9,25 +9,25 @@ import click
 
 from ganger.cli import options
 from ganger.cli.console import current_screen, print_json, print_text
-from ganger.cli.moments import MomentText, moment_of
+from ganger.cli.moments import MomentParam, parse_moment_option
 from ganger.cli.settings import ObservedCluster, Settings, pass_settings
 from ganger.cli.targets import parse_target
 from ganger.history.timeline import LEAST_POINTS, MOST_POINTS, USUAL_POINTS, Timeline
 
 
 @click.command()
-@click.argument("words", metavar="[[KIND/]NAME]", nargs=-1, type=options.KindName())
+@click.argument("words", metavar="[[KIND/]NAME]", nargs=-1, type=options.KindParam())
 @options.namespace_option
 @click.option(
     "--since",
     "--from",
     "since",
-    type=options.MomentOrFile(),
+    type=options.MomentOrFileParam(),
     multiple=True,
     help="Start at this position, time or age (2h); default: a day before the end. Can be a file, as -f.",
 )
 @click.option(
-    "--until", "--to", "until", type=MomentText(), help="End at this position, time or age; default: now."
+    "--until", "--to", "until", type=MomentParam(), help="End at this position, time or age; default: now."
 )
 @click.option(
     "--points",
@@ -55,21 +55,23 @@ def command(
     There is a chart for GPUs and all other devices, for cpu and for memory. With a gang or a Pod, it begins
     when that was created, and shows its attempts and which jobs had the nodes that it could use.
     """
-    from ganger.cli.text.timeline import BLOCKS, PLAIN, moments_on, render_timeline
+    from ganger.cli.text.timeline import BLOCKS, PLAIN, chart_columns_for, render_timeline
 
-    settings, start = _split(settings, since, server)
-    wanted = points or (USUAL_POINTS if output == "json" else moments_on(current_screen()))
-    found = _timeline(settings, words, namespace, start, until, points=wanted, gpus=gpus, server=server)
+    settings, start = _split_files_from_start(settings, since, server)
+    wanted = points or (USUAL_POINTS if output == "json" else chart_columns_for(current_screen()))
+    found = _read_timeline(settings, words, namespace, start, until, points=wanted, gpus=gpus, server=server)
     if output == "json":
         print_json(found)
     else:
-        print_text(render_timeline(found, BLOCKS if _can_print(BLOCKS.heights) else PLAIN, current_screen()))
+        print_text(
+            render_timeline(found, BLOCKS if _stdout_can_encode(BLOCKS.heights) else PLAIN, current_screen())
+        )
 
 
-def _split(
+def _split_files_from_start(
     settings: Settings, since: Sequence[str | Path], server: str | None
 ) -> tuple[Settings, str | None]:
-    """The cluster to read, and the start: `--from` takes both files and a moment."""
+    """Return the settings with the files among `--from`, and the start time among them, if any."""
     files = tuple(each for each in since if isinstance(each, Path))
     moments = [each for each in since if isinstance(each, str)]
     if len(moments) > 1:
@@ -83,7 +85,7 @@ def _split(
     return settings, moments[0] if moments else None
 
 
-def _timeline(
+def _read_timeline(
     settings: Settings,
     words: tuple[str, ...],
     namespace: str,
@@ -108,15 +110,14 @@ def _timeline(
     from ganger.report.gpus_in_time import with_gpus
 
     with open_for_reading(settings) as cluster:
-        first = moment_of(cluster, since, "--since/--from", may_precede=True)
-        last = moment_of(cluster, until, "--until/--to")
-        only = options.is_given("namespace")
+        first = parse_moment_option(cluster, since, "--since/--from", may_precede=True)
+        last = parse_moment_option(cluster, until, "--until/--to")
+        only = options.is_option_given("namespace")
         found = find_object(cluster, words, namespace, last and last.position, only=only) if words else None
         return with_gpus(cluster, timeline(cluster, first, last, points=points, about=found), is_asked=gpus)
 
 
-def _can_print(text: str) -> bool:
-    """Whether the encoding of standard output has these characters."""
+def _stdout_can_encode(text: str) -> bool:
     try:
         text.encode(sys.stdout.encoding or "ascii")
     except UnicodeEncodeError:

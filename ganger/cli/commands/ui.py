@@ -16,10 +16,10 @@ import click
 
 from ganger.api.auth.server_options import ServerOptions
 from ganger.cli import options
-from ganger.cli.console import note, notes_from
+from ganger.cli.console import print_logs_as_notes, print_note
 from ganger.cli.errors import CannotDo
 from ganger.cli.settings import DEFAULT_CLUSTER, ObservedCluster, Settings, pass_settings
-from ganger.cli.stop_signals import Ending, unwinding
+from ganger.cli.stop_signals import Shutdown, signals_as_interrupt
 
 if TYPE_CHECKING:
     from ganger.domain.workloads.jobs.job_kind import JobKind
@@ -48,14 +48,14 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
     if namespaces and (observed is None or observed.files):
         raise click.UsageError("-n is for a running cluster, not for a file or a store")
     if observed is None:
-        _check_store(settings)
+        _require_stored_cluster(settings)
     from ganger.api.listening import listener_url
     from ganger.api.server import open_endpoint, serve, serve_saved_cluster
     from ganger.cli.observing import open_observed
-    from ganger.cli.recording import recording, serve_until
+    from ganger.cli.recording import run_recorder_thread, serve_until_shutdown
 
     logging.basicConfig(format="%(message)s")  # of the server's log, only warnings
-    with unwinding(), ExitStack() as opened:
+    with signals_as_interrupt(), ExitStack() as opened:
         serving = ServerOptions(host="127.0.0.1", port=port, read_only=True)
         endpoint = opened.enter_context(open_endpoint(serving, DEFAULT_CLUSTER))
         run: Callable[[], object]
@@ -63,7 +63,8 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
             recorder, run = None, partial(serve, settings.store, settings.cluster, endpoint, worker=False)
         elif (
             observed.files
-            or (followed := _followed(observed, namespaces, settings.declarations or (), opened)) is None
+            or (followed := _prepare_live_recorder(observed, namespaces, settings.declarations or (), opened))
+            is None
         ):
             recorder, once = None, replace(observed, namespace=next(iter(namespaces), None))
             run = partial(
@@ -72,27 +73,28 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
                 endpoint,
             )
             if not observed.files:
-                note("the Pods cannot be watched, so the page stays at this moment")
+                print_note("the Pods cannot be watched, so the page stays at this moment")
         else:
             store, recorder, context = followed
             endpoint = endpoint._replace(title=context)
             run = partial(serve, store, DEFAULT_CLUSTER, endpoint, worker=False)
-        ending = opened.enter_context(Ending(working=True))
+        ending = opened.enter_context(Shutdown(working=True))
         if recorder is not None:
-            opened.enter_context(recording(recorder, ending, reports=False))
+            opened.enter_context(run_recorder_thread(recorder, ending, reports=False))
             while not recorder.has_listed():  # or the page would say that nothing waits
-                if ending.has_come():
+                if ending.is_requested():
                     ending.wait()
                     return
                 time.sleep(0.05)
         url = f"{listener_url(endpoint.listener)}/ui"
         print(url, flush=True)
         if not no_browser:
-            Thread(target=_browse, args=(url,), daemon=True).start()  # some browsers return only at their end
-        serve_until(ending, run)
+            # Some browsers return only at their end.
+            Thread(target=_open_browser, args=(url,), daemon=True).start()
+        serve_until_shutdown(ending, run)
 
 
-def _check_store(settings: Settings) -> None:
+def _require_stored_cluster(settings: Settings) -> None:
     """Raise an error before an address is printed, unless the store exists and has the cluster."""
     from ganger.cli.open_cluster import open_log
     from ganger.store.errors import StoreMissing
@@ -104,13 +106,13 @@ def _check_store(settings: Settings) -> None:
         raise CannotDo(f"{error}; for another source, give -f FILE or --context NAME") from error
 
 
-def _followed(
+def _prepare_live_recorder(
     observed: ObservedCluster,
     namespaces: tuple[str, ...],
     declarations: "Sequence[JobKind]",
     opened: ExitStack,
 ) -> "tuple[str, Recorder, str] | None":
-    """A store in a folder that goes with `opened`, its recorder, which does not run yet, and the context.
+    """Return a temporary store's path, its recorder (not yet started) and the context's name.
 
     None if the user may not watch the Pods.
     """
@@ -127,7 +129,7 @@ def _followed(
         return None
     store = Path(opened.enter_context(TemporaryDirectory(prefix="ganger-")), "followed.db")
     cluster = opened.enter_context(open_for_writing(Settings(str(store), DEFAULT_CLUSTER), durable=False))
-    opened.enter_context(notes_from("ganger.recorder"))
+    opened.enter_context(print_logs_as_notes("ganger.recorder"))
     recorder = Recorder(
         cluster,
         client,
@@ -137,10 +139,10 @@ def _followed(
         declarations=declarations,
     )
     for sentence in (f"following {client.who}", *summarize_missing_rights(rights.lacks)):
-        note(sentence)
+        print_note(sentence)
     return str(store), recorder, access.name
 
 
-def _browse(url: str) -> None:
+def _open_browser(url: str) -> None:
     if not webbrowser.open(url):
-        note(f"no browser was found: open {url}")
+        print_note(f"no browser was found: open {url}")

@@ -4,20 +4,25 @@ import click
 from click.core import ParameterSource
 
 from ganger.cli import options
-from ganger.cli.commands.delete import target_in
-from ganger.cli.console import current_screen, note, out_of_date, print_json, print_text
-from ganger.cli.files import Manifests, naming_the_place, read_configuration, read_manifests
+from ganger.cli.commands.delete import target_in_manifest
+from ganger.cli.console import current_screen, print_json, print_note, print_text, staleness_notes
+from ganger.cli.manifest_files import Manifests, errors_with_location, read_configuration, read_manifests
 from ganger.cli.settings import Settings, pass_settings
-from ganger.cli.source.changes import AskedChanges, Simulation, node_changes, read_applied
+from ganger.cli.source.changes import (
+    RequestedChanges,
+    WhatIfOptions,
+    parse_node_changes,
+    read_change_manifests,
+)
 from ganger.cli.source.choose import open_questions
-from ganger.cli.targets import NamedObject, parse_named
+from ganger.cli.targets import NamedObject, parse_named_targets
 from ganger.history.times.moments import span_of
 from ganger.whatif.deleted_jobs import kind_to_delete
 from ganger.whatif.start_gate import all_start, without_guesses
 from ganger.whatif.whatif import DEADLINE_S
 
 
-def _read_span(context: click.Context, parameter: click.Parameter, text: str | None) -> str | None:
+def _validate_span_option(context: click.Context, parameter: click.Parameter, text: str | None) -> str | None:
     if text is not None:
         try:
             span_of(text)
@@ -66,12 +71,12 @@ def _read_span(context: click.Context, parameter: click.Parameter, text: str | N
     "--for",
     "span",
     metavar="SPAN",
-    callback=_read_span,
+    callback=_validate_span_option,
     help="Simulate this long (15m), not until nothing more happens.",
 )
 @click.option(
     "--deadline",
-    type=options.SecondsText(),
+    type=options.SecondsParam(),
     default=DEADLINE_S,
     show_default=True,
     help="Stop the simulation after this time.",
@@ -111,49 +116,51 @@ def command(
     With --require-start, 0: all submitted jobs would start; 1: one would not; 2: ganger cannot tell, or found
     no job.
     """
-    from ganger.cli.text.whatif import NO_JOB, render_whatif
+    from ganger.cli.text.whatif import NO_JOB_MESSAGE, render_whatif
 
     if save is not None and server is None and settings.observed is not None:
         raise click.UsageError("--save needs a cluster of the store: use `ganger log import` first")
-    changes = AskedChanges(
-        nodes=node_changes(add_nodes, like, cordon, drain),
+    changes = RequestedChanges(
+        nodes=parse_node_changes(add_nodes, like, cordon, drain),
         namespace=namespace,
         config=None if config is None else read_configuration(config),
-        delete=_targets(deleted, deleted_files, namespace, recursive=recursive),
-        apply=_applied(settings, files, recursive=recursive) if files and dry_run == "none" else None,
+        delete=_targets_to_delete(deleted, deleted_files, namespace, recursive=recursive),
+        apply=_manifests_to_apply(settings, files, recursive=recursive)
+        if files and dry_run == "none"
+        else None,
     )
     if dry_run == "server":
         if server is not None or settings.observed is None or settings.observed.files or not files:
             raise click.UsageError(
                 "--dry-run=server needs -f, and a running cluster: --context or --kubeconfig"
             )
-        changes = changes.after_dry_run(settings, files, recursive=recursive)
+        changes = changes.with_server_dry_run(settings, files, recursive=recursive)
     with open_questions(settings, server, writable=save is not None) as questions:
-        found = questions.whatif(Simulation(changes, at, span, deadline, save, all_waiting))
+        result = questions.whatif(WhatIfOptions(changes, at, span, deadline, save, all_waiting))
     if require_start:
-        found = without_guesses(found)
-    for sentence in out_of_date(found.not_watched):
-        note(sentence)
+        result = without_guesses(result)
+    for sentence in staleness_notes(result.not_watched):
+        print_note(sentence)
     if output == "json":
-        print_json(found)
-        if require_start and not found.submitted:
-            note(NO_JOB)
+        print_json(result)
+        if require_start and not result.submitted:
+            print_note(NO_JOB_MESSAGE)
     else:
         print_text(
-            render_whatif(found, all_waiting=all_waiting, needs_job=require_start, screen=current_screen())
+            render_whatif(result, all_waiting=all_waiting, needs_job=require_start, screen=current_screen())
         )
     if save is not None:
         commands = (
             "queue, why, history, replay" if server is None else f"queue, why, history --server {server}"
         )
-        note(f"Saved as cluster {save}: ganger --cluster {save} {commands}")
+        print_note(f"Saved as cluster {save}: ganger --cluster {save} {commands}")
     if require_start:
-        return {True: 0, False: 1, None: 2}[all_start(found.submitted)]
-    return 0 if found.same else 1
+        return {True: 0, False: 1, None: 2}[all_start(result.submitted)]
+    return 0 if result.same else 1
 
 
-def _applied(settings: Settings, files: tuple[str, ...], *, recursive: bool) -> Manifests:
-    """The manifests of `-f`. For `why`, that flag names the cluster, so users give a dump here by mistake."""
+def _manifests_to_apply(settings: Settings, files: tuple[str, ...], *, recursive: bool) -> Manifests:
+    """Read the manifests of `-f`. Warn of a dump, which users give by mistake: `why -f` takes one."""
     context = click.get_current_context()
     named = (
         (context, ("sources", "context", "kubeconfig", "server")),
@@ -165,16 +172,15 @@ def _applied(settings: Settings, files: tuple[str, ...], *, recursive: bool) -> 
         for name in names
     )
     hint = "" if has_source else "but -f applies it as a change to another one. To ask about it, use --from"
-    return read_applied(settings, files, recursive=recursive, if_saved_cluster=hint)
+    return read_change_manifests(settings, files, recursive=recursive, if_saved_cluster=hint)
 
 
-def _targets(
+def _targets_to_delete(
     words: tuple[str, ...], files: tuple[str, ...], namespace: str, *, recursive: bool
 ) -> list[NamedObject]:
-    """The objects to delete, from names and manifests."""
-    targets = parse_named(words, namespace, kind_to_delete) if words else []
+    targets = parse_named_targets(words, namespace, kind_to_delete) if words else []
     if files:
         manifests = read_manifests(files, recursive=recursive)
-        with naming_the_place(manifests):
-            targets += [target_in(manifest, namespace) for manifest in manifests]
+        with errors_with_location(manifests):
+            targets += [target_in_manifest(manifest, namespace) for manifest in manifests]
     return targets

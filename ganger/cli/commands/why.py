@@ -7,29 +7,29 @@ from dataclasses import replace
 import click
 
 from ganger.cli import options
-from ganger.cli.console import current_screen, note, out_of_date, print_data, print_text
+from ganger.cli.console import current_screen, print_data, print_note, print_text, staleness_notes
 from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
-from ganger.cli.source.flags import RequestTimeout
-from ganger.cli.targets import AskedName, read_for, split_name
+from ganger.cli.source.flags import DurationParam
+from ganger.cli.targets import NameQuery, narrow_source_to_target, split_name
 from ganger.why.answer.explanation import LEVELS, Explanation, explanation_at_level
 
 
-def _check_level(context: click.Context, parameter: click.Parameter, level: int) -> int:
+def _validate_level_option(context: click.Context, parameter: click.Parameter, level: int) -> int:
     if level not in LEVELS:
         known = ", ".join(map(str, LEVELS))
         raise click.BadParameter(f"must be one of {known}", context, parameter)
     return level
 
 
-class _WaitTimeout(RequestTimeout):
+class _WaitTimeout(DurationParam):
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> float:
         return math.inf if value == "never" else super().convert(value, param, ctx)
 
 
 class _WhyCommand(click.Command):
     def parse_args(self, ctx: click.Context, args: list[str]) -> list[str]:
-        """`--wait` needs no value: in `--wait job/train`, the job is not the timeout."""
+        """Let `--wait` stand without a value: in `--wait job/train`, the job is not the timeout."""
         followed = zip(args, [*args[1:], ""], strict=False)
         words = [
             "--wait=never" if word == "--wait" and not then[:1].isdecimal() else word
@@ -39,13 +39,13 @@ class _WhyCommand(click.Command):
 
 
 @click.command(cls=_WhyCommand)
-@click.argument("words", metavar="[[KIND/]NAME]", nargs=-1, type=options.KindName())
+@click.argument("words", metavar="[[KIND/]NAME]", nargs=-1, type=options.KindParam())
 @options.namespace_option
 @click.option("-A", "--all-namespaces", is_flag=True, help="Without a name: ask about all namespaces.")
 @click.option(
     "--level",
     type=int,
-    callback=_check_level,
+    callback=_validate_level_option,
     default=1,
     show_default=True,
     help="0: one-line answer; 1: the cause and what would help; 2: also all remedies, proofs and tables; "
@@ -53,7 +53,7 @@ class _WhyCommand(click.Command):
 )
 @click.option(
     "--deadline",
-    type=options.SecondsText(),
+    type=options.SecondsParam(),
     help="Time to search for changes that would help; 0: no search. Default: a number of tries, with "
     "the same answer on every machine.",
 )
@@ -91,7 +91,7 @@ def command(
     Exit code 0: the job has started, or the Pod or group is scheduled; 1: it is not so; 2: it never existed.
     """
     if wait is not None:
-        _check_wait(settings, server, has_name=bool(words), at=at)
+        _validate_wait_option(settings, server, has_name=bool(words), at=at)
     if not words:
         return _print_overview(
             settings, None if all_namespaces else namespace, at=at, server=server, output=output
@@ -100,7 +100,7 @@ def command(
         raise click.UsageError("give either a name or -A, not both")
     from ganger.cli.text.why import render_why
 
-    def show(explanation: Explanation) -> None:
+    def print_explanation(explanation: Explanation) -> None:
         if output:
             print("---\n" if output == "yaml" and wait is not None else "", end="")
             print_data(explanation_at_level(explanation, level), output)
@@ -109,18 +109,20 @@ def command(
         sys.stdout.flush()
 
     if settings.observed is not None:
-        words, observed = read_for(words, settings.observed)
+        words, observed = narrow_source_to_target(words, settings.observed)
         settings = replace(settings, observed=observed)
-    target = AskedName(words, namespace, options.is_given("namespace"))
+    target = NameQuery(words, namespace, options.is_option_given("namespace"))
     if server is not None and split_name(words).kind is None:
-        target = _found_on_server(target, settings, server, at)
+        target = _resolve_name_on_server(target, settings, server, at)
     if wait is not None:
         from ganger.cli.waiting import RepeatedQuestion, wait_for_start
 
-        return wait_for_start(RepeatedQuestion(settings, server, target, level, deadline), wait, show)
+        return wait_for_start(
+            RepeatedQuestion(settings, server, target, level, deadline), wait, print_explanation
+        )
     with open_questions(settings, server) as questions:
         explanation, is_job = questions.why(target, at=at, level=level, deadline=deadline if level else 0.0)
-    show(explanation)
+    print_explanation(explanation)
     return 0 if (explanation.started if is_job else explanation.placed) else 1
 
 
@@ -132,11 +134,11 @@ def _print_overview(
 
     with open_questions(settings, server) as questions:
         jobs = questions.overview(namespace, at=at)
-    for sentence in out_of_date(jobs.not_watched):
-        note(sentence)
+    for sentence in staleness_notes(jobs.not_watched):
+        print_note(sentence)
     has_noted_rights = jobs.is_restricted and settings.observed is not None
     for sentence in () if has_noted_rights else jobs.lacks:
-        note(sentence)
+        print_note(sentence)
     if output:
         print_data(jobs, output)
     else:
@@ -144,15 +146,15 @@ def _print_overview(
     return 1 if jobs.items or not jobs.has_read_pods else 0
 
 
-def _found_on_server(target: AskedName, settings: Settings, server: str, at: str | None) -> AskedName:
-    """A server needs a kind and a namespace, so look for the name among the jobs that have not started."""
-    from ganger.cli.source.job_names import naming
+def _resolve_name_on_server(target: NameQuery, settings: Settings, server: str, at: str | None) -> NameQuery:
+    """Look the name up among the jobs that have not started: a server needs a kind and a namespace."""
+    from ganger.cli.source.job_names import resolve_job_name
 
-    with open_questions(settings, server) as questions, naming(questions, target, at) as found:
+    with open_questions(settings, server) as questions, resolve_job_name(questions, target, at) as found:
         return found
 
 
-def _check_wait(settings: Settings, server: str | None, *, has_name: bool, at: str | None) -> None:
+def _validate_wait_option(settings: Settings, server: str | None, *, has_name: bool, at: str | None) -> None:
     if server is None and (settings.observed is None or settings.observed.files):
         raise click.UsageError("--wait needs a running cluster, not a file: give --context or --server")
     if not has_name:

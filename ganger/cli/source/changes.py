@@ -1,4 +1,4 @@
-"""What a user asks `whatif` to simulate."""
+"""The changes that a user asks `whatif` to simulate."""
 
 from collections.abc import Callable, Sequence
 from contextlib import closing
@@ -9,8 +9,8 @@ from typing import Any, NamedTuple
 from msgspec import structs
 
 from ganger.cli.errors import CannotDo
-from ganger.cli.files import Manifests, PastedText, naming_the_place, read_manifests
-from ganger.cli.named_objects import existing
+from ganger.cli.manifest_files import Manifests, PastedText, errors_with_location, read_manifests
+from ganger.cli.named_objects import require_existing
 from ganger.cli.settings import ObservedCluster, Settings
 from ganger.cli.targets import NamedObject
 from ganger.domain.admission.documents import Document
@@ -34,7 +34,7 @@ from ganger.worker.cluster import Cluster
 
 
 @dataclass(frozen=True)
-class AskedChanges:
+class RequestedChanges:
     """The changes to simulate."""
 
     namespace: str
@@ -44,9 +44,9 @@ class AskedChanges:
     nodes: NodeChanges
     dry_run: DryRun = NOT_ASKED
 
-    def after_dry_run(
+    def with_server_dry_run(
         self, settings: Settings, paths: Sequence[str | PastedText], *, recursive: bool = False
-    ) -> "AskedChanges":
+    ) -> "RequestedChanges":
         """Add the manifests in `paths` as the API server returns them. Raises CannotDo if it refuses one."""
         from ganger.sources.api_server.client import ApiClient
         from ganger.sources.api_server.dry_run import DryRunAnswer, DryRunSender
@@ -54,7 +54,7 @@ class AskedChanges:
 
         answers: list[DryRunAnswer] = []
 
-        def send(document: Document) -> Document:
+        def dry_run_document(document: Document) -> Document:
             if is_job_kind_manifest(document.value):
                 return document
             try:
@@ -68,7 +68,7 @@ class AskedChanges:
         with closing(ApiClient(access)) as client:
             deleted = [Ref.parse(f"{each.kind.name}/{each.key}") for each in self.delete]
             sender = DryRunSender(client, self.namespace, deleted)
-            manifests = read_applied(settings, paths, recursive=recursive, through=send)
+            manifests = read_change_manifests(settings, paths, recursive=recursive, through=dry_run_document)
         dry_run = DryRun(
             asked=True,
             accepted=tuple(each.ref.subject for each in answers if not each.doubt),
@@ -79,38 +79,38 @@ class AskedChanges:
 
     @property
     def manifests(self) -> list[dict[str, Any]]:
-        """Those to apply. One that names no namespace is in `namespace`."""
+        """The manifests to apply. One that names no namespace gets `namespace`."""
         manifests = as_wanted(self.apply or ())
         for metadata in (each.get("metadata") for each in manifests if not _is_cluster_wide(each)):
             if isinstance(metadata, dict) and not metadata.get("namespace") and self.namespace != "default":
                 metadata["namespace"] = self.namespace
         return manifests
 
-    def unknown(self, state: State) -> list[SubmittedJob]:
-        """The jobs of unknown kinds, which `make` leaves out. Raises CannotDo for one without a name."""
+    def jobs_of_unknown_kinds(self, state: State) -> list[SubmittedJob]:
+        """Return the jobs that `apply_to` leaves out. Raises CannotDo for one without a name."""
         if self.apply is None:
             return []
-        with naming_the_place(self.apply):
+        with errors_with_location(self.apply):
             unknown_jobs(self.apply, state)  # `manifests` does not know the place of each
         return unknown_jobs(self.manifests, state)
 
-    def make(self, cluster: Cluster) -> list[RequestOutcome]:
+    def apply_to(self, cluster: Cluster) -> list[RequestOutcome]:
         """Make the changes in `cluster`. Raises NotFound, and CannotDo with the place of a refused
         manifest."""
         outcomes: list[RequestOutcome] = []
         if self.config is not None:
-            with naming_the_place(self.config):
+            with errors_with_location(self.config):
                 outcomes.append(cluster.configure(self.config[0]))
-        existing(cluster, (each for each in self.delete if each.kind in KINDS))
+        require_existing(cluster, (each for each in self.delete if each.kind in KINDS))
         outcomes += delete_any(cluster, [(each.kind, each.key) for each in self.delete])
         if self.apply is not None:
-            with naming_the_place(self.apply):
+            with errors_with_location(self.apply):
                 validate_kinds_installed(cluster.state, self.manifests, self.apply.skipped)
                 outcomes += apply_any(cluster, self.manifests, self.dry_run.accepted)
         return outcomes
 
 
-def read_applied(
+def read_change_manifests(
     settings: Settings,
     paths: Sequence[str | PastedText],
     *,
@@ -118,7 +118,7 @@ def read_applied(
     if_saved_cluster: str = "",
     through: Callable[[Document], Document] = lambda document: document,
 ) -> Manifests:
-    """The manifests of a change, after the declarations of their kinds, which a store may lack."""
+    """Read the manifests of a change, preceded by their kinds' declarations, which a store may lack."""
     declarations = settings.declarations or ()
     also = partial(is_kept_whole, readers=readers_with(declarations))
     found = read_manifests(
@@ -136,10 +136,10 @@ def _is_cluster_wide(manifest: dict[str, Any]) -> bool:
     return kind is not None and not kind.namespaced
 
 
-class Simulation(NamedTuple):
+class WhatIfOptions(NamedTuple):
     """`changes`, with the options of `ganger whatif` as the user wrote them."""
 
-    changes: AskedChanges
+    changes: RequestedChanges
     at: str | None = None
     span: str | None = None
     deadline: float = DEADLINE_S
@@ -147,10 +147,10 @@ class Simulation(NamedTuple):
     all_waiting: bool = False
 
 
-def node_changes(
+def parse_node_changes(
     numbers: Sequence[int], like: Sequence[str], cordon: Sequence[str], drain: Sequence[str]
 ) -> NodeChanges:
-    """A node can also be named as kubectl prints it: `node/n1`."""
+    """Build NodeChanges from the options. A node can also be named as kubectl prints it: `node/n1`."""
     if len(numbers) != len(like):
         raise CannotDo("give --add-nodes N and --like NODE together, once for each kind of node")
     like, cordon, drain = ([name.removeprefix("node/") for name in names] for names in (like, cordon, drain))

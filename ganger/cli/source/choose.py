@@ -4,7 +4,7 @@ from collections.abc import Iterator
 from contextlib import AbstractContextManager, contextmanager
 from typing import TYPE_CHECKING, TypeAlias
 
-from ganger.cli.moments import moment_of
+from ganger.cli.moments import parse_moment_option
 from ganger.cli.settings import Settings
 
 if TYPE_CHECKING:
@@ -32,12 +32,12 @@ def open_objects(settings: Settings, *, server: str | None, at: str | None = Non
     from ganger.cli.source.local import LocalObjects
 
     with open_for_reading(settings) as cluster:
-        yield LocalObjects(cluster, moment_of(cluster, at))
+        yield LocalObjects(cluster, parse_moment_option(cluster, at))
 
 
 @contextmanager
 def open_questions(settings: Settings, server: str | None, *, writable: bool = False) -> Iterator[Questions]:
-    """What answers `why`, `history`, `quota` and `whatif`. Raises as `open_for_reading`."""
+    """Yield the local or remote backend for questions such as `why`. Raises as `open_for_reading`."""
     if server is not None:
         from ganger.cli.source.remote_questions import RemoteQuestions
 
@@ -58,6 +58,6 @@ def open_for_reading(settings: Settings, *, writable: bool = False) -> AbstractC
         from ganger.cli.observing import open_observed
 
         return open_observed(settings.observed, settings.declarations)
-    from ganger.cli.open_cluster import open_stored
+    from ganger.cli.open_cluster import open_stored_cluster
 
-    return open_stored(settings, writable=writable)
+    return open_stored_cluster(settings, writable=writable)

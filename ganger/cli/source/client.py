@@ -40,12 +40,11 @@ from ganger.why.story.items import StoryItem, StoryPage
 from ganger.why.waiting.overview_items import UnstartedJobs
 
 TIMEOUT_S = 60
-PATIENCE_S = 60
+RETRY_BUDGET_S = 60
 """Seconds for which requests are repeated while a server is busy."""
-PAGE = 1000
-"""Events of a history in one request."""
+HISTORY_PAGE_SIZE = 1000
 
-_OWN = "/ganger/v1"
+_API_PREFIX = "/ganger/v1"
 _JSON = "application/json"
 _TABLE = f"{_JSON};as=Table;v=v1;g=meta.k8s.io"
 _WARNING = re.compile(r'\d{3} \S+ "((?:[^"\\]|\\.)*)"')
@@ -54,8 +53,8 @@ Body = TypeVar("Body")
 Query = Mapping[str, str | Sequence[str] | None]
 
 # The token is not an option, since other users of a machine can read a command line.
-TOKEN: Final = "GANGER_TOKEN"
-CA_FILE: Final = "GANGER_CA_FILE"
+TOKEN_ENV: Final = "GANGER_TOKEN"
+CA_FILE_ENV: Final = "GANGER_CA_FILE"
 
 
 class Client:
@@ -71,12 +70,12 @@ class Client:
             path += f"/clusters/{quote(cluster, safe='')}"
         server = server._replace(path=path)
         self.who = f"the server {mask_secrets(server.geturl())}"
-        self._transport = Transport(server, proxy=proxy_for(server, None, os.environ), tls=_trusted_authority)
+        self._transport = Transport(server, proxy=proxy_for(server, None, os.environ), tls=_tls_context)
         self._token = _token_headers(server)
         self.warnings: list[str] = []
 
     def read(self, path: str, kind: type[Body], **query: str | None) -> Body:
-        """The answer to a GET as `kind`. Raises as `request`."""
+        """Send a GET, and return the response decoded as `kind`. Raises as `request`."""
         return self.request("GET", path, kind, query)
 
     def read_table(self, path: str, **query: str | None) -> "ObjectTable":
@@ -93,12 +92,15 @@ class Client:
         *,
         accept: str = _JSON,
     ) -> Body:
-        """The answer as `kind`; parameters in `query` that are None are left out.
+        """Send a request, and return the response decoded as `kind`. None in `query` is left out.
 
         Raises FromServer for a refusal, CannotDo if there is no valid answer.
         """
         body = None if document is None else msgspec.json.encode(document)
-        with self._answer(method, path, query, body, accept) as response, self._connection_errors():
+        with (
+            self._open_response(method, path, query, body, accept) as response,
+            self._wrap_connection_errors(),
+        ):
             answer = body_of(response)
         try:
             return msgspec.json.decode(answer, type=kind)
@@ -106,46 +108,46 @@ class Client:
             raise CannotDo(f"{self.who} gave an unknown answer to {path}: {error}") from error
 
     @contextmanager
-    def _answer(
+    def _open_response(
         self, method: str, path: str, query: Query, body: bytes | None, accept: str
     ) -> Iterator[BaseHTTPResponse]:
-        """A successful answer, whose body has not been read.
+        """Send a request, retry on status 429, and yield the successful response with its body unread.
 
         Each request has a new connection: a write cannot be repeated if an idle one was closed meanwhile.
         """
-        given = {name: value for name, value in query.items() if value is not None}
-        target = path + (f"?{urlencode(given, doseq=True)}" if given else "")
+        parameters = {name: value for name, value in query.items() if value is not None}
+        target = path + (f"?{urlencode(parameters, doseq=True)}" if parameters else "")
         headers = [("Accept", accept), *self._token, *([("Content-Type", _JSON)] if body else [])]
-        patience_s = PATIENCE_S
+        retry_left_s = RETRY_BUDGET_S
         while True:
             with closing(self._transport):
-                with self._connection_errors():
+                with self._wrap_connection_errors():
                     response = self._transport.request(method, target, headers, body, patience_s=TIMEOUT_S)
                 if response.status < HTTPStatus.MULTIPLE_CHOICES:
-                    self.warnings += _warnings(response.headers.getlist("Warning"))
+                    self.warnings += _parse_warning_headers(response.headers.getlist("Warning"))
                     with response:
                         yield response
                     return
-                with self._connection_errors():
+                with self._wrap_connection_errors():
                     content = body_of(response)
-            wait = response.headers.get("Retry-After", "")
+            retry_after = response.headers.get("Retry-After", "")
             if (
                 response.status != HTTPStatus.TOO_MANY_REQUESTS
-                or not wait.isdecimal()
-                or int(wait) > patience_s
+                or not retry_after.isdecimal()
+                or int(retry_after) > retry_left_s
             ):
-                raise _refusal(response, content)
-            time.sleep(int(wait))
-            patience_s -= max(int(wait), 1)
+                raise _error_from_response(response, content)
+            time.sleep(int(retry_after))
+            retry_left_s -= max(int(retry_after), 1)
 
     @contextmanager
-    def _connection_errors(self) -> Iterator[None]:
+    def _wrap_connection_errors(self) -> Iterator[None]:
         try:
             yield
         except NoWay as error:
             raise CannotDo(f"{self.who} {error}") from error
         except NoAnswer as error:
-            raise CannotDo(f"{self.who} {_problem(error.cause)}") from error
+            raise CannotDo(f"{self.who} {_describe_connection_error(error.cause)}") from error
 
     def why(
         self,
@@ -162,29 +164,29 @@ class Client:
         The search for changes that would help takes at most `deadline` seconds; with None, a number of tries.
         Raises FromServer.
         """
-        path = f"{_own_path(kind, namespace, name)}/why"
+        path = f"{_ganger_api_path(kind, namespace, name)}/why"
         seconds = None if deadline is None else f"{deadline:g}"
         return self.read(path, Explanation, at=at, level=str(level), deadline=seconds)
 
     def overview(self, namespace: str | None, *, at: str | None) -> UnstartedJobs:
         """The jobs that have not started, in `namespace` or in all. Raises FromServer."""
-        return self.read(f"{_OWN}/why", UnstartedJobs, namespace=namespace, at=at)
+        return self.read(f"{_API_PREFIX}/why", UnstartedJobs, namespace=namespace, at=at)
 
     def queue(self, *, at: str | None, wide: bool) -> QueueListing:
         """The queue, now or as of `at`. Raises FromServer."""
-        return self.read(f"{_OWN}/queue", QueueListing, at=at, wide="true" if wide else None)
+        return self.read(f"{_API_PREFIX}/queue", QueueListing, at=at, wide="true" if wide else None)
 
     def quota(self, *, at: str | None, queue: str | None) -> QuotaListing:
         """The tree of queues, or the part around `queue`, now or as of `at`. Raises FromServer."""
-        return self.read(f"{_OWN}/quota", QuotaListing, at=at, queue=queue)
+        return self.read(f"{_API_PREFIX}/quota", QuotaListing, at=at, queue=queue)
 
     def report(self, query: Query) -> Report:
-        """GPU-hours and waits. Raises FromServer."""
-        return self.request("GET", f"{_OWN}/report", Report, query)
+        """Return the report of GPU-hours and waits. Raises FromServer."""
+        return self.request("GET", f"{_API_PREFIX}/report", Report, query)
 
     def diff(self, since: str, until: str | None) -> StateDifference:
         """The differences between two points in time; `until` None: now. Raises FromServer."""
-        return self.read(f"{_OWN}/diff", StateDifference, **{"from": since, "to": until})
+        return self.read(f"{_API_PREFIX}/diff", StateDifference, **{"from": since, "to": until})
 
     def timeline(
         self, since: str | None, until: str | None, *, points: int, about: str | None, gpus: bool = False
@@ -197,30 +199,34 @@ class Client:
             "object": about,
             "gpus": "true" if gpus else None,
         }
-        return self.read(f"{_OWN}/timeline", Timeline, **query)
+        return self.read(f"{_API_PREFIX}/timeline", Timeline, **query)
 
     @contextmanager
     def export(self, since: str | None, until: str | None) -> Iterator[Iterator[bytes]]:
-        """The pieces of the exported log. Raises as `request`; taking a piece raises NoAnswer."""
+        """Yield the chunks of the exported log. Raises as `request`; reading a chunk raises NoAnswer."""
         query = {"since": since, "until": until}
-        with self._answer("GET", f"{_OWN}/export", query, None, "application/x-ndjson") as response:
+        with self._open_response(
+            "GET", f"{_API_PREFIX}/export", query, None, "application/x-ndjson"
+        ) as response:
             yield pieces_of(response)
 
     def last_position(self) -> int:
         """The position of the newest event. Raises FromServer."""
-        return self.read(f"{_OWN}/log/head", _Head).position
+        return self.read(f"{_API_PREFIX}/log/head", _Head).position
 
     def whatif(self, question: Mapping[str, Any]) -> WhatIf:
         """The effects of changes. Raises FromServer, CannotDo."""
-        return self.request("POST", f"{_OWN}/whatif", WhatIf, {}, question)
+        return self.request("POST", f"{_API_PREFIX}/whatif", WhatIf, {}, question)
 
     def config(self, *, at: str | None = None) -> dict[str, Any]:
         """The configuration in force, now or as of `at`. Raises FromServer."""
-        return self.read(f"{_OWN}/config", dict, at=at)
+        return self.read(f"{_API_PREFIX}/config", dict, at=at)
 
     def configure(self, document: Mapping[str, Any], *, dry_run: bool) -> dict[str, Any]:
         """Replace the configuration by `document`, and return the new one. Raises FromServer."""
-        return self.request("PUT", f"{_OWN}/config", dict, {"dryRun": "All" if dry_run else None}, document)
+        return self.request(
+            "PUT", f"{_API_PREFIX}/config", dict, {"dryRun": "All" if dry_run else None}, document
+        )
 
     def history(
         self,
@@ -234,7 +240,9 @@ class Client:
     ) -> Iterator[Entry]:
         """The history of an object, read page by page, without hidden events. Raises FromServer."""
         return entries(
-            self._events(f"{_own_path(kind, namespace, name)}/history", since=since, until=until, uid=uid),
+            self._iter_events(
+                f"{_ganger_api_path(kind, namespace, name)}/history", since=since, until=until, uid=uid
+            ),
             f"{kind}/{namespace}/{name}"
             if isinstance(kind, str)
             else f"{kind.name}/{kind.key_of(namespace, name)}",
@@ -252,40 +260,42 @@ class Client:
         limit: int | None,
     ) -> StoryPage:
         """The story of an object, read page by page, up to `limit` items. Raises FromServer."""
-        path = f"{_own_path(kind, namespace, name)}/history"
+        path = f"{_ganger_api_path(kind, namespace, name)}/history"
         order, cursor = ("newest", "before") if newest_first else ("oldest", "after")
-        asked = {**query, "view": "story", "order": order}
+        parameters = {**query, "view": "story", "order": order}
         items: list[StoryItem] = []
         while True:
-            asked["limit"] = str(PAGE if limit is None else min(PAGE, limit - len(items)))
-            page = self.request("GET", path, StoryPage, asked)
+            parameters["limit"] = str(
+                HISTORY_PAGE_SIZE if limit is None else min(HISTORY_PAGE_SIZE, limit - len(items))
+            )
+            page = self.request("GET", path, StoryPage, parameters)
             items += page.items
             if page.next is None or len(items) == limit:
                 return StoryPage(summary=page.summary, items=tuple(items), next=page.next)
-            asked[cursor] = str(page.next)
+            parameters[cursor] = str(page.next)
 
-    def _events(self, path: str, **query: str | None) -> Iterator[StoredEvent]:
+    def _iter_events(self, path: str, **query: str | None) -> Iterator[StoredEvent]:
         after: int | None = 0
         while after is not None:
-            page = self.read(path, _EventPage, after=str(after), limit=str(PAGE), **query)
-            yield from (_stored(each) for each in page.items if each.hash != HIDDEN)
+            page = self.read(path, _EventPage, after=str(after), limit=str(HISTORY_PAGE_SIZE), **query)
+            yield from (_to_stored_event(each) for each in page.items if each.hash != HIDDEN)
             after = page.next
 
     def _event_at(self, position: int) -> Event:
-        stored = _stored(self.read(f"{_OWN}/log/{position}", _Item))
+        stored = _to_stored_event(self.read(f"{_API_PREFIX}/log/{position}", _EventItem))
         return EVENT_READER.decode_event(stored.type, stored.line)
 
     def take_warnings(self) -> Sequence[str]:
-        """The warnings since the last call."""
+        """Return and clear the warnings collected since the last call."""
         taken, self.warnings = self.warnings, []
         return taken
 
 
-def _problem(cause: BaseException) -> str:
-    """What went wrong with a connection; goes on after the name of the server."""
+def _describe_connection_error(cause: BaseException) -> str:
+    """Return the words that follow the server's name in the message of a connection error."""
     match cause:
         case ssl.SSLCertVerificationError(verify_message=message):
-            return f"cannot be reached: {message}; {CA_FILE} names the authority to trust"
+            return f"cannot be reached: {message}; {CA_FILE_ENV} names the authority to trust"
         case OSError(strerror=str(text)):
             return f"cannot be reached: {text}"
         case TimeoutError():
@@ -294,8 +304,8 @@ def _problem(cause: BaseException) -> str:
             return f"gave an invalid answer: {cause}"
 
 
-class ObjectList(msgspec.Struct):
-    """A list of objects, as Kubernetes' paths give it."""
+class ObjectListResponse(msgspec.Struct):
+    """A list of objects, as the Kubernetes API returns it."""
 
     items: list[dict[str, Any]]
 
@@ -321,7 +331,7 @@ class ObjectTable(msgspec.Struct):
     columns: list[TableColumn] = msgspec.field(name="columnDefinitions")
 
 
-class _Item(msgspec.Struct):
+class _EventItem(msgspec.Struct):
     """An event from the server: its line in the log, byte for byte, and its hash."""
 
     event: msgspec.Raw
@@ -337,18 +347,18 @@ class _Head(msgspec.Struct):
 class _EventPage(msgspec.Struct):
     """A page of events; `next` is the position after which the next page begins, None on the last one."""
 
-    items: list[_Item]
+    items: list[_EventItem]
     next: int | None = None
 
 
-def _stored(item: _Item) -> StoredEvent:
+def _to_stored_event(item: _EventItem) -> StoredEvent:
     envelope = decode_line(bytes(item.event))
     return StoredEvent(
         envelope.position, envelope.kind, envelope.at, bytes(item.event), bytes.fromhex(item.hash)
     )
 
 
-def path_of(kind: Kind, namespace: str, name: str | None = None, api_version: str | None = None) -> str:
+def kube_api_path(kind: Kind, namespace: str, name: str | None = None, api_version: str | None = None) -> str:
     """The path of an object, or of all objects of a kind if `name` is None."""
     version = api_version or kind.api_version
     parts = ["/apis" if "/" in version else "/api", version]
@@ -360,25 +370,25 @@ def path_of(kind: Kind, namespace: str, name: str | None = None, api_version: st
     return "/".join(parts)
 
 
-def _own_path(kind: Kind | str, namespace: str, name: str) -> str:
+def _ganger_api_path(kind: Kind | str, namespace: str, name: str) -> str:
     """The path of an object in ganger's own API."""
     plural, namespaced = (
         (quote(kind, safe=""), True) if isinstance(kind, str) else (kind.plural, kind.namespaced)
     )
     place = f"/namespaces/{quote(namespace, safe='')}" if namespaced else ""
-    return f"{_OWN}{place}/{plural}/{quote(name, safe='')}"
+    return f"{_API_PREFIX}{place}/{plural}/{quote(name, safe='')}"
 
 
-def _warnings(headers: Iterable[str]) -> list[str]:
+def _parse_warning_headers(headers: Iterable[str]) -> list[str]:
     """The texts in HTTP `Warning` headers (RFC 7234)."""
     return [re.sub(r"\\(.)", r"\1", text) for header in headers for text in _WARNING.findall(header)]
 
 
-def _refusal(response: BaseHTTPResponse, content: bytes) -> FromServer:
-    """The refusal in the Status that came with an HTTP error."""
+def _error_from_response(response: BaseHTTPResponse, content: bytes) -> FromServer:
+    """Build a FromServer error from the Status in the body of an HTTP error."""
     try:
         status = json.loads(content)
-        hint = f": set {TOKEN} to a valid one" if response.status == HTTPStatus.UNAUTHORIZED else ""
+        hint = f": set {TOKEN_ENV} to a valid one" if response.status == HTTPStatus.UNAUTHORIZED else ""
         return FromServer(status["reason"], status["message"] + hint)
     except (ValueError, KeyError, TypeError):
         return FromServer(response.reason or "", f"the answer was {response.status} {response.reason}")
@@ -386,20 +396,20 @@ def _refusal(response: BaseHTTPResponse, content: bytes) -> FromServer:
 
 def _token_headers(server: SplitResult) -> list[tuple[str, str]]:
     """The header with the user's token, if there is one. Warns if others could read it. Raises CannotDo."""
-    token = os.environ.get(TOKEN, "").strip()
+    token = os.environ.get(TOKEN_ENV, "").strip()
     if not (token.isascii() and token.isprintable()):
-        raise CannotDo(f"{TOKEN}: must be one line of ASCII")
+        raise CannotDo(f"{TOKEN_ENV}: must be one line of ASCII")
     if token and server.scheme == "http" and not is_this_machine(server.hostname or ""):
         warn(
-            f"{TOKEN} goes to {mask_secrets(server.geturl())} without TLS, so others can read it: use https://"
+            f"{TOKEN_ENV} goes to {mask_secrets(server.geturl())} without TLS, so others can read it: use https://"
         )
     return [("Authorization", f"Bearer {token}")] if token else []
 
 
-def _trusted_authority() -> ssl.SSLContext:
+def _tls_context() -> ssl.SSLContext:
     """TLS that trusts the user's file, or else the authorities of this machine. Raises CannotDo."""
-    file = os.environ.get(CA_FILE)
+    file = os.environ.get(CA_FILE_ENV)
     try:
         return ssl.create_default_context(cafile=file or None)
     except OSError as error:
-        raise CannotDo(f"{CA_FILE}: {file}: must be a certificate in PEM: {error.strerror}") from error
+        raise CannotDo(f"{CA_FILE_ENV}: {file}: must be a certificate in PEM: {error.strerror}") from error

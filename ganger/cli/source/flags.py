@@ -24,65 +24,65 @@ _OPTIONS: Final = {
         ("cluster", "NAME", "Name of the cluster in the store."),
     )
 }
-"""By the field of Settings that each option sets."""
+"""The store options, by the field of Settings that each sets."""
 
-_WITHOUT_STORE: Final = frozenset({"dump", "dump-command", "test", "version", "completion"})
+_COMMANDS_WITHOUT_STORE: Final = frozenset({"dump", "dump-command", "test", "version", "completion"})
 _WITH_STORE_AND_CONTEXT: Final = frozenset({"record", "schedule", "serve"})
 """The commands for which `--context` does not replace the store."""
 
-_GIVEN: Final = "ganger.store_options"
+_STORE_OPTIONS_KEY: Final = "ganger.store_options"
 """The key in `Context.meta` for the values that were given after a command."""
 
-_INSECURE: Final = "--insecure-skip-tls-verify"
+_INSECURE_FLAG: Final = "--insecure-skip-tls-verify"
 
 
 def with_store_options(name: str, command: click.Command) -> click.Command:
-    """The command `name` and its subcommands, with the options if they use a store.
+    """Add `--store` and `--cluster` to the command `name` and its subcommands, if they use a store.
 
     A command that has kubectl's `--cluster` keeps that meaning.
     """
-    if name in _WITHOUT_STORE or command.callback is None:
+    if name in _COMMANDS_WITHOUT_STORE or command.callback is None:
         return command
     taken = {flag for each in command.params for flag in each.opts}
     added = [field for field in _OPTIONS if f"--{field}" not in taken]
     extended = copy.copy(command)
     extended.params = [*command.params, *(_OPTIONS[field] for field in added)]
-    extended.callback = _with_settings(name, command.callback, added)
+    extended.callback = _wrap_with_store_options(name, command.callback, added)
     if isinstance(extended, click.Group):
         extended.commands = {word: with_store_options(name, each) for word, each in extended.commands.items()}
     return extended
 
 
-def after_store_options(words: Sequence[str]) -> Sequence[str]:
+def skip_store_options(words: Sequence[str]) -> Sequence[str]:
     """`words` without the `--store` and `--cluster` at their beginning."""
     while words and words[0].partition("=")[0] in (f"--{field}" for field in _OPTIONS):
         words = words[1 if "=" in words[0] else 2 :]
     return words
 
 
-def _with_settings(
+def _wrap_with_store_options(
     name: str, callback: Callable[..., object], fields: Sequence[str]
 ) -> Callable[..., object]:
-    def run(**options: Any) -> object:
+    def apply_store_options(**options: Any) -> object:
         context = click.get_current_context()
-        given = context.meta.setdefault(_GIVEN, {})
+        given = context.meta.setdefault(_STORE_OPTIONS_KEY, {})
         for field in fields:
             for value in options.pop(field):
-                _check_value(context, field, value, given)
+                _validate_store_option(context, field, value, given)
                 given[field] = value
         if given:
             if name not in _WITH_STORE_AND_CONTEXT:
-                _check_source(context, given, options)
+                _reject_other_source(context, given, options)
             settings: Settings = context.obj
             # As before the command, a store replaces the cluster that `kubectl ganger` asks by default.
             observed = None if settings.overrides == NO_OVERRIDES else settings.observed
             context.obj = replace(settings, **given, observed=observed)
         return callback(**options)
 
-    return run
+    return apply_store_options
 
 
-def _check_value(context: click.Context, field: str, value: str, given: Mapping[str, str]) -> None:
+def _validate_store_option(context: click.Context, field: str, value: str, given: Mapping[str, str]) -> None:
     """Raise a usage error if `value` is empty, or if the command line had another value earlier."""
     if not value:
         raise click.BadParameter("must not be empty", context, param_hint=f"--{field}")
@@ -94,7 +94,9 @@ def _check_value(context: click.Context, field: str, value: str, given: Mapping[
         raise click.UsageError(f"--{field} has two values, {values}: give only one", context)
 
 
-def _check_source(context: click.Context, given: Mapping[str, str], options: Mapping[str, Any]) -> None:
+def _reject_other_source(
+    context: click.Context, given: Mapping[str, str], options: Mapping[str, Any]
+) -> None:
     """Raise a usage error if the command would read another source, and ignore what is `given`."""
     reads_cluster = any(options.get(each) for each in ("sources", "context", "kubeconfig"))
     if "store" in given and (reads_cluster or options.get("server") is not None):
@@ -108,13 +110,13 @@ def _check_source(context: click.Context, given: Mapping[str, str], options: Map
     raise click.UsageError(problem, context)
 
 
-class RequestTimeout(click.ParamType):
+class DurationParam(click.ParamType):
     """Whole seconds, or a duration as Go writes it."""
 
     name = "DURATION"
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> float:
-        """`value` in seconds."""
+        """Return `value` in seconds."""
         from ganger.domain.kube.times import parse_duration_nanos
 
         nanos = parse_duration_nanos(f"{value}s" if value.isdecimal() else value)
@@ -123,60 +125,64 @@ class RequestTimeout(click.ParamType):
         return nanos / 1e9
 
 
-def _override(context: click.Context, option: click.Parameter, value: Any) -> None:
-    """Have the command ask a running cluster, with `value` in place of what the kubeconfig says."""
+def _store_kubectl_override(context: click.Context, option: click.Parameter, value: Any) -> None:
+    """Make the command read a running cluster, with `value` overriding the kubeconfig."""
     if value and isinstance(settings := context.obj, Settings):
         overrides = replace(settings.overrides, **{str(option.name): value})
         context.obj = replace(settings, observed=ObservedCluster(overrides=overrides))
 
 
-def _flag(*names: str, **details: Any) -> click.Option:
-    return click.Option(names, callback=_override, expose_value=False, **details)
+def _kubectl_flag(*names: str, **details: Any) -> click.Option:
+    return click.Option(names, callback=_store_kubectl_override, expose_value=False, **details)
 
 
-_FLAGS: Final = (
-    _flag("--cluster", metavar="NAME", help="The cluster of the kubeconfig, instead of the context's."),
-    _flag("--user", metavar="NAME", help="The user of the kubeconfig, instead of the context's."),
-    _flag("--token", metavar="TOKEN", help="Bearer token for the API server."),
-    _flag("--as", "as_user", metavar="NAME", help="User to impersonate."),
-    _flag("--as-group", metavar="NAME", multiple=True, help="Group to impersonate; can be repeated."),
-    _flag("--as-uid", metavar="UID", help="UID to impersonate."),
-    _flag(
+_KUBECTL_FLAGS: Final = (
+    _kubectl_flag(
+        "--cluster", metavar="NAME", help="The cluster of the kubeconfig, instead of the context's."
+    ),
+    _kubectl_flag("--user", metavar="NAME", help="The user of the kubeconfig, instead of the context's."),
+    _kubectl_flag("--token", metavar="TOKEN", help="Bearer token for the API server."),
+    _kubectl_flag("--as", "as_user", metavar="NAME", help="User to impersonate."),
+    _kubectl_flag("--as-group", metavar="NAME", multiple=True, help="Group to impersonate; can be repeated."),
+    _kubectl_flag("--as-uid", metavar="UID", help="UID to impersonate."),
+    _kubectl_flag(
         "--request-timeout",
         "request_timeout_s",
-        type=RequestTimeout(),
+        type=DurationParam(),
         help="How long to wait for the API server.",
     ),
-    _flag(_INSECURE, is_flag=True, help="Do not check the certificate of the API server."),
+    _kubectl_flag(_INSECURE_FLAG, is_flag=True, help="Do not check the certificate of the API server."),
 )
 
 
 def with_kubectl_flags(command: click.Command) -> click.Command:
-    """`command`, with the flags if it reads a kubeconfig."""
+    """Return `command` with kubectl's flags added, if it reads a kubeconfig."""
     if not any(each.name == "kubeconfig" for each in command.params):
         return command
     extended = copy.copy(command)
-    extended.params = [*command.params, *_FLAGS]
+    extended.params = [*command.params, *_KUBECTL_FLAGS]
     return extended
 
 
-def is_only_of_plugin(option: str, command: click.Command) -> bool:
+def is_plugin_only_option(option: str, command: click.Command) -> bool:
     """Whether `command` takes `option` after `kubectl ganger`, and not after `ganger`."""
     added = with_kubectl_flags(command).params[len(command.params) :]
     return any(option in flag.opts for flag in added)
 
 
-def without_truth_values(words: Iterable[str]) -> list[str]:
-    """`words`, in which kubectl's `--flag=true` is `--flag` and `--flag=false` is left out, for click."""
+def normalize_boolean_flags(words: Iterable[str]) -> list[str]:
+    """Rewrite kubectl's `--flag=true` to `--flag` and drop `--flag=false`, as click needs."""
     return [
-        _INSECURE if word == f"{_INSECURE}=true" else word for word in words if word != f"{_INSECURE}=false"
+        _INSECURE_FLAG if word == f"{_INSECURE_FLAG}=true" else word
+        for word in words
+        if word != f"{_INSECURE_FLAG}=false"
     ]
 
 
-def flags_of(overrides: Overrides) -> str:
-    """`overrides` for a shell, each flag after a space. A variable stands for the token."""
+def format_kubectl_flags(overrides: Overrides) -> str:
+    """Format `overrides` for a shell, each flag after a space. A variable stands for the token."""
     words = []
-    for flag in _FLAGS:
+    for flag in _KUBECTL_FLAGS:
         given = getattr(overrides, str(flag.name))
         for value in filter(None, given if flag.multiple else [given]):
             text = f"{value:f}".rstrip("0").rstrip(".") + "s" if isinstance(value, float) else str(value)

@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Sequence
 
 from ganger.cli.named_objects import find_object
-from ganger.cli.options import is_given
-from ganger.cli.source.objects import Shown
-from ganger.cli.targets import NamedObject, names_one, parse_named
+from ganger.cli.options import is_option_given
+from ganger.cli.source.objects import ApiObject
+from ganger.cli.targets import NamedObject, is_single_name, parse_named_targets
 from ganger.domain.describing.kube_events import KubeEvent
 from ganger.domain.kube.kinds import EVENT, POD, Kind, not_found_error
 from ganger.history.history import Entry, history
@@ -28,37 +28,39 @@ class LocalObjects:
         self._until = None if moment is None else moment.now
         self._now = cluster.clock.now() if moment is None else moment.now
 
-    def one(self, kind: Kind, namespace: str, name: str) -> Shown:
+    def one(self, kind: Kind, namespace: str, name: str) -> ApiObject:
         """The object of this name. Raises NotFound."""
         if kind is EVENT:
-            return self._event(namespace, name)
+            return self._event_named(namespace, name)
         shown = self._cluster.get_object(kind, kind.key_of(namespace, name), self._state, self._now)
         if shown is None:
             raise missing(self._state, kind, kind.key_of(namespace, name))
         return shown
 
     def named(self, words: tuple[str, ...], namespace: str) -> Sequence[NamedObject]:
-        """The objects that `words` mean; a single one by all names that `why` knows. Raises NotFound."""
-        if not names_one(words):
-            return parse_named(words, namespace)
-        kind, key = find_object(self._cluster, words, namespace, self._position, only=is_given("namespace"))
+        """Resolve `words` to objects; a single name as leniently as `why` does. Raises NotFound."""
+        if not is_single_name(words):
+            return parse_named_targets(words, namespace)
+        kind, key = find_object(
+            self._cluster, words, namespace, self._position, only=is_option_given("namespace")
+        )
         place, _, name = key.rpartition("/")
         return [NamedObject(kind, place, name)]
 
-    def all(self, kind: Kind, namespace: str | None) -> list[Shown]:
+    def all(self, kind: Kind, namespace: str | None) -> list[ApiObject]:
         """The objects of a kind, of one namespace or all, sorted by namespace and name."""
         if kind is EVENT:
             return self._recent_events(namespace)
         wanted = namespace if kind.namespaced else None
         return self._cluster.list_objects(kind, namespace=wanted, state=self._state, now=self._now)
 
-    def table(self, kind: Kind, namespace: str | None, name: str = "") -> tuple[Sequence[Shown], Table]:
+    def table(self, kind: Kind, namespace: str | None, name: str = "") -> tuple[Sequence[ApiObject], Table]:
         """The object of this name, or else all of a kind as `all` gives them, and their table."""
         found = [self.one(kind, namespace or "", name)] if name else self.all(kind, namespace)
         facts = facts_in(self._state, kind, list(map(key_of, found)), self._now)
         return found, table_of(kind.name, found, facts)
 
-    def facts(self, kind: Kind, shown: Shown) -> Facts:
+    def facts(self, kind: Kind, shown: ApiObject) -> Facts:
         """The facts about an object that are not in the object itself."""
         return facts_in(self._state, kind, [key_of(shown)], self._now)
 
@@ -66,7 +68,7 @@ class LocalObjects:
         """The history of an object, oldest first."""
         return history(self._cluster, kind, kind.key_of(namespace, name), until=self._until)
 
-    def events(self, kind: Kind, shown: Shown) -> list[Shown]:
+    def events(self, kind: Kind, shown: ApiObject) -> list[ApiObject]:
         """The Kubernetes Events about an object, the newest last."""
         if kind is not POD:
             return []
@@ -77,12 +79,12 @@ class LocalObjects:
     def _events_about(self, key: str) -> list[KubeEvent]:
         return events_about(self._cluster, key, until=self._state.position)
 
-    def _event(self, namespace: str, name: str) -> Shown:
+    def _event_named(self, namespace: str, name: str) -> ApiObject:
         for event in self._events_about(f"{namespace}/{name.rpartition('.')[0]}"):
             if event.name == name:
                 return as_core(event)
         raise not_found_error(EVENT, name)
 
-    def _recent_events(self, namespace: str | None) -> list[Shown]:
+    def _recent_events(self, namespace: str | None) -> list[ApiObject]:
         found = recent_events(self._cluster, now=self._now, until=self._state.position)
         return sorted((as_core(each) for each in found if namespace in (None, each.namespace)), key=key_of)

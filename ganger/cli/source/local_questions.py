@@ -3,15 +3,15 @@
 from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
-from ganger.cli.moments import moment_of, time_of
-from ganger.cli.named_objects import find_asked, find_object, job_in
-from ganger.cli.targets import AskedName, AskedPeriod, split_name
+from ganger.cli.moments import parse_moment_option, parse_time_option
+from ganger.cli.named_objects import find_job_or_object, find_object, parse_job_name
+from ganger.cli.targets import NameQuery, PeriodQuery, split_name
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import find_kind
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
-    from ganger.cli.source.changes import Simulation
+    from ganger.cli.source.changes import WhatIfOptions
     from ganger.history.history import Entry
     from ganger.history.log_pages import LogPage
     from ganger.report.totals import GroupBy, Report
@@ -24,22 +24,25 @@ if TYPE_CHECKING:
 
 
 class LocalQuestions:
-    """`at` is a moment as the user wrote it, or None for now. Raises NotFound, Expired and usage errors."""
+    """Answers questions from a cluster in this process. Raises NotFound, Expired and usage errors.
+
+    `at` is a moment as the user wrote it, or None for now.
+    """
 
     def __init__(self, cluster: Cluster) -> None:
         self.cluster = cluster
 
     def why(
-        self, target: AskedName, *, at: str | None, level: int, deadline: float | None
+        self, target: NameQuery, *, at: str | None, level: int, deadline: float | None
     ) -> "tuple[Explanation, bool]":
-        """The answer, and whether it is about a job."""
+        """Return the explanation, and whether `target` is a job."""
         from ganger.history.gaps import naming_gaps
         from ganger.why.question import search_budget, why, why_job
 
         cluster = self.cluster
-        position, now = moment_of(cluster, at) or (None, None)
+        position, now = parse_moment_option(cluster, at) or (None, None)
         with naming_gaps(cluster.log, now or cluster.clock.now()):
-            asked = find_asked(cluster, target.words, target.namespace, position, only=target.only)
+            asked = find_job_or_object(cluster, target.words, target.namespace, position, only=target.only)
         budget = search_budget(deadline)
         if isinstance(asked, Ref):
             return why_job(cluster, asked, position=position, now=now, level=level, budget=budget), True
@@ -49,93 +52,98 @@ class LocalQuestions:
         """The jobs that have not started, in `namespace` or in all."""
         from ganger.why.waiting.overview import overview_at
 
-        return overview_at(self.cluster, moment_of(self.cluster, at), namespace)
+        return overview_at(self.cluster, parse_moment_option(self.cluster, at), namespace)
 
     def quota(self, *, at: str | None, queue: str | None) -> "QuotaListing":
         """The tree of queues, or the part around `queue`."""
         from ganger.why.quota.tree import build_quota_listing, filter_listing
 
         cluster = self.cluster
-        if (moment := moment_of(cluster, at)) is None:
+        if (moment := parse_moment_option(cluster, at)) is None:
             found = build_quota_listing(cluster, cluster.state, cluster.clock.now())
         else:
             found = build_quota_listing(cluster, cluster.state_at(moment.position), moment.now)
         return filter_listing(found, queue=queue)
 
-    def report(self, period: AskedPeriod, *, by: "GroupBy", namespace: str | None) -> "Report":
+    def report(self, period: PeriodQuery, *, by: "GroupBy", namespace: str | None) -> "Report":
         """GPU-hours and waits of the jobs in `namespace`, or of all jobs."""
         from ganger.report.projection import projection_of
         from ganger.report.report import report_of
 
         cluster = self.cluster
-        since, until = time_of(cluster, period.since, "--since"), time_of(cluster, period.until, "--until")
+        since, until = (
+            parse_time_option(cluster, period.since, "--since"),
+            parse_time_option(cluster, period.until, "--until"),
+        )
         rows = projection_of(cluster, since, until)
         return report_of(
             rows, since=since, until=until, by=by, is_shown=lambda each: namespace in (None, each)
         )
 
-    def history(self, target: AskedName, period: AskedPeriod) -> "Iterable[Entry]":
-        """The oldest first."""
-        return self._excerpt(target, period).entries()
+    def history(self, target: NameQuery, period: PeriodQuery) -> "Iterable[Entry]":
+        """Return the history entries of `target`, oldest first."""
+        return self._log_excerpt(target, period).entries()
 
-    def events(self, target: AskedName, period: AskedPeriod, types: Sequence[str] = ()) -> "LogPage":
-        """The history as the log has it; with `types`, only the events of those."""
+    def events(self, target: NameQuery, period: PeriodQuery, types: Sequence[str] = ()) -> "LogPage":
+        """Return the raw log events of `target`; with `types`, only events of those types."""
         from ganger.history.log_pages import page_of
 
-        found = self._excerpt(target, period).events()
+        found = self._log_excerpt(target, period).events()
         return page_of(each for each in found if not types or each.type in types)
 
     def story(
         self,
-        target: AskedName,
-        period: AskedPeriod,
+        target: NameQuery,
+        period: PeriodQuery,
         *,
         types: Sequence[str] = (),
         newest_first: bool,
         limit: int | None,
         before: int | None = None,
     ) -> "StoryPage":
-        """At most `limit` items, of those `before` a position."""
+        """Return the story of `target`: at most `limit` items, of those `before` a position."""
         from ganger.why.story.story import build_story_page
 
-        excerpt = self._excerpt(target, period)
+        excerpt = self._log_excerpt(target, period)
         return build_story_page(excerpt, before=before, limit=limit, types=types, newest_first=newest_first)
 
-    def whatif(self, asked: "Simulation") -> "WhatIf":
-        """Only `asked.save` writes to the store."""
+    def whatif(self, asked: "WhatIfOptions") -> "WhatIf":
+        """Simulate the changes. Only `asked.save` writes to the store."""
         from ganger.history.times.moments import span_of
         from ganger.whatif.whatif import whatif
 
         return whatif(
             self.cluster,
-            asked.changes.make,
-            at=moment_of(self.cluster, asked.at),
+            asked.changes.apply_to,
+            at=parse_moment_option(self.cluster, asked.at),
             span_us=None if asked.span is None else span_of(asked.span),
             deadline_s=asked.deadline,
             save=asked.save,
             nodes=asked.changes.nodes,
             all_waiting=asked.all_waiting,
-            unknown=asked.changes.unknown(self.cluster.state),
+            unknown=asked.changes.jobs_of_unknown_kinds(self.cluster.state),
             dry_run=asked.changes.dry_run,
         )
 
-    def _excerpt(self, target: AskedName, period: AskedPeriod) -> "Excerpt":
+    def _log_excerpt(self, target: NameQuery, period: PeriodQuery) -> "Excerpt":
         from ganger.history.lookup.find import missing
         from ganger.why.story.excerpt import Excerpt, ExcerptBound
 
         cluster = self.cluster
-        since = moment_of(cluster, period.since, "--since", may_precede=True)
-        until = moment_of(cluster, period.until, "--until/--at")
-        ref = self._with_history(target, until and until.position)
+        since = parse_moment_option(cluster, period.since, "--since", may_precede=True)
+        until = parse_moment_option(cluster, period.until, "--until/--at")
+        ref = self._resolve_history_target(target, until and until.position)
         first = ExcerptBound.of(period.since, since and since.now)
         excerpt = Excerpt(cluster, ref, first, ExcerptBound.of(period.until, until and until.now), period.uid)
         if not excerpt.subjects and (kind := find_kind(ref.kind)) is not None:
             raise missing(cluster.state, kind, ref.key)
         return excerpt.require_existing()
 
-    def _with_history(self, target: AskedName, position: int | None) -> Ref:
-        job = job_in(target.words)
-        find = find_object if job is None and split_name(target.words).kind is not None else find_asked
+    def _resolve_history_target(self, target: NameQuery, position: int | None) -> Ref:
+        job = parse_job_name(target.words)
+        find = (
+            find_object if job is None and split_name(target.words).kind is not None else find_job_or_object
+        )
         found = find(self.cluster, target.words, target.namespace, position, only=target.only)
         if isinstance(found, Ref):
             return found

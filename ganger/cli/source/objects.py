@@ -1,4 +1,4 @@
-"""What commands get of objects, from the store or from a server."""
+"""The types in which commands get objects, from the store or from a server."""
 
 from collections.abc import Mapping, Sequence
 from typing import Any
@@ -7,8 +7,8 @@ import msgspec
 
 from ganger.domain.kube.kinds import Kind
 
-Shown = dict[str, Any]
-"""An object as Kubernetes shows it."""
+ApiObject = dict[str, Any]
+"""An object as the Kubernetes API returns it."""
 
 
 class RequestResult(msgspec.Struct, frozen=True):
@@ -22,5 +22,4 @@ class RequestResult(msgspec.Struct, frozen=True):
 
 
 def labels_of(shown: Mapping[str, Any]) -> Mapping[str, str]:
-    """The labels of an object."""
     return shown["metadata"].get("labels") or {}

@@ -5,9 +5,9 @@ from typing import Any
 
 from ganger.cli.errors import FromServer
 from ganger.cli.settings import DEFAULT_NAMESPACE
-from ganger.cli.source.client import Client, ObjectList, path_of
-from ganger.cli.source.objects import RequestResult, Shown
-from ganger.cli.targets import NamedObject, parse_named
+from ganger.cli.source.client import Client, ObjectListResponse, kube_api_path
+from ganger.cli.source.objects import ApiObject, RequestResult
+from ganger.cli.targets import NamedObject, parse_named_targets
 from ganger.domain.kube.alpha_groups import to_stored_version
 from ganger.domain.kube.kinds import CLAIM_KINDS, EVENT, Kind, kind_of
 from ganger.domain.kube.quantities import to_milli, to_whole_units
@@ -18,9 +18,9 @@ from ganger.tables.printer_columns import Header, Table
 from ganger.tables.status_words import key_of
 from ganger.tables.table_facts import Facts, group_facts, has_facts
 
-_DECIDED = ("PodScheduled", "PodGroupInitiallyScheduled", "CompositePodGroupInitiallyScheduled")
+_COMPUTED_CONDITIONS = ("PodScheduled", "PodGroupInitiallyScheduled", "CompositePodGroupInitiallyScheduled")
 """Conditions that ganger writes."""
-_COUNTED = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
+_COMPUTED_PDB_FIELDS = ("disruptionsAllowed", "currentHealthy", "desiredHealthy", "expectedPods")
 """Fields that ganger computes for a PodDisruptionBudget without a status."""
 
 
@@ -31,31 +31,31 @@ class RemoteObjects:
         self._client = Client(url, cluster)
         self._at = at
 
-    def one(self, kind: Kind, namespace: str, name: str) -> Shown:
+    def one(self, kind: Kind, namespace: str, name: str) -> ApiObject:
         """The object of this name. Raises FromServer."""
-        return self._client.read(path_of(kind, namespace, name), dict, at=self._at)
+        return self._client.read(kube_api_path(kind, namespace, name), dict, at=self._at)
 
     def named(self, words: tuple[str, ...], namespace: str) -> Sequence[NamedObject]:
         """The objects that `words` mean, each with its kind. Raises NotFound."""
-        return parse_named(words, namespace)
+        return parse_named_targets(words, namespace)
 
-    def all(self, kind: Kind, namespace: str | None) -> list[Shown]:
+    def all(self, kind: Kind, namespace: str | None) -> list[ApiObject]:
         """The objects of a kind, of one namespace or all, sorted by namespace and name."""
-        listed = self._client.read(path_of(kind, namespace or ""), ObjectList, at=self._at)
+        listed = self._client.read(kube_api_path(kind, namespace or ""), ObjectListResponse, at=self._at)
         named = {"apiVersion": kind.api_version, "kind": kind.name}
         return sorted(({**named, **item} for item in listed.items), key=key_of)
 
-    def table(self, kind: Kind, namespace: str | None, name: str = "") -> tuple[Sequence[Shown], Table]:
+    def table(self, kind: Kind, namespace: str | None, name: str = "") -> tuple[Sequence[ApiObject], Table]:
         """The metadata of the object of this name, or else of all as `all` gives them, and their table.
 
         Raises FromServer.
         """
-        answer = self._client.read_table(path_of(kind, namespace or "", name or None), at=self._at)
+        answer = self._client.read_table(kube_api_path(kind, namespace or "", name or None), at=self._at)
         rows = sorted(answer.rows, key=lambda row: key_of(row.object))
         headers = tuple(Header(column.name, bool(column.priority)) for column in answer.columns)
         return [row.object for row in rows], Table(headers, [row.cells for row in rows])
 
-    def facts(self, kind: Kind, shown: Shown) -> Facts:
+    def facts(self, kind: Kind, shown: ApiObject) -> Facts:
         """The facts about an object that are not in the object itself. Raises FromServer."""
         metadata = shown["metadata"]
         place, name = metadata.get("namespace", ""), metadata["name"]
@@ -75,15 +75,15 @@ class RemoteObjects:
         """The history of an object, oldest first. Raises FromServer."""
         return self._client.history(kind, namespace, name, until=self._at)
 
-    def events(self, kind: Kind, shown: Shown) -> list[Shown]:
+    def events(self, kind: Kind, shown: ApiObject) -> list[ApiObject]:
         """The Kubernetes Events about an object, the newest last. Raises FromServer."""
         if not kind.namespaced:
             return []
         metadata = shown["metadata"]
         about = {"kind": kind.name, **{field: metadata[field] for field in ("namespace", "name", "uid")}}
         selector = ",".join(f"involvedObject.{field}={value}" for field, value in about.items())
-        path = path_of(EVENT, metadata["namespace"])
-        listed = self._client.read(path, ObjectList, at=self._at, fieldSelector=selector)
+        path = kube_api_path(EVENT, metadata["namespace"])
+        listed = self._client.read(path, ObjectListResponse, at=self._at, fieldSelector=selector)
         return sorted(listed.items, key=lambda event: int(event["metadata"]["resourceVersion"]))
 
     def apply(self, manifest: Mapping[str, Any], *, namespace: str | None, dry_run: bool) -> RequestResult:
@@ -96,17 +96,17 @@ class RemoteObjects:
         given = manifest.get("metadata")
         metadata = given if isinstance(given, dict) else {}
         place = str(namespace or metadata.get("namespace") or DEFAULT_NAMESPACE)
-        all_of_them = path_of(kind, place, api_version=manifest["apiVersion"])
+        collection_path = kube_api_path(kind, place, api_version=manifest["apiVersion"])
         name = str(metadata.get("name") or "")
-        path = path_of(kind, place, name, manifest["apiVersion"])
-        before = self._find(path) if name else None
+        path = kube_api_path(kind, place, name, manifest["apiVersion"])
+        before = self._get_if_exists(path) if name else None
         if before is not None and kind in CLAIM_KINDS:
             from ganger.domain.admission.admit import with_controller_fields  # slow, seldom needed
 
             manifest = with_controller_fields(manifest, before)
         after = self._client.request(
             "POST" if before is None else "PUT",
-            all_of_them if before is None else path,
+            collection_path if before is None else path,
             dict,
             {"dryRun": "All" if dry_run else None},
             manifest,
@@ -131,7 +131,7 @@ class RemoteObjects:
                     "gracePeriodSeconds": None if grace is None else str(grace),
                     "dryRun": "All" if dry_run else None,
                 }
-                answer = self._client.request("DELETE", path_of(kind, namespace, name), dict, query)
+                answer = self._client.request("DELETE", kube_api_path(kind, namespace, name), dict, query)
             except FromServer as refusal:
                 if ignore_not_found and refusal.reason == "NotFound":
                     continue
@@ -140,7 +140,7 @@ class RemoteObjects:
             changes.append(RequestResult(kind, name, "deleted" if gone else "terminating"))
         return changes
 
-    def _find(self, path: str) -> Shown | None:
+    def _get_if_exists(self, path: str) -> ApiObject | None:
         try:
             return self._client.read(path, dict)
         except FromServer as refusal:
@@ -149,12 +149,14 @@ class RemoteObjects:
             raise
 
 
-def _without_computed_fields(shown: Shown) -> Shown:
+def _without_computed_fields(shown: ApiObject) -> ApiObject:
     """`shown` without the fields that ganger computes, which the answer to a dry run does not have."""
     metadata = {name: value for name, value in shown["metadata"].items() if name != "resourceVersion"}
     status = dict(shown.get("status") or {})
     status.pop("nominatedNodeName", None)
-    for field in _COUNTED:
+    for field in _COMPUTED_PDB_FIELDS:
         status.pop(field, None)
-    found = [each for each in status.pop("conditions", None) or () if each["type"] not in _DECIDED]
+    found = [
+        each for each in status.pop("conditions", None) or () if each["type"] not in _COMPUTED_CONDITIONS
+    ]
     return {**shown, "metadata": metadata, "status": {**status, "conditions": found}}

@@ -5,10 +5,10 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, BinaryIO
 
-from ganger.cli.console import progress
+from ganger.cli.console import progress_bar
 from ganger.cli.errors import CannotDo, FromServer
 from ganger.cli.source.client import Client
-from ganger.cli.targets import AskedPeriod
+from ganger.cli.targets import PeriodQuery
 from ganger.sources.http_client.transport import NoAnswer
 from ganger.store.chain import EMPTY_HEAD, LogHead
 from ganger.store.errors import BadArchive
@@ -19,10 +19,10 @@ if TYPE_CHECKING:
     from _typeshed import WriteableBuffer
 
 
-def download(client: Client, period: AskedPeriod, out: BinaryIO) -> LogHead:
-    """Write the file for `period` to `out`, and return its head. Raises as `lines_from`."""
-    with lines_from(client, period) as lines, progress("exporting") as bar:
-        archive = read_archive(_copied(lines, out))
+def download_export(client: Client, period: PeriodQuery, out: BinaryIO) -> LogHead:
+    """Write the file for `period` to `out`, and return its head. Raises as `stream_export_lines`."""
+    with stream_export_lines(client, period) as lines, progress_bar("exporting") as bar:
+        archive = read_archive(_tee_lines(lines, out))
         head = EMPTY_HEAD if archive.start is None else archive.start.head
         for event in archive.events:
             head = LogHead(event.position, event.hash, event.at)
@@ -31,19 +31,19 @@ def download(client: Client, period: AskedPeriod, out: BinaryIO) -> LogHead:
     return head
 
 
-def positions_of(client: Client, period: AskedPeriod) -> tuple[int, int]:
+def export_position_range(client: Client, period: PeriodQuery) -> tuple[int, int]:
     """The position after which `period` begins, and its last position, by the clock of the server."""
-    with lines_from(client, period) as lines:
+    with stream_export_lines(client, period) as lines:
         header = parse_header(next(lines, b""))
     return header.first_position - 1, header.last_position
 
 
 @contextmanager
-def lines_from(client: Client, period: AskedPeriod) -> Iterator[Iterator[bytes]]:
+def stream_export_lines(client: Client, period: PeriodQuery) -> Iterator[Iterator[bytes]]:
     """The lines of the file for `period`. Raises FromServer and CannotDo, also for a BadArchive."""
     try:
         with client.export(period.since, period.until) as pieces:
-            yield read_lines(io.BufferedReader(_Joined(pieces)))
+            yield read_lines(io.BufferedReader(_ChunkReader(pieces)))
     except NoAnswer as error:
         problem = f"the connection to {client.who} was cut; try again, or see the server's log"
         raise CannotDo(f"the export is not complete: {problem}") from error
@@ -59,15 +59,15 @@ def lines_from(client: Client, period: AskedPeriod) -> Iterator[Iterator[bytes]]
         raise
 
 
-def _copied(lines: Iterable[bytes], out: BinaryIO) -> Iterator[bytes]:
-    """`lines`. Each is written to `out` once its reader has accepted it and asks for the next line."""
+def _tee_lines(lines: Iterable[bytes], out: BinaryIO) -> Iterator[bytes]:
+    """Yield `lines`, and write each to `out` once the reader has accepted it and asks for the next."""
     for line in lines:
         yield line
         out.write(line)
 
 
-class _Joined(io.RawIOBase):
-    """Pieces of bytes as a file."""
+class _ChunkReader(io.RawIOBase):
+    """A readable file over an iterator of byte chunks."""
 
     def __init__(self, pieces: Iterator[bytes]) -> None:
         self._pieces = pieces

@@ -4,9 +4,9 @@ from collections.abc import Iterable, Sequence
 from typing import TYPE_CHECKING
 
 from ganger.cli.errors import CannotDo
-from ganger.cli.named_objects import job_in
+from ganger.cli.named_objects import parse_job_name
 from ganger.cli.source.client import Client
-from ganger.cli.targets import AskedName, AskedPeriod, parse_target, split_name
+from ganger.cli.targets import NameQuery, PeriodQuery, parse_target, split_name
 from ganger.domain.kube.kinds import Kind
 from ganger.history.history import Entry
 from ganger.report.totals import GroupBy, Report
@@ -15,11 +15,11 @@ from ganger.why.answer.explanation import Explanation
 from ganger.why.story.items import StoryPage
 
 if TYPE_CHECKING:
-    from ganger.cli.source.changes import Simulation
+    from ganger.cli.source.changes import WhatIfOptions
 
 
 class RemoteQuestions:
-    """A name needs its kind here. Raises FromServer and CannotDo."""
+    """Answers questions through a server, where a name needs its kind. Raises FromServer and CannotDo."""
 
     def __init__(self, url: str, cluster: str) -> None:
         self._client = Client(url, cluster)
@@ -27,21 +27,23 @@ class RemoteQuestions:
         self.quota = self._client.quota
 
     def why(
-        self, target: AskedName, *, at: str | None, level: int, deadline: float | None
+        self, target: NameQuery, *, at: str | None, level: int, deadline: float | None
     ) -> tuple[Explanation, bool]:
-        told = self._client.why(*_in_path(target), at=at, level=max(level, 1), deadline=deadline)
-        return told, job_in(target.words) is not None and told.job is not None
+        explanation = self._client.why(
+            *_kind_namespace_name(target), at=at, level=max(level, 1), deadline=deadline
+        )
+        return explanation, parse_job_name(target.words) is not None and explanation.job is not None
 
-    def report(self, period: AskedPeriod, *, by: GroupBy, namespace: str | None) -> Report:
+    def report(self, period: PeriodQuery, *, by: GroupBy, namespace: str | None) -> Report:
         return self._client.report({**period._asdict(), "by": by, "namespace": namespace})
 
-    def history(self, target: AskedName, period: AskedPeriod) -> Iterable[Entry]:
-        return self._client.history(*_in_path(target), **period._asdict())
+    def history(self, target: NameQuery, period: PeriodQuery) -> Iterable[Entry]:
+        return self._client.history(*_kind_namespace_name(target), **period._asdict())
 
     def story(
         self,
-        target: AskedName,
-        period: AskedPeriod,
+        target: NameQuery,
+        period: PeriodQuery,
         *,
         types: Sequence[str] = (),
         newest_first: bool,
@@ -49,9 +51,11 @@ class RemoteQuestions:
         before: int | None = None,
     ) -> StoryPage:
         query = {**period._asdict(), "type": types, "before": None if before is None else str(before)}
-        return self._client.story(*_in_path(target), query, newest_first=newest_first, limit=limit)
+        return self._client.story(
+            *_kind_namespace_name(target), query, newest_first=newest_first, limit=limit
+        )
 
-    def whatif(self, asked: "Simulation") -> WhatIf:
+    def whatif(self, asked: "WhatIfOptions") -> WhatIf:
         changes = asked.changes
         question = {
             "at": asked.at,
@@ -75,11 +79,10 @@ class RemoteQuestions:
         return self._client.whatif({**question, **{field: value for field, value in newer.items() if value}})
 
 
-def _in_path(target: AskedName) -> tuple[Kind | str, str, str]:
-    """Kind, namespace and name."""
+def _kind_namespace_name(target: NameQuery) -> tuple[Kind | str, str, str]:
     if (parts := split_name(target.words)).kind is None:
         raise CannotDo(f"with --server, a name needs its kind, as in job/{parts.name} or pod/{parts.name}")
-    job = job_in(target.words)
+    job = parse_job_name(target.words)
     if job is None or job.kind is None:
         return parse_target(target.words, target.namespace)
     return job.kind, job.namespace or target.namespace, job.name

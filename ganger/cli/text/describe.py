@@ -3,8 +3,8 @@
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from ganger.cli.console import align
-from ganger.cli.source.objects import Shown, labels_of
+from ganger.cli.console import align_columns
+from ganger.cli.source.objects import ApiObject, labels_of
 from ganger.domain.kube.ages import format_age
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.resources import effective_requests, to_quantity
@@ -24,73 +24,74 @@ from ganger.tables.status_words import (
 )
 from ganger.tables.table_facts import Facts
 
-Fact = tuple[str, str]
+LabelledField = tuple[str, str]
 """A label and its text, which may have several lines."""
 
 _INDENT = "  "
 
 
-class Related(NamedTuple):
-    """What belongs to an object: the Pods of a group or on a node, Kubernetes Events, and the end of its
-    history."""
+class RelatedItems(NamedTuple):
+    """The Pods of a group or on a node, an object's Kubernetes Events, and its last history entries."""
 
-    pods: Sequence[Shown]
-    events: Sequence[Shown]
+    pods: Sequence[ApiObject]
+    events: Sequence[ApiObject]
     entries: Sequence[Entry]
 
 
-def describe_lines(kind: Kind, shown: Shown, facts: Facts, related: Related) -> list[str]:
-    """`shown` as lines, with the `facts` about it and what is `related`."""
-    own = _FACTS.get(kind.name, _no_facts)(shown, facts)
+def describe_lines(kind: Kind, shown: ApiObject, facts: Facts, related: RelatedItems) -> list[str]:
+    """Format the object `shown` as `kubectl describe` does, with its `facts` and `related` items."""
+    own = _FIELDS_BY_KIND.get(kind.name, _no_fields)(shown, facts)
     if claims := "\n".join(claims_of(shown)):
         own.append(("Claims", claims))
-    lines = _facts([*_identity(shown, facts), *own])
-    if kind.name not in _FACTS:
-        lines += _manifest(shown)
+    lines = _aligned_field_lines([*_metadata_fields(shown, facts), *own])
+    if kind.name not in _FIELDS_BY_KIND:
+        lines += _manifest_yaml_lines(shown)
     if kind.name == "Node":
-        lines += _section("Resources", _resources(shown, facts))
+        lines += _section_lines("Resources", _node_resource_rows(shown, facts))
     if kind.name in ("Node", "PodGroup"):
-        lines += _section("Pods", _pods(related.pods, namespaces=kind.name == "Node"))
-    lines += _section("Conditions", _conditions(shown, facts))
-    lines += _events(related.events, facts.now)
-    return lines + _section("History", _history(related.entries))
+        lines += _section_lines("Pods", _pod_rows(related.pods, namespaces=kind.name == "Node"))
+    lines += _section_lines("Conditions", _condition_rows(shown, facts))
+    lines += _event_lines(related.events, facts.now)
+    return lines + _section_lines("History", _history_rows(related.entries))
 
 
-def _identity(shown: Shown, facts: Facts) -> list[Fact]:
+def _metadata_fields(shown: ApiObject, facts: Facts) -> list[LabelledField]:
     metadata = shown["metadata"]
-    found = [("Name", metadata["name"])]
+    fields = [("Name", metadata["name"])]
     if metadata.get("namespace"):
-        found.append(("Namespace", metadata["namespace"]))
-    found.append(("Labels", _pairs(labels_of(shown))))
-    found.append(("Annotations", _pairs(metadata.get("annotations") or {}, sign=": ")))
+        fields.append(("Namespace", metadata["namespace"]))
+    fields.append(("Labels", _format_key_values(labels_of(shown))))
+    fields.append(("Annotations", _format_key_values(metadata.get("annotations") or {}, sign=": ")))
     created = metadata.get("creationTimestamp")
-    found.append(("Created", f"{created} ({format_age(created, facts.now)} ago)" if created else "<unknown>"))
+    fields.append(
+        ("Created", f"{created} ({format_age(created, facts.now)} ago)" if created else "<unknown>")
+    )
     if metadata.get("deletionTimestamp"):
         grace = metadata.get("deletionGracePeriodSeconds")
-        found.append(("Terminating", f"until {metadata['deletionTimestamp']} (grace period {grace}s)"))
-    return found
+        fields.append(("Terminating", f"until {metadata['deletionTimestamp']} (grace period {grace}s)"))
+    return fields
 
 
-def _pod_facts(pod: Shown, facts: Facts) -> list[Fact]:
+def _pod_fields(pod: ApiObject, facts: Facts) -> list[LabelledField]:
     spec = pod["spec"]
     gates = [gate["name"] for gate in spec.get("schedulingGates") or ()]
-    found = [
+    fields = [
         ("Priority", str(spec.get("priority", 0))),
         ("Group", group_of(pod)),
         ("Status", pod_status(pod)),
         ("Node", spec.get("nodeName") or ""),
         ("Scheduler", spec.get("schedulerName") or ""),
-        ("Requests", _requests(spec, separator="\n")),
-        ("Node-Selectors", _pairs(spec.get("nodeSelector") or {})),
-        ("Tolerations", "\n".join(map(_toleration, spec.get("tolerations") or ()))),
+        ("Requests", _format_requests(spec, separator="\n")),
+        ("Node-Selectors", _format_key_values(spec.get("nodeSelector") or {})),
+        ("Tolerations", "\n".join(map(_format_toleration, spec.get("tolerations") or ()))),
     ]
     if gates:
-        found.append(("Scheduling Gates", "\n".join(gates)))
+        fields.append(("Scheduling Gates", "\n".join(gates)))
     nominated = (pod.get("status") or {}).get("nominatedNodeName")
-    return [*found, ("Nominated Node", nominated)] if nominated else found
+    return [*fields, ("Nominated Node", nominated)] if nominated else fields
 
 
-def _group_facts(group: Shown, facts: Facts) -> list[Fact]:
+def _group_fields(group: ApiObject, facts: Facts) -> list[LabelledField]:
     spec = group["spec"]
     status = facts.groups[key_of(group)]
     policy, least = policy_of(group)
@@ -99,7 +100,7 @@ def _group_facts(group: Shown, facts: Facts) -> list[Fact]:
     else:
         least_of = "Min Group Count"
         members = f"{status.created} groups, {status.ready} ready, {status.bound} started"
-    found = [
+    fields = [
         ("Policy", policy),
         (least_of, least),
         ("Members", members),
@@ -108,27 +109,27 @@ def _group_facts(group: Shown, facts: Facts) -> list[Fact]:
         ("Priority", str(spec.get("priority", 0))),
     ]
     parent = spec.get("parentCompositePodGroupName")
-    return [*found, ("Parent", parent)] if parent else found
+    return [*fields, ("Parent", parent)] if parent else fields
 
 
-def _node_facts(node: Shown, facts: Facts) -> list[Fact]:
+def _node_fields(node: ApiObject, facts: Facts) -> list[LabelledField]:
     taints = taints_of(node)
     return [("Status", node_status(node)), ("Taints", "\n".join(taints))]
 
 
-def _no_facts(shown: Shown, facts: Facts) -> list[Fact]:
+def _no_fields(shown: ApiObject, facts: Facts) -> list[LabelledField]:
     return []
 
 
-_FACTS: Mapping[str, Callable[[Shown, Facts], list[Fact]]] = {
-    "Pod": _pod_facts,
-    "PodGroup": _group_facts,
-    "CompositePodGroup": _group_facts,
-    "Node": _node_facts,
+_FIELDS_BY_KIND: Mapping[str, Callable[[ApiObject, Facts], list[LabelledField]]] = {
+    "Pod": _pod_fields,
+    "PodGroup": _group_fields,
+    "CompositePodGroup": _group_fields,
+    "Node": _node_fields,
 }
 
 
-def _manifest(shown: Shown) -> list[str]:
+def _manifest_yaml_lines(shown: ApiObject) -> list[str]:
     """The fields of an object as YAML, without its metadata and conditions."""
     status = {name: value for name, value in (shown.get("status") or {}).items() if name != "conditions"}
     body = {
@@ -142,7 +143,7 @@ def _manifest(shown: Shown) -> list[str]:
     return dump(body, "yaml").splitlines() if body else []
 
 
-def _resources(node: Shown, facts: Facts) -> list[tuple[str, ...]]:
+def _node_resource_rows(node: ApiObject, facts: Facts) -> list[tuple[str, ...]]:
     used = facts.used[node["metadata"]["name"]]
     rows = [
         (
@@ -156,7 +157,7 @@ def _resources(node: Shown, facts: Facts) -> list[tuple[str, ...]]:
     return [("Resource", "Allocatable", "Used", "Free"), *rows]
 
 
-def _pods(pods: Sequence[Shown], *, namespaces: bool) -> list[tuple[str, ...]]:
+def _pod_rows(pods: Sequence[ApiObject], *, namespaces: bool) -> list[tuple[str, ...]]:
     if namespaces:
         header: tuple[str, ...] = ("Namespace", "Name", "Status", "Group", "Requests")
         rows = [
@@ -165,7 +166,7 @@ def _pods(pods: Sequence[Shown], *, namespaces: bool) -> list[tuple[str, ...]]:
                 pod["metadata"]["name"],
                 pod_status(pod),
                 group_of(pod),
-                _requests(pod["spec"]),
+                _format_requests(pod["spec"]),
             )
             for pod in pods
         ]
@@ -177,8 +178,8 @@ def _pods(pods: Sequence[Shown], *, namespaces: bool) -> list[tuple[str, ...]]:
     ]
 
 
-def _conditions(shown: Shown, facts: Facts) -> list[tuple[str, ...]]:
-    found = (shown.get("status") or {}).get("conditions") or ()
+def _condition_rows(shown: ApiObject, facts: Facts) -> list[tuple[str, ...]]:
+    conditions = (shown.get("status") or {}).get("conditions") or ()
     rows = [
         (
             each.get("type") or "",
@@ -187,17 +188,23 @@ def _conditions(shown: Shown, facts: Facts) -> list[tuple[str, ...]]:
             each.get("reason") or "",
             each.get("message") or "",
         )
-        for each in found
+        for each in conditions
     ]
     return [("Type", "Status", "Age", "Reason", "Message"), *rows]
 
 
-def _events(events: Sequence[Shown], now: int) -> list[str]:
+def _event_lines(events: Sequence[ApiObject], now: int) -> list[str]:
     """The Events, as `kubectl describe` prints them."""
     if not events:
         return [f"Events:{_INDENT}<none>"]
     rows = [
-        (each["type"], each["reason"], _when(each, now), each["reportingComponent"], each["message"])
+        (
+            each["type"],
+            each["reason"],
+            _event_age_text(each, now),
+            each["reportingComponent"],
+            each["message"],
+        )
         for each in events
     ]
     table = [
@@ -205,23 +212,22 @@ def _events(events: Sequence[Shown], now: int) -> list[str]:
         ("----", "------", "----", "----", "-------"),
         *rows,
     ]
-    return ["Events:", *(_INDENT + line for line in align(table, gap=_INDENT))]
+    return ["Events:", *(_INDENT + line for line in align_columns(table, gap=_INDENT))]
 
 
-def _when(event: Shown, now: int) -> str:
+def _event_age_text(event: ApiObject, now: int) -> str:
     """The age of an Event; if it happened several times, also how often and since when."""
     if "series" not in event:
         return first_seen(event, now)
     return f"{last_seen(event, now)} (x{event['series']['count']} over {first_seen(event, now)})"
 
 
-def _history(entries: Sequence[Entry]) -> list[tuple[str, ...]]:
+def _history_rows(entries: Sequence[Entry]) -> list[tuple[str, ...]]:
     rows = [(str(entry.position), entry.at, entry.type, entry.summary) for entry in entries]
     return [("Position", "Time", "Type", "Summary"), *rows]
 
 
-def _facts(facts: Sequence[Fact]) -> list[str]:
-    """One line for each label, with aligned texts."""
+def _aligned_field_lines(facts: Sequence[LabelledField]) -> list[str]:
     width = max(len(label) for label, _ in facts) + 3
     lines = []
     for label, found in facts:
@@ -231,26 +237,26 @@ def _facts(facts: Sequence[Fact]) -> list[str]:
     return lines
 
 
-def _section(title: str, rows: Sequence[tuple[str, ...]]) -> list[str]:
+def _section_lines(title: str, rows: Sequence[tuple[str, ...]]) -> list[str]:
     """A title and a table; the first of `rows` is its header."""
     if len(rows) == 1:
         return [f"{title}:{_INDENT}<none>"]
     header, *rest = rows
     rule = tuple("-" * len(name) for name in header)
-    return [f"{title}:", *(_INDENT + line for line in align([header, rule, *rest]))]
+    return [f"{title}:", *(_INDENT + line for line in align_columns([header, rule, *rest]))]
 
 
-def _requests(spec: Mapping[str, Any], *, separator: str = ", ") -> str:
-    """`cpu 8, memory 64Gi, nvidia.com/gpu 1`."""
+def _format_requests(spec: Mapping[str, Any], *, separator: str = ", ") -> str:
+    """Format as `cpu 8, memory 64Gi, nvidia.com/gpu 1`."""
     requests = effective_requests(spec)
     return separator.join(f"{name} {to_quantity(name, value)}" for name, value in requests.items())
 
 
-def _pairs(pairs: Mapping[str, Any], *, sign: str = "=") -> str:
+def _format_key_values(pairs: Mapping[str, Any], *, sign: str = "=") -> str:
     return "\n".join(f"{key}{sign}{value}" for key, value in pairs.items())
 
 
-def _toleration(toleration: Mapping[str, Any]) -> str:
+def _format_toleration(toleration: Mapping[str, Any]) -> str:
     """A toleration as in kubectl: `key=value:NoSchedule`, `key:NoExecute op=Exists for 30s`."""
     text = toleration.get("key") or ""
     if toleration.get("value"):

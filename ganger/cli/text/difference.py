@@ -5,8 +5,8 @@ from collections.abc import Iterable, Sequence
 
 from rich.text import Text
 
-from ganger.cli.console import PIPE, STYLES, Screen
-from ganger.cli.text.lines import LABEL, Cell, TextLines, listed
+from ganger.cli.console import PIPE, STATUS_COLOURS, Screen
+from ganger.cli.text.lines import LABEL, Cell, TextLines, join_truncated
 from ganger.cli.text.tables import add_table
 from ganger.domain.describing.difference import FieldChange, ObjectChange, QueueChange, StateDifference
 from ganger.domain.describing.figures import LogMoment
@@ -14,40 +14,42 @@ from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import parse_rfc3339, truncate_to_seconds
 from ganger.domain.kube.wording import count_noun
 
-_SIGNS: dict[str, Cell] = {
+_CHANGE_SIGNS: dict[str, Cell] = {
     "created": ("+", "green"),
     "deleted": ("-", "red"),
     "replaced": ("!", "yellow"),
     "changed": ("~", "yellow"),
 }
 _MANIFEST = "manifest"
-_USUAL = {("phase", "Pending"), ("priority", "0")}
+_DEFAULT_VALUES = {("phase", "Pending"), ("priority", "0")}
 """Values that are not printed for an object that was created or deleted."""
 
 
 def render_difference(found: StateDifference, *, wide: bool = False, screen: Screen = PIPE) -> Text:
-    """`found` as text; with `wide` each object has its own line."""
+    """Format a difference as text; with `wide` each object has its own line."""
     page = TextLines(screen)
-    page.line(_title(found), hang=4)
+    page.add_line(_title_text(found), hang=4)
     if found.objects:
-        _head(page, "Objects")
-        rows = [_object_row(each) for each in _grouped(found.objects, wide=wide)]
+        _add_heading(page, "Objects")
+        rows = [_object_row(each) for each in _group_similar_changes(found.objects, wide=wide)]
         add_table(page, (), rows, align="<~~")
     if found.lanes:
-        _head(page, "Queue")
-        add_table(page, (), [_lane_row(each) for each in found.lanes], align="<<<<<")
+        _add_heading(page, "Queue")
+        add_table(page, (), [_queue_change_row(each) for each in found.lanes], align="<<<<<")
     if found.configuration:
-        _head(page, "Configuration")
-        add_table(page, (), [[each.field, _turn(each)] for each in found.configuration], align="<~")
+        _add_heading(page, "Configuration")
+        add_table(
+            page, (), [[each.field, _before_after_text(each)] for each in found.configuration], align="<~"
+        )
     return page.text()
 
 
-def _head(page: TextLines, title: str) -> None:
-    page.gap()
-    page.line((title, LABEL))
+def _add_heading(page: TextLines, title: str) -> None:
+    page.add_blank_line()
+    page.add_line((title, LABEL))
 
 
-def _title(found: StateDifference) -> str:
+def _title_text(found: StateDifference) -> str:
     between = parse_rfc3339(found.until.time) - parse_rfc3339(found.since.time)
     way = "later" if between >= 0 else "earlier"
     apart = (
@@ -55,18 +57,21 @@ def _title(found: StateDifference) -> str:
         if 0 in (found.since.position, found.until.position)
         else f", {format_duration(abs(between))} {way}"
     )
-    return f"From {_moment(found.since)} to {_moment(found.until)}{apart}: {_summary(found)}"
+    return (
+        f"From {_format_moment(found.since)} to {_format_moment(found.until)}{apart}: "
+        f"{_change_counts_text(found)}"
+    )
 
 
-def _moment(moment: LogMoment) -> str:
+def _format_moment(moment: LogMoment) -> str:
     if moment.position == 0:
         return "the beginning"
     return f"position {moment.position} ({truncate_to_seconds(moment.time)})"
 
 
-def _summary(found: StateDifference) -> str:
+def _change_counts_text(found: StateDifference) -> str:
     counts = Counter(each.change for each in found.objects)
-    parts = [f"{counts[change]} {change}" for change in _SIGNS if counts[change]]
+    parts = [f"{counts[change]} {change}" for change in _CHANGE_SIGNS if counts[change]]
     if found.lanes:
         parts.append(count_noun(len(found.lanes), "queue change"))
     if found.configuration:
@@ -74,7 +79,7 @@ def _summary(found: StateDifference) -> str:
     return ", ".join(parts) or "no difference"
 
 
-def _grouped(changes: Iterable[ObjectChange], *, wide: bool) -> list[list[ObjectChange]]:
+def _group_similar_changes(changes: Iterable[ObjectChange], *, wide: bool) -> list[list[ObjectChange]]:
     """The changes, with those of Pods of one group together if they differ at most in the node."""
     grouped: dict[object, list[ObjectChange]] = {}
     for each in changes:
@@ -87,26 +92,26 @@ def _grouped(changes: Iterable[ObjectChange], *, wide: bool) -> list[list[Object
 def _object_row(changes: Sequence[ObjectChange]) -> list[Cell]:
     first = changes[0]
     name = first.object if len(changes) == 1 else f"{first.object} and {len(changes) - 1} more"
-    return [_SIGNS[first.change], name, "; ".join(_descriptions(changes))]
+    return [_CHANGE_SIGNS[first.change], name, "; ".join(_describe_changes(changes))]
 
 
-def _descriptions(changes: Sequence[ObjectChange]) -> Iterable[str]:
+def _describe_changes(changes: Sequence[ObjectChange]) -> Iterable[str]:
     first = changes[0]
     moves = [field for each in changes for field in each.fields if field.field == "node"]
     if moves:
-        yield _moves(moves, first.change)
+        yield _describe_node_moves(moves, first.change)
     others = [field for field in first.fields if field.field not in ("node", _MANIFEST)]
     for field in others:
-        description = _field(field, first.change)
+        description = _describe_field_change(field, first.change)
         if description is not None:
             yield description
     if first.change == "changed" and not moves and not others:
         yield "its manifest"
 
 
-def _moves(moves: Sequence[FieldChange], change: str) -> str:
+def _describe_node_moves(moves: Sequence[FieldChange], change: str) -> str:
     sides = [
-        listed(dict.fromkeys(node for node in nodes if node is not None), what="nodes") or "no node"
+        join_truncated(dict.fromkeys(node for node in nodes if node is not None), what="nodes") or "no node"
         for nodes in ((each.before for each in moves), (each.after for each in moves))
     ]
     if change in ("created", "deleted"):
@@ -114,30 +119,30 @@ def _moves(moves: Sequence[FieldChange], change: str) -> str:
     return f"{sides[0]} → {sides[1]}"
 
 
-def _field(field: FieldChange, change: str) -> str | None:
+def _describe_field_change(field: FieldChange, change: str) -> str | None:
     """The change of one field; None if it is not printed."""
     if change not in ("created", "deleted"):
-        return f"{field.field} {_turn(field)}"
+        return f"{field.field} {_before_after_text(field)}"
     value = field.after if field.before is None else field.before
     return (
         None
-        if (field.field, value) in _USUAL or field.field.startswith("label ")
+        if (field.field, value) in _DEFAULT_VALUES or field.field.startswith("label ")
         else f"{field.field} {value}"
     )
 
 
-def _turn(field: FieldChange) -> str:
+def _before_after_text(field: FieldChange) -> str:
     return f"{field.before or 'none'} → {field.after or 'none'}"
 
 
-def _lane_row(change: QueueChange) -> list[Cell]:
+def _queue_change_row(change: QueueChange) -> list[Cell]:
     attempts = str(change.attempts_after)
     if change.after is None:
         attempts = str(change.attempts_before)
     elif change.before is not None and change.attempts_before != change.attempts_after:
         attempts = f"{change.attempts_before} → {change.attempts_after}"
-    return [change.entity, _lane(change.before), "→", _lane(change.after), f"attempts {attempts}"]
+    return [change.entity, _lane_cell(change.before), "→", _lane_cell(change.after), f"attempts {attempts}"]
 
 
-def _lane(lane: str | None) -> Cell:
-    return ("not queued", "dim") if lane is None else (lane, STYLES.get(lane, ""))
+def _lane_cell(lane: str | None) -> Cell:
+    return ("not queued", "dim") if lane is None else (lane, STATUS_COLOURS.get(lane, ""))

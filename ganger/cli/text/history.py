@@ -4,7 +4,7 @@ from collections.abc import Iterable
 
 from rich.text import Text
 
-from ganger.cli.console import PIPE, STYLES, Screen
+from ganger.cli.console import PIPE, STATUS_COLOURS, Screen
 from ganger.cli.text.lines import FAINT, Cell, TextLines
 from ganger.cli.text.tables import add_listing
 from ganger.domain.kube.times import truncate_to_seconds
@@ -15,7 +15,7 @@ from ganger.why.story.items import StoryPage
 def render_history(entries: Iterable[Entry], *, wide: bool = False, screen: Screen = PIPE) -> Text:
     """`entries` as text; `wide` adds microseconds, actor and cause."""
     headers = ["POSITION", "TIME", "EVENT", *(["ACTOR", "CAUSE"] if wide else []), "WHAT HAPPENED"]
-    rows = [_row(entry, wide=wide) for entry in entries]
+    rows = [_entry_row(entry, wide=wide) for entry in entries]
     page = TextLines(screen)
     add_listing(page, headers, rows, align="><<<>~" if wide else "><<~")
     return page.text()
@@ -24,40 +24,40 @@ def render_history(entries: Iterable[Entry], *, wide: bool = False, screen: Scre
 def render_story(story: StoryPage, *, wide: bool = False, screen: Screen = PIPE) -> Text:
     """`story` as text, each item with its cause unless an earlier one had that; `wide` adds all details."""
     rows: list[list[Cell]] = []
-    told: set[str] = set()
+    printed: set[str] = set()
     uid, has_lives = None, len({item.uid for item in story.items} - {None}) > 1
     for item in story.items:
         if has_lives and item.uid not in (None, uid):
-            uid, told = item.uid, set()
+            uid, printed = item.uid, set()
             rows.append(["", "", "", (f"uid {uid}:", FAINT)])
         time = item.time if wide else truncate_to_seconds(item.time)
-        rows.append([str(item.position), (time, FAINT), str(item.count), _summary(item.text)])
+        rows.append([str(item.position), (time, FAINT), str(item.count), _coloured_summary_cell(item.text)])
         for each in (item.findings or ())[: None if wide else 1]:
-            if wide or each.text not in told:
+            if wide or each.text not in printed:
                 rows.append(["", "", "", f"  {each.code} ({each.status}): {each.text}"])
-            told.add(each.text)
-        if not wide and item.message and item.message not in told and item.message not in item.text:
+            printed.add(each.text)
+        if not wide and item.message and item.message not in printed and item.message not in item.text:
             rows.append(["", "", "", f"  first attempt: {item.message}"])
-            told.add(item.message)
+            printed.add(item.message)
         if wide and item.details and item.details not in item.text:
             rows.append(["", "", "", f"  {item.details}"])
     page = TextLines(screen)
     if story.summary:
-        page.line(f"It {story.summary}.")
+        page.add_line(f"It {story.summary}.")
     add_listing(page, ("POSITION", "TIME", "EVENTS", "WHAT HAPPENED"), rows, align="><>~")
     return page.text()
 
 
-def _row(entry: Entry, *, wide: bool) -> list[Cell]:
+def _entry_row(entry: Entry, *, wide: bool) -> list[Cell]:
     cells: list[Cell] = [str(entry.position)]
     cells.append((entry.at if wide else truncate_to_seconds(entry.at), FAINT))
     cells.append(entry.type)
     if wide:
         cells += [entry.actor, "" if entry.cause is None else str(entry.cause)]
-    return [*cells, _summary(entry.summary)]
+    return [*cells, _coloured_summary_cell(entry.summary)]
 
 
-def _summary(summary: str) -> Cell:
+def _coloured_summary_cell(summary: str) -> Cell:
     """A summary in the colour of its verdict."""
-    named = (style for word, style in STYLES.items() if f": {word}" in summary)
+    named = (style for word, style in STATUS_COLOURS.items() if f": {word}" in summary)
     return summary, next(named, "")

@@ -11,23 +11,23 @@ from typing import Final
 from rich.cells import cell_len, set_cell_size
 from rich.text import Text
 
-from ganger.cli.console import FURTHER_LINE, PIPE, Screen
+from ganger.cli.console import CONTINUATION_PREFIX, PIPE, Screen
 from ganger.cli.wrapping import wrap_text
 
 LABEL = "bold"
 FAINT = "dim"
-SHORT = "red"
+SHORTAGE_STYLE = "red"
 
 _LABEL_WIDTH: Final = 13
 _MARGIN: Final = 2 + _LABEL_WIDTH
-_STARTED_CLAUSE = re.compile(r"[,;](?: \S{1,3}){1,2}$")
+_CUT_CLAUSE_START = re.compile(r"[,;](?: \S{1,3}){1,2}$")
 """The first short words of a clause that is cut off, such as `, of a`."""
 
 Cell = str | tuple[str, str]
 """A text, or a text and its style."""
 
 
-class Command(str):
+class UnbrokenLine(str):
     """A line that the user copies, and which is therefore never broken."""
 
     __slots__ = ()
@@ -44,63 +44,63 @@ class TextLines:
         """The width of the text after a label."""
         self._indent = indent
 
-    def scaled(self, lines: int) -> int:
-        """Return how many lines have the text for which a screen of the usual width needs `lines`."""
+    def scale_line_count(self, lines: int) -> int:
+        """Convert a number of `lines` at the usual screen width to the number at this width."""
         return max(lines, -(-lines * (PIPE.width - _MARGIN) // self.fact_width))
 
-    def line(self, *parts: Cell, hang: int = 0) -> None:
-        """Add `parts`, wrapped. Further lines keep the indentation of the first, with `hang` more spaces."""
+    def add_line(self, *parts: Cell, hang: int = 0) -> None:
+        """Add `parts`, wrapped. Further lines have the indentation of the first, with `hang` more spaces."""
         text = Text.assemble(*parts)
         indent = len(text) - len(text.plain.lstrip(" "))
-        self.beside(Text(" " * indent), text[indent:], hang=hang)
+        self.add_beside(Text(" " * indent), text[indent:], hang=hang)
 
-    def beside(self, lead: Text, text: Text, *, hang: int = 0, wraps: bool = True) -> None:
+    def add_beside(self, lead: Text, text: Text, *, hang: int = 0, wraps: bool = True) -> None:
         """Add `lead`, and `text` to its right. What follows a line break in `text` is marked."""
         start, margin = lead, " " * lead.cell_len
         for number, part in enumerate(text.split() if "\n" in text.plain else [text]):
             if number:
-                start, hang = Text(margin + FURTHER_LINE), 0
+                start, hang = Text(margin + CONTINUATION_PREFIX), 0
             for line in wrap_text(part, self.width - start.cell_len, hang) if wraps else [part]:
-                self.add_as_it_is(Text.assemble(start, line))
+                self.add_raw_line(Text.assemble(start, line))
                 start = start if number else Text(margin + " " * hang)
 
-    def add_as_it_is(self, line: Text) -> None:
+    def add_raw_line(self, line: Text) -> None:
         """Add a line that is laid out already."""
         line.pad_left(self._indent)
         line.rstrip()
         self.lines.append(line)
 
-    def gap(self) -> None:
+    def add_blank_line(self) -> None:
         """Add an empty line, except at the beginning or after another one."""
         if self.lines and self.lines[-1].plain:
             self.lines.append(Text())
 
-    def fact(self, label: str, *parts: Cell) -> None:
+    def add_fact(self, label: str, *parts: Cell) -> None:
         """Add a label and `parts`; nothing if they are empty."""
-        if any(map(plain, parts)):
-            self.labelled(label, *parts)
+        if any(map(cell_text, parts)):
+            self.add_labelled(label, *parts)
 
-    def passage(self, label: str, lines: Iterable[Cell]) -> None:
+    def add_passage(self, label: str, lines: Iterable[Cell]) -> None:
         """Add `lines`, the first with a label."""
         for number, line in enumerate(lines):
-            self.labelled("" if number else label, line)
+            self.add_labelled("" if number else label, line)
 
-    def labelled(self, label: str, *parts: Cell) -> None:
-        """Add a label and `parts`, which are wrapped unless they are a `Command`."""
-        wraps = not any(isinstance(part, Command) for part in parts)
-        self.beside(_label(label), Text.assemble(*parts), wraps=wraps)
+    def add_labelled(self, label: str, *parts: Cell) -> None:
+        """Add a label and `parts`, which are wrapped unless they are a `UnbrokenLine`."""
+        wraps = not any(isinstance(part, UnbrokenLine) for part in parts)
+        self.add_beside(_format_label(label), Text.assemble(*parts), wraps=wraps)
 
-    def quote(self, label: str, lead: str, message: str, most: int | None = None) -> None:
+    def add_quote(self, label: str, lead: str, message: str, most: int | None = None) -> None:
         """Add the `message` of another program after `lead`, in `most` lines. A pipe gets one line."""
         text = Text.assemble(lead, (message, FAINT))
         if most is not None and not self.screen.is_pipe:
-            text.plain = "\n".join(wrapped(text.plain, self.fact_width, most))
+            text.plain = "\n".join(wrap_lines(text.plain, self.fact_width, most))
             for number, line in enumerate(text.split()):
-                self.beside(_label("" if number else label), line, wraps=False)
+                self.add_beside(_format_label("" if number else label), line, wraps=False)
         else:
-            self.beside(_label(label), text, wraps=not self.screen.is_pipe)
+            self.add_beside(_format_label(label), text, wraps=not self.screen.is_pipe)
 
-    def add(self, other: "TextLines") -> None:
+    def extend(self, other: "TextLines") -> None:
         """Add the lines of another page."""
         self.lines += other.lines
 
@@ -109,11 +109,11 @@ class TextLines:
         return Text("\n").join(self.lines)
 
 
-def _label(label: str) -> Text:
+def _format_label(label: str) -> Text:
     return Text.assemble("  ", (label.ljust(_LABEL_WIDTH), LABEL))
 
 
-def listed(names: Iterable[str], *, most: int = 4, what: str = "") -> str:
+def join_truncated(names: Iterable[str], *, most: int = 4, what: str = "") -> str:
     """`names`, separated by commas. Of many, the first `most` and how many more there are (of `what`)."""
     every = tuple(names)
     if len(every) <= most + 1:
@@ -121,27 +121,27 @@ def listed(names: Iterable[str], *, most: int = 4, what: str = "") -> str:
     return f"{', '.join(every[:most])} and {len(every) - most} more{f' {what}' if what else ''}"
 
 
-def wrapped(text: str, width: int, most: int | None = None, *, hang: int = 0) -> list[str]:
+def wrap_lines(text: str, width: int, most: int | None = None, *, hang: int = 0) -> list[str]:
     """Return `text` in lines of `width` columns. If it needs more than `most`, the last ends with dots."""
     first, *further = (line.plain for line in wrap_text(Text(text.replace("\n", " ")), width, hang))
     lines = [first, *(" " * hang + line for line in further)] if first else []
     if most is not None and len(lines) > most:
-        lines[most - 1 :] = [shortened(" ".join((lines[most - 1], *further[most - 1 :])), width)]
-    return [Command(line) if cell_len(line) > width else line for line in lines]
+        lines[most - 1 :] = [truncate_line(" ".join((lines[most - 1], *further[most - 1 :])), width)]
+    return [UnbrokenLine(line) if cell_len(line) > width else line for line in lines]
 
 
-def shortened(text: str, width: int) -> str:
+def truncate_line(text: str, width: int) -> str:
     """Return `text` in one line of `width` columns, cut between two clauses or words if that is possible."""
     text = " ".join(text.splitlines())
     if cell_len(text) <= width:
         return text
-    words = _STARTED_CLAUSE.sub("", set_cell_size(text, width - 1).rpartition(" ")[0])
+    words = _CUT_CLAUSE_START.sub("", set_cell_size(text, width - 1).rpartition(" ")[0])
     kept = words if cell_len(words) * 2 > width else set_cell_size(text, width - 2)
     if kept.count("`") % 2 and text.count("`") % 2 == 0:  # half a command is of no use
         kept = kept.rpartition("`")[0]
     return f"{kept.rstrip(' ,:;')} …"
 
 
-def plain(cell: Cell) -> str:
-    """The text of a cell without its style."""
+def cell_text(cell: Cell) -> str:
+    """Return the text of a cell without its style."""
     return cell if isinstance(cell, str) else cell[0]

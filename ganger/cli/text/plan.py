@@ -9,7 +9,7 @@ from rich.text import Text
 
 from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.lines import TextLines
-from ganger.cli.text.tables import add_listing, filled
+from ganger.cli.text.tables import add_listing, style_rows
 from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.times import SECOND, format_go_duration
 from ganger.domain.kube.wording import by_count, count_noun
@@ -21,12 +21,12 @@ from ganger.plan.run import Run
 from ganger.plan.verdict import Enough
 from ganger.plan.waits import GroupWaits
 
-_WAITS: Final = ("MEAN", "P95", "LONGEST", "GPU-WEIGHTED")
-_SPARE: Final = ("GPU-WEIGHTED", "PREEMPTIONS", "JOBS", "GPU USE", "LONGEST", "P95", "MEAN")
+_WAIT_COLUMNS: Final = ("MEAN", "P95", "LONGEST", "GPU-WEIGHTED")
+_DROPPABLE_COLUMNS: Final = ("GPU-WEIGHTED", "PREEMPTIONS", "JOBS", "GPU USE", "LONGEST", "P95", "MEAN")
 _HEADER_OF_FIGURE: Final = {"mean": "MEAN", "p95": "P95", "max": "LONGEST"}
 
-_SHOWN: Final = 3
-_SAME_SHARE: Final = 0.05
+_MAX_GROUPS_SHOWN: Final = 3
+_SAME_WAIT_TOLERANCE: Final = 0.05
 """A mean wait that changes by less than this part of it, or by less than a second, counts as the same."""
 
 
@@ -41,7 +41,7 @@ def render_plan(
     last_sentence: str | None = None,
     screen: Screen = PIPE,
 ) -> Text:
-    """Other runs are compared with `baseline`. If it `is_as_it_was`, it shows the error of the model.
+    """Format a plan, comparing runs with `baseline`. If that `is_as_it_was`, show the model's error.
 
     Of a search, only the neighbours of its answer are shown, and the numbers of nodes that were `asked` for.
     """
@@ -50,32 +50,32 @@ def render_plan(
     jobs, plan = plan.runs[0].jobs, plan.of_counted_jobs()
     first = next((run for run in plan.runs if name_of(run) == baseline), None)
     same = first if is_as_it_was else None
-    found = {(each.policy, each.queues): each.found for each in plan.enough}
+    nodes_needed = {(each.policy, each.queues): each.found for each in plan.enough}
     shown = (
         run
         for run in plan.runs
         if run is same
         or run.nodes in asked
-        or (near := found.get((run.policy, run.queues))) is None
+        or (near := nodes_needed.get((run.policy, run.queues))) is None
         or abs(run.nodes - near) <= 1
     )
     runs = sorted(shown, key=lambda run: run is not same)
     has_queues = any(run.queues for run in runs)
     page = TextLines(screen)
-    _add_runs(page, plan, runs, same, goal, by)
-    page.gap()
+    _add_runs_table(page, plan, runs, same, goal, by)
+    page.add_blank_line()
     lines = [
-        _summary(plan, goal, by, has_queues=has_queues),
-        *_reservations(plan.enough, has_queues=has_queues),
+        _summary_sentence(plan, goal, by, has_queues=has_queues),
+        *_caveat_sentences(plan.enough, has_queues=has_queues),
     ]
     if first is not None and goal is None and (has_queues or by):
-        lines += _change_lines(first, runs, by or "queue")
+        lines += _baseline_comparison_lines(first, runs, by or "queue")
     if any(each.found is None and each.queues for each in plan.enough):
         lines.append("More nodes give a queue no more quota. Try other quotas with --queues.")
-    lines += _without_nodes(runs, goal)
-    lines += _withdrawn(runs, goal)
+    lines += _pod_wait_warning(runs, goal)
+    lines += _withdrawn_jobs_note(runs, goal)
     if plan.recorded is not None and same is not None:
-        lines.append(_error(plan.recorded, same, by))
+        lines.append(_describe_model_error(plan.recorded, same, by))
     left_out = "; ".join(f"{count} {reason}" for reason, count in plan.left_out.items())
     running = f", beside {plan.already_running} that ran from the start" if plan.already_running else ""
     counted = " or ".join(map(str, sorted({run.jobs for run in runs})))
@@ -90,32 +90,32 @@ def render_plan(
     )
     lines.append(f"Runs do not model: {'; '.join(plan.not_modelled)}.")
     for line in filter(None, (*lines, last_sentence)):
-        page.line(line, hang=4)
+        page.add_line(line, hang=4)
     return page.text()
 
 
-def _reservations(answers: Sequence[Enough], *, has_queues: bool) -> Iterator[str]:
-    """The doubts and notes of the answers. Those that only some answers have say which."""
+def _caveat_sentences(answers: Sequence[Enough], *, has_queues: bool) -> Iterator[str]:
+    """Yield the doubts and notes of the answers. One that only some answers have names their setups."""
     whose: dict[str, list[Enough]] = {}
     for each in answers:
         for sentence in (*(doubt.message for doubt in each.doubts), *each.notes):
             whose.setdefault(sentence, []).append(each)
     for sentence, some in whose.items():
-        under = ", ".join(_under(each, has_queues=has_queues) for each in some)
+        under = ", ".join(_setup_text(each, has_queues=has_queues) for each in some)
         yield sentence if len(some) == len(answers) else f"Under {under}: {sentence}"
 
 
-def _under(one: Run | Enough, *, has_queues: bool) -> str:
-    return f"{one.policy} and {_queues_of(one.queues)}" if has_queues else one.policy
+def _setup_text(one: Run | Enough, *, has_queues: bool) -> str:
+    return f"{one.policy} and {_describe_queue_set(one.queues)}" if has_queues else one.policy
 
 
-def _without_nodes(runs: Sequence[Run], goal: Goal | None) -> Iterator[str]:
-    """What the waits in the table do not show, for the last run that has it."""
+def _pod_wait_warning(runs: Sequence[Run], goal: Goal | None) -> Iterator[str]:
+    """Yield a sentence on Pods of started jobs that lack a node, for the last run that has some."""
     longest = goal.seconds if goal is not None and goal.figure == "max" else inf
     found = [run for run in runs if run.pod_waits.stranded or run.pod_waits.max > longest]
     for run in found[-1:]:
-        pods, where = run.pod_waits, f"Under {run.policy} with {nodes_of(run, 'node')}"
-        where += f" and {_queues_of(run.queues)}" if run.queues else ""
+        pods, where = run.pod_waits, f"Under {run.policy} with {format_node_count(run, 'node')}"
+        where += f" and {_describe_queue_set(run.queues)}" if run.queues else ""
         if pods.stranded:
             jobs = count_noun(pods.stranded, "job")
             yield f"{where}, Pods of {jobs} that had started are left without a node, such as {pods.job}."
@@ -124,19 +124,19 @@ def _without_nodes(runs: Sequence[Run], goal: Goal | None) -> Iterator[str]:
             yield f"{where}, a Pod of {pods.job} waits {wait} for a node after the job's start."
 
 
-def _withdrawn(runs: Sequence[Run], goal: Goal | None) -> Iterator[str]:
-    """Why a goal can be met although a job never starts, or missed although all waits are short."""
+def _withdrawn_jobs_note(runs: Sequence[Run], goal: Goal | None) -> Iterator[str]:
+    """Yield a sentence on jobs that were deleted while waiting, for the last run that has some."""
     for run in [run for run in runs if run.withdrawn.jobs][-1:]:
         jobs, wait = run.withdrawn.jobs, format_seconds(run.withdrawn.max)
         said = (
-            f"Under {run.policy} with {nodes_of(run, 'node')}, "
+            f"Under {run.policy} with {format_node_count(run, 'node')}, "
             f"NEVER STARTED includes {count_noun(jobs, 'job')} "
             f"that {by_count(jobs, 'was', 'were')} deleted after a wait of up to {wait}."
         )
         yield said if goal is None else f"{said} Such a wait misses the goal only if it exceeds the limit."
 
 
-def _add_runs(
+def _add_runs_table(
     page: TextLines, plan: Plan, runs: Sequence[Run], same: Run | None, goal: Goal | None, by: str | None
 ) -> None:
     was, met = plan.recorded, "unknown" if any(each.doubts for each in plan.enough) else "met"
@@ -147,59 +147,66 @@ def _add_runs(
         "NODES": True,
         str(by).upper(): by is not None,
         "JOBS": by is not None,
-        **dict.fromkeys((*_WAITS, "GPU USE", "NEVER STARTED"), True),
+        **dict.fromkeys((*_WAIT_COLUMNS, "GPU USE", "NEVER STARTED"), True),
         "PREEMPTIONS": has_queues or any(run.preemptions for run in runs),
         "GOAL": goal is not None,
     }
     rows: list[dict[str, object]] = []
     if was is not None:
-        own = {} if same is None else {"QUEUES": same.queues or "none", "NODES": nodes_of(same)}
-        rows += _rows(was, {"POLICY": "as it was", **own}, by)
+        own = {} if same is None else {"QUEUES": same.queues or "none", "NODES": format_node_count(same)}
+        rows += _run_rows(was, {"POLICY": "as it was", **own}, by)
     for run in runs:
         cells = {
             "POLICY": run.policy,
             "QUEUES": run.queues or "none",
-            "NODES": nodes_of(run),
+            "NODES": format_node_count(run),
             "GPU USE": "-" if run.gpu_use is None else f"{run.gpu_use:.0%}",
             "PREEMPTIONS": run.preemptions,
-            "GOAL": None if goal is None else met if goal.is_met_by(run) else _missed(goal, run),
+            "GOAL": None if goal is None else met if goal.is_met_by(run) else _goal_missed_text(goal, run),
         }
-        rows += _rows(run, cells, by)
+        rows += _run_rows(run, cells, by)
     headers = [name for name, is_shown in columns.items() if is_shown]
     blank = ["-" if "POLICY" in row else " " for row in rows]
     cells_of_rows = ([str(row.get(name, blank[n])) for name in headers] for n, row in enumerate(rows))
-    spare = [each for each in _SPARE if goal is None or each != _HEADER_OF_FIGURE.get(goal.figure)]
-    add_listing(page, headers, filled(cells_of_rows), spare=spare)
+    spare = [
+        each for each in _DROPPABLE_COLUMNS if goal is None or each != _HEADER_OF_FIGURE.get(goal.figure)
+    ]
+    add_listing(page, headers, style_rows(cells_of_rows), spare=spare)
 
 
-def _missed(goal: Goal, run: Run) -> str:
+def _goal_missed_text(goal: Goal, run: Run) -> str:
     return "missed elsewhere" if isinstance(run, GoalRun) and goal.is_met_by(run.counted) else "missed"
 
 
-def _rows(whole: Run | Recorded, cells: dict[str, object], by: str | None) -> Iterator[dict[str, object]]:
-    yield {**cells, **_figures(whole), str(by).upper(): "(all)"}
+def _run_rows(whole: Run | Recorded, cells: dict[str, object], by: str | None) -> Iterator[dict[str, object]]:
+    yield {**cells, **_wait_cells(whole), str(by).upper(): "(all)"}
     if by is not None:
-        yield from ({**_figures(each), by.upper(): each.name} for each in whole.groups)
+        yield from ({**_wait_cells(each), by.upper(): each.name} for each in whole.groups)
 
 
-def _figures(of: Run | Recorded | GroupWaits) -> dict[str, object]:
-    """Where no job started, there is no wait to show."""
+def _wait_cells(of: Run | Recorded | GroupWaits) -> dict[str, object]:
+    """Return the cells with job counts and waits; the waits are `-` if no job started."""
     waits, has_waits = of.wait_seconds, of.never_started < of.jobs
     lengths = (
         format_seconds(each) if has_waits else "-"
         for each in (waits.mean, waits.p95, waits.max, waits.gpu_weighted)
     )
-    return {"JOBS": of.jobs, **dict(zip(_WAITS, lengths, strict=True)), "NEVER STARTED": of.never_started}
+    return {
+        "JOBS": of.jobs,
+        **dict(zip(_WAIT_COLUMNS, lengths, strict=True)),
+        "NEVER STARTED": of.never_started,
+    }
 
 
-def _summary(plan: Plan, goal: Goal | None, by: str | None, *, has_queues: bool) -> str:
-    under = partial(_under, has_queues=has_queues)
+def _summary_sentence(plan: Plan, goal: Goal | None, by: str | None, *, has_queues: bool) -> str:
+    under = partial(_setup_text, has_queues=has_queues)
     if not plan.complete:
         return "The plan was interrupted. These are the runs that had ended."
     if goal is not None:
         within = format_go_duration(round(goal.seconds * SECOND)) + (f" in each {by}" if by else "")
         found = "; ".join(
-            f"under {under(each)}, {_enough(each, plan.runs[-1].nodes)}" for each in plan.enough
+            f"under {under(each)}, {_describe_nodes_needed(each, plan.runs[-1].nodes)}"
+            for each in plan.enough
         )
         return f"For a {goal.figure} wait within {within}: {found}."
     ranked = sorted(
@@ -207,13 +214,13 @@ def _summary(plan: Plan, goal: Goal | None, by: str | None, *, has_queues: bool)
         key=lambda run: (run.never_started, run.pod_waits.stranded, run.wait_seconds.gpu_weighted, run.nodes),
     )
     best, worst = ranked[0], ranked[-1]
-    said = f"Under {under(best)} with {nodes_of(best, 'node')}, {_outcome(best)}"
+    said = f"Under {under(best)} with {format_node_count(best, 'node')}, {_describe_run_outcome(best)}"
     if (best.never_started, best.wait_seconds) == (worst.never_started, worst.wait_seconds):
         return f"{said}{', as in the other runs' if ranked[1:] else ''}."
-    return f"{said}; under {under(worst)} with {nodes_of(worst)}, {_outcome(worst)}."
+    return f"{said}; under {under(worst)} with {format_node_count(worst)}, {_describe_run_outcome(worst)}."
 
 
-def _enough(answer: Enough, most: int) -> str:
+def _describe_nodes_needed(answer: Enough, most: int) -> str:
     if answer.doubts:
         need = "" if answer.estimate is None else f" (the runs need {count_noun(answer.estimate, 'node')})"
         return answer.sentence + need
@@ -223,7 +230,7 @@ def _enough(answer: Enough, most: int) -> str:
     return answer.sentence + fewer
 
 
-def _outcome(run: Run) -> str:
+def _describe_run_outcome(run: Run) -> str:
     if run.never_started == run.jobs:
         return "no job starts"
     waits = run.wait_seconds
@@ -232,7 +239,7 @@ def _outcome(run: Run) -> str:
     return f"jobs wait {mean} on average and {longest} at most{never}"
 
 
-def _error(recorded: Recorded, run: Run, by: str | None) -> str:
+def _describe_model_error(recorded: Recorded, run: Run, by: str | None) -> str:
     was, more = recorded.wait_seconds, run.never_started - recorded.never_started
     if was == run.wait_seconds and not more:
         return "With the same nodes and policy, a run has exactly the waits of the store."
@@ -246,58 +253,60 @@ def _error(recorded: Recorded, run: Run, by: str | None) -> str:
     return f"The first two {rows} differ by the error of the model: {', '.join(errors)}{never}."
 
 
-def _change_lines(baseline: Run, runs: Sequence[Run], by: str) -> Iterator[str]:
+def _baseline_comparison_lines(baseline: Run, runs: Sequence[Run], by: str) -> Iterator[str]:
     """A line for each of the other `runs`. Which jobs start counts before how long they wait."""
     if not (others := [run for run in runs if run is not baseline]):
         return
-    yield f"The mean wait by {by}, compared with {' and '.join(_differences(baseline, others))}:"
+    yield f"The mean wait by {by}, compared with {' and '.join(_differing_settings(baseline, others))}:"
     for run in others:
-        changes = [_change(*pair, by) for pair in zip(baseline.groups, run.groups, strict=True)]
+        changes = [_compare_group_waits(*pair, by) for pair in zip(baseline.groups, run.groups, strict=True)]
         gain = [text for worse, text in sorted(changes) if worse < (0, 0)]
         lose = [text for worse, text in sorted(changes, reverse=True) if worse > (0, 0)]
-        said = f"{_some(gain, 'gain', by)}; {_some(lose, 'lose', by)}"
+        comparison = f"{_groups_clause(gain, 'gain', by)}; {_groups_clause(lose, 'lose', by)}"
         if not (gain or lose):
-            said = f"every {by} waits about as long as before"
-        if (more := _jobs_without_nodes(run) - _jobs_without_nodes(baseline)) > 0:
-            said += f". That is no improvement: {count_noun(more, 'more job')} cannot run"
-        yield f"  With {' and '.join(_differences(run, [baseline]))}, {said}."
+            comparison = f"every {by} waits about as long as before"
+        if (more := _count_jobs_without_nodes(run) - _count_jobs_without_nodes(baseline)) > 0:
+            comparison += f". That is no improvement: {count_noun(more, 'more job')} cannot run"
+        yield f"  With {' and '.join(_differing_settings(run, [baseline]))}, {comparison}."
 
 
-def _queues_of(name: str | None) -> str:
+def _describe_queue_set(name: str | None) -> str:
     return "no queues" if name is None else "the recorded queues" if name == RECORDED else name
 
 
-def nodes_of(run: Run, noun: str | None = None) -> str:
+def format_node_count(run: Run, noun: str | None = None) -> str:
     """`3`, or `up to 3` if they came and went."""
     count = str(run.nodes) if noun is None else count_noun(run.nodes, noun)
     return f"up to {count}" if run.nodes_as_recorded else count
 
 
-def _differences(run: Run, others: Sequence[Run]) -> list[str]:
-    def words(one: Run) -> tuple[str, ...]:
-        return f"policy {one.policy}", _queues_of(one.queues), nodes_of(one, "node")
+def _differing_settings(run: Run, others: Sequence[Run]) -> list[str]:
+    def setting_texts(one: Run) -> tuple[str, ...]:
+        return f"policy {one.policy}", _describe_queue_set(one.queues), format_node_count(one, "node")
 
-    return [own for own, *theirs in zip(*map(words, (run, *others)), strict=True) if set(theirs) != {own}]
+    return [
+        own for own, *theirs in zip(*map(setting_texts, (run, *others)), strict=True) if set(theirs) != {own}
+    ]
 
 
-def _change(old: GroupWaits, new: GroupWaits, by: str) -> tuple[tuple[int, float], str]:
-    """How much worse off the group is, and that in words."""
+def _compare_group_waits(old: GroupWaits, new: GroupWaits, by: str) -> tuple[tuple[int, float], str]:
+    """Return a sort key for how much worse off the group is, and a description of the change."""
     name = f"size {new.name}" if by == "size" else new.name
     if more := new.never_started - old.never_started:
         jobs = count_noun(abs(more), "fewer job" if more > 0 else "more job")
         return (more, 0), f"{name} ({jobs} {by_count(abs(more), 'starts', 'start')})"
     was, now = old.wait_seconds.mean, new.wait_seconds.mean
     before, after = format_seconds(was), format_seconds(now)
-    is_same = abs(now - was) < max(was * _SAME_SHARE, 1) or before == after
+    is_same = abs(now - was) < max(was * _SAME_WAIT_TOLERANCE, 1) or before == after
     return (0, 0 if is_same else now - was), f"{name} ({before} to {after})"
 
 
-def _some(groups: list[str], verb: str, by: str) -> str:
-    if len(groups) > _SHOWN:
-        groups = [*groups[:_SHOWN], f"{len(groups) - _SHOWN} more"]
+def _groups_clause(groups: list[str], verb: str, by: str) -> str:
+    if len(groups) > _MAX_GROUPS_SHOWN:
+        groups = [*groups[:_MAX_GROUPS_SHOWN], f"{len(groups) - _MAX_GROUPS_SHOWN} more"]
     *first, last = groups or [f"no {by}"]
     return f"{', '.join(first)} and {last} {verb}" if first else f"{last} {verb}s"
 
 
-def _jobs_without_nodes(run: Run) -> int:
+def _count_jobs_without_nodes(run: Run) -> int:
     return run.never_started + run.pod_waits.stranded

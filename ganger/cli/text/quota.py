@@ -1,4 +1,4 @@
-"""The tree of queues as text: a table of figures, a table of jobs, and what is to be said of each queue."""
+"""The tree of queues as text: a table of figures, a table of jobs, and the notes on each queue."""
 
 from collections.abc import Iterator, Sequence
 from typing import Final
@@ -7,26 +7,41 @@ from rich.text import Text
 
 from ganger.cli.console import PIPE, Screen
 from ganger.cli.text.lines import TextLines
-from ganger.cli.text.tables import add_listing, filled
+from ganger.cli.text.tables import add_listing, style_rows
 from ganger.domain.describing.figures import format_subject
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.why.answer.detail_lines import HIDDEN_JOB
 from ganger.why.quota.listing import FEW_JOBS, QuotaJob, QuotaListing, QuotaQueue, with_depths
 
-_FIGURES: Final = ("NAME", "FLAVOR", "RESOURCE", "QUOTA", "LIMIT", "USED", "BORROWED", "LENT", "WAITING")
-_SHARE: Final = "FAIR SHARE"
-_JOBS: Final = ("QUEUE", "JOB", "STATE", "SINCE", "AMOUNTS")
-_SPARE: Final = ("LENT", "LIMIT", _SHARE, "BORROWED", "WAITING")
+_QUOTA_COLUMNS: Final = (
+    "NAME",
+    "FLAVOR",
+    "RESOURCE",
+    "QUOTA",
+    "LIMIT",
+    "USED",
+    "BORROWED",
+    "LENT",
+    "WAITING",
+)
+_FAIR_SHARE_COLUMN: Final = "FAIR SHARE"
+_JOB_COLUMNS: Final = ("QUEUE", "JOB", "STATE", "SINCE", "AMOUNTS")
+_DROPPABLE_COLUMNS: Final = ("LENT", "LIMIT", _FAIR_SHARE_COLUMN, "BORROWED", "WAITING")
 _BLANK: Final = " "
-"""A cell which stays empty: `filled` fills one without any text."""
+"""A cell which stays empty: `style_rows` fills one without any text."""
 
 
 def render_quota(listing: QuotaListing, *, all_jobs: bool, screen: Screen = PIPE) -> Text:
-    """Without `all_jobs`, only the first few holders and waiters of each queue are named."""
-    rows = [row for depth, queue in with_depths(listing.queues) for row in _figure_rows(queue, depth)]
-    width = len(_FIGURES) + any(each.fair_share for queue in listing.queues for each in queue.figures)
+    """Format the queues. Without `all_jobs`, name only the first few admitted and waiting jobs of each."""
+    rows = [row for depth, queue in with_depths(listing.queues) for row in _quota_rows(queue, depth)]
+    width = len(_QUOTA_COLUMNS) + any(each.fair_share for queue in listing.queues for each in queue.figures)
     page = TextLines(screen)
-    add_listing(page, (*_FIGURES, _SHARE)[:width], filled(row[:width] for row in rows), spare=_SPARE)
+    add_listing(
+        page,
+        (*_QUOTA_COLUMNS, _FAIR_SHARE_COLUMN)[:width],
+        style_rows(row[:width] for row in rows),
+        spare=_DROPPABLE_COLUMNS,
+    )
     most = None if all_jobs else FEW_JOBS
     jobs = [
         row
@@ -35,19 +50,19 @@ def render_quota(listing: QuotaListing, *, all_jobs: bool, screen: Screen = PIPE
         for row in _job_rows(queue.name, state, found, most)
     ]
     if jobs:
-        page.gap()
-        add_listing(page, _JOBS, filled(jobs), align="<<<<~", spare=("SINCE",))
+        page.add_blank_line()
+        add_listing(page, _JOB_COLUMNS, style_rows(jobs), align="<<<<~", spare=("SINCE",))
     if notes := [f"{queue.kind} {queue.name}: {each}" for queue in listing.queues for each in queue.notes]:
-        page.gap()
+        page.add_blank_line()
         for note in notes:
-            page.line(note, hang=4)
+            page.add_line(note, hang=4)
     return page.text()
 
 
-def _figure_rows(queue: QuotaQueue, depth: int) -> Iterator[Sequence[str]]:
+def _quota_rows(queue: QuotaQueue, depth: int) -> Iterator[Sequence[str]]:
     name = f"{'  ' * depth}{queue.kind} {queue.name}"
     if not queue.figures:
-        yield name, *("-" for _ in _FIGURES)
+        yield name, *("-" for _ in _QUOTA_COLUMNS)
     for each in queue.figures:
         amounts = each.quota, each.limit, each.used, each.borrowed, each.lent, each.waiting, each.fair_share
         cells = ("-" if amount is None else readable_quantity(each.resource, amount) for amount in amounts)

@@ -2,15 +2,13 @@
 
 from collections.abc import Sequence
 
-from ganger.cli.console import align
+from ganger.cli.console import align_columns
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.replay.replay import Divergence, ReplayResult
 
-_SHOWN = 20
-"""Most fields of a divergence that are printed."""
-_WIDEST = 60
-"""Most characters of a value that are printed."""
+_MAX_FIELDS = 20
+_MAX_VALUE_WIDTH = 60
 
 
 def result_lines(result: ReplayResult) -> list[str]:
@@ -33,40 +31,43 @@ def result_lines(result: ReplayResult) -> list[str]:
         f"the snapshot at position {bad.position} is invalid: {bad.fault}" for bad in result.bad_snapshots
     ]
     if result.divergence is not None:
-        return lines + _divergence(result.divergence)
+        return lines + _divergence_lines(result.divergence)
     if result.same:
         lines.append(f"same: the head hash is {result.head_hash}")
     return lines
 
 
-def _divergence(divergence: Divergence) -> list[str]:
-    """The fields that differ, with both values."""
+def _divergence_lines(divergence: Divergence) -> list[str]:
+    """Format the fields that differ, with both values."""
     entity = "" if divergence.entity is None else f" of {divergence.entity}"
     where = f"position {divergence.position}, in the attempt at position {divergence.attempt}{entity}"
     if divergence.overtaken is not None:
         return [
             f"diverged at {where}: it conflicts with the event at position {divergence.overtaken}",
-            *_earlier_rules(divergence),
-            *_look_at(divergence),
+            *_earlier_rules_lines(divergence),
+            *_see_more_lines(divergence),
         ]
     differences = divergence.differences
-    rows = [(each.path, _shortened(each.recorded), _shortened(each.decided)) for each in differences[:_SHOWN]]
+    rows = [
+        (each.path, _truncate_value(each.recorded), _truncate_value(each.decided))
+        for each in differences[:_MAX_FIELDS]
+    ]
     lines = [
         f"diverged at {where}:",
-        *_indented(align([("FIELD", "RECORDED", "DECIDED AGAIN"), *rows])),
+        *_indent_lines(align_columns([("FIELD", "RECORDED", "DECIDED AGAIN"), *rows])),
     ]
-    if len(differences) > _SHOWN:
-        lines.append(f"  and {len(differences) - _SHOWN} more fields")
-    lines += _earlier_rules(divergence)
+    if len(differences) > _MAX_FIELDS:
+        lines.append(f"  and {len(differences) - _MAX_FIELDS} more fields")
+    lines += _earlier_rules_lines(divergence)
     if divergence.claims_unknown and divergence.earlier_rules:
         lines += [
             "Pending Pods have volumes or devices here, but the log has no objects of those kinds.",
             "Earlier builds of ganger ignored them. If one wrote this log, the difference is expected.",
         ]
-    return lines + _look_at(divergence)
+    return lines + _see_more_lines(divergence)
 
 
-def _earlier_rules(divergence: Divergence) -> list[str]:
+def _earlier_rules_lines(divergence: Divergence) -> list[str]:
     if not divergence.earlier_rules:
         return []
     return [
@@ -75,11 +76,15 @@ def _earlier_rules(divergence: Divergence) -> list[str]:
     ]
 
 
-def _look_at(divergence: Divergence) -> list[str]:
-    return [] if divergence.entity is None else ["To see more:", *_indented(_looks(divergence))]
+def _see_more_lines(divergence: Divergence) -> list[str]:
+    return (
+        []
+        if divergence.entity is None
+        else ["To see more:", *_indent_lines(_inspection_commands(divergence))]
+    )
 
 
-def _looks(divergence: Divergence) -> list[str]:
+def _inspection_commands(divergence: Divergence) -> list[str]:
     """Commands that show the decision and the state on which it was based."""
     assert divergence.entity is not None
     kind, _, key = divergence.entity.partition("/")
@@ -91,11 +96,11 @@ def _looks(divergence: Divergence) -> list[str]:
     ]
 
 
-def _indented(lines: Sequence[str]) -> list[str]:
+def _indent_lines(lines: Sequence[str]) -> list[str]:
     return [f"  {line}" for line in lines]
 
 
-def _shortened(value: str | None) -> str:
+def _truncate_value(value: str | None) -> str:
     if value is None:
         return "(none)"
-    return value if len(value) <= _WIDEST else f"{value[: _WIDEST - 1]}…"
+    return value if len(value) <= _MAX_VALUE_WIDTH else f"{value[: _MAX_VALUE_WIDTH - 1]}…"

@@ -1,6 +1,6 @@
 """The result of a simulated trace as text."""
 
-from ganger.cli.console import align
+from ganger.cli.console import align_columns
 from ganger.domain.kube.ages import format_duration
 from ganger.simulate.simulate import SimulationSummary
 
@@ -24,11 +24,11 @@ def summary_lines(summary: SimulationSummary) -> list[str]:
             ),
         ),
         ("Longest wait:", summary.longest or "none"),
-        ("GPU use:", _percent(summary.gpu_permille)),
+        ("GPU use:", _format_permille(summary.gpu_permille)),
         ("Time simulated:", format_duration(summary.span_us)),
     ]
-    return align(rows)
+    return align_columns(rows)
 
 
-def _percent(permille: int | None) -> str:
+def _format_permille(permille: int | None) -> str:
     return "no GPUs" if permille is None else f"{permille // 10}.{permille % 10} %"

@@ -12,14 +12,21 @@ from typing import Final, NamedTuple
 from rich.cells import cell_len
 from rich.text import Span, Text
 
-from ganger.cli.console import FURTHER_LINE, GAP, STYLES, current_screen, one_line, print_text
-from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, plain, wrapped
+from ganger.cli.console import (
+    COLUMN_GAP,
+    CONTINUATION_PREFIX,
+    STATUS_COLOURS,
+    current_screen,
+    escape_to_one_line,
+    print_text,
+)
+from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, cell_text, wrap_lines
 
-_TEXT: Final = "~"
+_WRAP_SIGN: Final = "~"
 _NARROW_GAP: Final = 2
-_NARROWEST_TEXT: Final = 16
-_NARROWEST_LAST_TEXT: Final = 24
-_BELOW: Final = "    "
+_MIN_TEXT_WIDTH: Final = 16
+_MIN_LAST_TEXT_WIDTH: Final = 24
+_BELOW_INDENT: Final = "    "
 
 Rows = Sequence[Sequence[Cell]]
 
@@ -37,7 +44,9 @@ def add_table(page: TextLines, headers: Sequence[str], rows: Rows, *, align: str
 
     `align` has a sign for each column: `<` or `>`, or `~` for a text that may be wrapped.
     """
-    _add_fitted(page, [(each, LABEL if each.isupper() else FAINT) for each in headers], rows, align, indent)
+    _add_fitted_table(
+        page, [(each, LABEL if each.isupper() else FAINT) for each in headers], rows, align, indent
+    )
 
 
 def add_listing(
@@ -45,24 +54,33 @@ def add_listing(
 ) -> None:
     """Add a table that scripts may read: in a pipe it has all columns, and one line for each row.
 
-    On a screen, it may lose the `spare` columns, the first of them first, and then says so.
+    On a screen, it may lose the `spare` columns, the first of them first, and then lists them.
     """
     heads: list[Cell] = [(each, LABEL) for each in headers]
     align = align.ljust(len(headers), "<")
     if page.screen.is_pipe:
-        _add_rows(page, [heads, *rows], align, 0, _Layout(dict(enumerate(_widths([heads, *rows]))), len(GAP)))
+        _add_rows(
+            page,
+            [heads, *rows],
+            align,
+            0,
+            _Layout(dict(enumerate(_column_widths([heads, *rows]))), len(COLUMN_GAP)),
+        )
         return
     columns = [headers.index(each) for each in spare if each in headers]
-    if hidden := _add_fitted(page, heads, rows, align, 0, columns):
+    if hidden := _add_fitted_table(page, heads, rows, align, 0, columns):
         names = ", ".join(headers[column] for column in sorted(hidden))
-        needed = sum(_least_widths([heads, *rows], align)) + _NARROW_GAP * (len(headers) - 1)
-        page.line((f"Not shown: {names} (needs COLUMNS={needed})", FAINT))
+        needed = sum(_min_column_widths([heads, *rows], align)) + _NARROW_GAP * (len(headers) - 1)
+        page.add_line((f"Not shown: {names} (needs COLUMNS={needed})", FAINT))
 
 
-def filled(rows: Iterable[Sequence[str]]) -> Rows:
+def style_rows(rows: Iterable[Sequence[str]]) -> Rows:
     """Return `rows` as kubectl shows them, with `<none>` in an empty cell, and with the colours of states."""
     return [
-        [(cell, STYLES[cell]) if cell in STYLES else one_line(cell) or "<none>" for cell in row]
+        [
+            (cell, STATUS_COLOURS[cell]) if cell in STATUS_COLOURS else escape_to_one_line(cell) or "<none>"
+            for cell in row
+        ]
         for row in rows
     ]
 
@@ -72,68 +90,74 @@ def print_table(
 ) -> None:
     """Print a listing for the current screen."""
     page = TextLines(current_screen())
-    add_listing(page, headers, filled(rows), align=align, spare=spare)
+    add_listing(page, headers, style_rows(rows), align=align, spare=spare)
     print_text(page.text())
 
 
-def _add_fitted(
+def _add_fitted_table(
     page: TextLines, heads: Sequence[Cell], rows: Rows, align: str, indent: int, spare: Sequence[int] = ()
 ) -> Sequence[int]:
     """Add the first layout that fits, and return the columns that it leaves out."""
     table = [heads, *rows] if heads else rows
-    for layout, hidden in _layouts(table, align, page.width - indent, spare):
+    for layout, hidden in _fitting_layouts(table, align, page.width - indent, spare):
         _add_rows(page, table, align, indent, layout)
         return hidden
     for row in rows:
-        cells = [(head, cell) for head, cell in zip_longest(heads, row, fillvalue="") if plain(cell).strip()]
-        parts = (part for head, cell in cells for part in ("; ", head, ": " if plain(head) else "", cell))
-        page.beside(Text(" " * indent), Text.assemble(*parts)[2:], hang=len(_BELOW))
+        cells = [
+            (head, cell) for head, cell in zip_longest(heads, row, fillvalue="") if cell_text(cell).strip()
+        ]
+        parts = (part for head, cell in cells for part in ("; ", head, ": " if cell_text(head) else "", cell))
+        page.add_beside(Text(" " * indent), Text.assemble(*parts)[2:], hang=len(_BELOW_INDENT))
     return ()
 
 
-def _layouts(
-    table: Rows, align: str, room: int, spare: Sequence[int]
+def _fitting_layouts(
+    table: Rows, align: str, max_width: int, spare: Sequence[int]
 ) -> Iterator[tuple[_Layout, Sequence[int]]]:
-    """Yield the layouts that fit into `room`, the best first, each with the columns that it leaves out."""
-    whole, least = _widths(table), _least_widths(table, align)
-    for below in (None, len(align) - 1) if align.endswith(_TEXT) else (None,):
+    """Yield the layouts that fit `max_width`, the best first, each with the columns that it leaves out."""
+    whole, least = _column_widths(table), _min_column_widths(table, align)
+    for below in (None, len(align) - 1) if align.endswith(_WRAP_SIGN) else (None,):
         for count in range(len(spare) + 1):
             widths = {at: width for at, width in enumerate(whole) if at != below and at not in spare[:count]}
             gaps = len(widths) - 1
-            gap = len(GAP) if sum(widths.values()) + len(GAP) * gaps <= room else _NARROW_GAP
-            if sum(least[at] for at in widths) + gap * gaps <= room:
-                for _ in range(sum(widths.values()) + gap * gaps - room):
+            gap = (
+                len(COLUMN_GAP) if sum(widths.values()) + len(COLUMN_GAP) * gaps <= max_width else _NARROW_GAP
+            )
+            if sum(least[at] for at in widths) + gap * gaps <= max_width:
+                for _ in range(sum(widths.values()) + gap * gaps - max_width):
                     widths[max((at for at in widths if widths[at] > least[at]), key=widths.__getitem__)] -= 1
                 yield _Layout(widths, gap, below), spare[:count]
 
 
-def _widths(table: Rows) -> list[int]:
-    return [max(cell_len(plain(cell)) for cell in column) for column in zip(*table, strict=True)]
+def _column_widths(table: Rows) -> list[int]:
+    return [max(cell_len(cell_text(cell)) for cell in column) for column in zip(*table, strict=True)]
 
 
-def _least_widths(table: Rows, align: str) -> list[int]:
+def _min_column_widths(table: Rows, align: str) -> list[int]:
     """Return the widths at which texts are still easy to read, and no word is broken.
 
     Above figures, which are aligned to the right, the words of a header may stand below each other.
     """
-    widths = _widths(table)
+    widths = _column_widths(table)
     for at, column in enumerate(zip(*table, strict=True)):
-        if align[at] == _TEXT:
-            narrowest = _NARROWEST_LAST_TEXT if at == len(align) - 1 else _NARROWEST_TEXT
-            widths[at] = min(widths[at], max(narrowest, *map(_longest_word, column)))
+        if align[at] == _WRAP_SIGN:
+            narrowest = _MIN_LAST_TEXT_WIDTH if at == len(align) - 1 else _MIN_TEXT_WIDTH
+            widths[at] = min(widths[at], max(narrowest, *map(_longest_word_width, column)))
         elif align[at] == ">":
-            widths[at] = max([_longest_word(column[0]), *(cell_len(plain(cell)) for cell in column[1:])])
+            widths[at] = max(
+                [_longest_word_width(column[0]), *(cell_len(cell_text(cell)) for cell in column[1:])]
+            )
     return widths
 
 
-def _longest_word(cell: Cell) -> int:
-    return max(map(cell_len, plain(cell).split()), default=0)
+def _longest_word_width(cell: Cell) -> int:
+    return max(map(cell_len, cell_text(cell).split()), default=0)
 
 
 def _add_rows(page: TextLines, table: Rows, align: str, indent: int, layout: _Layout) -> None:
     """Add the rows. rich's own Table is not used, since it needs seconds for some thousand rows."""
     for row in table:
-        cells = [_cell_lines(plain(row[at]), width) for at, width in layout.widths.items()]
+        cells = [_cell_lines(cell_text(row[at]), width) for at, width in layout.widths.items()]
         for pieces in zip_longest(*cells, fillvalue=""):
             line, spans = " " * indent, []
             for (at, width), piece in zip(layout.widths.items(), pieces, strict=True):
@@ -142,9 +166,9 @@ def _add_rows(page: TextLines, table: Rows, align: str, indent: int, layout: _La
                 line += (padding + piece if align[at] == ">" else piece + padding) + " " * layout.gap
                 if piece and not isinstance(cell := row[at], str):
                     spans.append(Span(start, start + len(piece), cell[1]))
-            page.add_as_it_is(Text(line.rstrip(), spans=spans))
-        if layout.below is not None and plain(row[layout.below]).strip():
-            page.line(" " * indent, _BELOW, row[layout.below])
+            page.add_raw_line(Text(line.rstrip(), spans=spans))
+        if layout.below is not None and cell_text(row[layout.below]).strip():
+            page.add_line(" " * indent, _BELOW_INDENT, row[layout.below])
 
 
 def _cell_lines(text: str, width: int) -> list[str]:
@@ -152,5 +176,9 @@ def _cell_lines(text: str, width: int) -> list[str]:
     if cell_len(text) <= width and "\n" not in text:
         return [text]
     first, *further = text.split("\n")
-    marked = (line for each in further for line in wrapped(each, max(width - len(FURTHER_LINE), 1)) or [""])
-    return [*wrapped(first, width), *(FURTHER_LINE + line for line in marked)]
+    marked = (
+        line
+        for each in further
+        for line in wrap_lines(each, max(width - len(CONTINUATION_PREFIX), 1)) or [""]
+    )
+    return [*wrap_lines(first, width), *(CONTINUATION_PREFIX + line for line in marked)]

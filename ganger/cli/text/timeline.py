@@ -14,63 +14,62 @@ from ganger.domain.kube.wording import count_noun, format_gpus
 from ganger.history.holding import SCHEDULED, AttemptInTime, NodesHeld
 from ganger.history.timeline import GPU_CARDS, GpusInTime, ResourceInTime, Timeline
 
-_MOST_MOMENTS: Final = 65
-"""The most moments that a chart shows, one a column."""
+_MAX_CHART_COLUMNS: Final = 65
 
 
-class Signs(NamedTuple):
+class ChartCharacters(NamedTuple):
     """The characters of charts: `heights` fill a column from nothing to all of it."""
 
     heights: str
     bar: str
 
 
-BLOCKS: Final = Signs(" ▁▂▃▄▅▆▇█", "█")
-PLAIN: Final = Signs(" .:#", "#")
+BLOCKS: Final = ChartCharacters(" ▁▂▃▄▅▆▇█", "█")
+PLAIN: Final = ChartCharacters(" .:#", "#")
 """For terminals that cannot show the others."""
 
 _IN_USE, _WAITING = "green", "yellow"
 _LABEL_WIDTH: Final = 15
-_MOST_HELD: Final = 10
-_BAR: Final = 30
+_MAX_JOB_BARS: Final = 10
+_BAR_WIDTH: Final = 30
 """The width of the time in the list of jobs."""
 _DAY: Final = 86_400 * SECOND
-_NOTHING: Final = ResourceInTime(allocatable=0, in_use=0, waiting=0)
+_ZERO_AMOUNTS: Final = ResourceInTime(allocatable=0, in_use=0, waiting=0)
 
 
-def moments_on(screen: Screen) -> int:
+def chart_columns_for(screen: Screen) -> int:
     """Return how many moments a chart can show on `screen`."""
-    return min(_MOST_MOMENTS, screen.width - _LABEL_WIDTH)
+    return min(_MAX_CHART_COLUMNS, screen.width - _LABEL_WIDTH)
 
 
-def render_timeline(found: Timeline, signs: Signs = BLOCKS, screen: Screen = PIPE) -> Text:
-    """`found` as text. What is in use is shown as a share of what nodes have, what waits of its maximum."""
+def render_timeline(found: Timeline, signs: ChartCharacters = BLOCKS, screen: Screen = PIPE) -> Text:
+    """Format a timeline. Usage is scaled to the allocatable amount, waiting demand to its maximum."""
     page = TextLines(screen)
-    page.line(_title(found))
-    for name, amounts in _charts(found):
+    page.add_line(_title_text(found))
+    for name, amounts in _chart_series(found):
         if len(found.moments) > 1:
-            page.gap()
-        _chart(page, name, amounts, signs)
-    page.gap()
+            page.add_blank_line()
+        _add_chart(page, name, amounts, signs)
+    page.add_blank_line()
     if found.attempts:
-        _attempts(page, found)
+        _add_attempt_marks(page, found)
     if len(found.moments) > 1:
-        _lines(page, "", [_axis(found, page.width - _LABEL_WIDTH)], FAINT)
+        _add_chart_lines(page, "", [_time_axis_line(found, page.width - _LABEL_WIDTH)], FAINT)
     end = found.moments[-1]
-    page.line(
+    page.add_line(
         f"At the end, {count_noun(end.gangs.running, 'gang')} and {count_noun(end.pods.running, 'Pod')} run, "
         f"{count_noun(end.gangs.waiting, 'gang')} and {count_noun(end.pods.waiting, 'Pod')} wait."
     )
     if found.held:
-        page.gap()
-        _held(page, found, signs)
+        page.add_blank_line()
+        _add_node_user_bars(page, found, signs)
     for note in found.notes:
-        page.gap()
-        page.line((note, FAINT))
+        page.add_blank_line()
+        page.add_line((note, FAINT))
     return page.text()
 
 
-def _title(found: Timeline) -> str:
+def _title_text(found: Timeline) -> str:
     first, last = found.moments[0], found.moments[-1]
     if len(found.moments) == 1:
         return f"At {strip_zero_micros(last.time)}"
@@ -78,43 +77,51 @@ def _title(found: Timeline) -> str:
     return f"From {strip_zero_micros(first.time)} to {strip_zero_micros(last.time)}, one column is {step}"
 
 
-def _charts(found: Timeline) -> Iterator[tuple[str, Sequence[ResourceInTime | GpusInTime]]]:
-    """GPU cards if they differ, devices, then cpu and memory, if a node had them or a Pod requested them."""
+def _chart_series(found: Timeline) -> Iterator[tuple[str, Sequence[ResourceInTime | GpusInTime]]]:
+    """Yield GPU cards if they differ, devices, then cpu and memory, if a node or a Pod had any."""
     if any(each.has_other_gpus for each in found.moments):
-        yield GPU_CARDS, [each.gpus or _NOTHING for each in found.moments]
-    used = {name for each in found.moments for name, amounts in each.resources.items() if amounts != _NOTHING}
+        yield GPU_CARDS, [each.gpus or _ZERO_AMOUNTS for each in found.moments]
+    used = {
+        name for each in found.moments for name, amounts in each.resources.items() if amounts != _ZERO_AMOUNTS
+    }
     for name in sorted(used, key=lambda name: (name in (CPU, MEMORY), name)):
-        yield name, [each.resources.get(name, _NOTHING) for each in found.moments]
+        yield name, [each.resources.get(name, _ZERO_AMOUNTS) for each in found.moments]
 
 
 # Charts
 
 
-def _chart(page: TextLines, name: str, amounts: Sequence[ResourceInTime | GpusInTime], signs: Signs) -> None:
+def _add_chart(
+    page: TextLines, name: str, amounts: Sequence[ResourceInTime | GpusInTime], signs: ChartCharacters
+) -> None:
     last = amounts[-1]
-    waiting = f", {_short(name, last.waiting)} waiting" if last.waiting else ""
+    waiting = f", {_format_short_amount(name, last.waiting)} waiting" if last.waiting else ""
     end = " at the end" if len(amounts) > 1 else ""
-    in_use = f"{_short(name, last.in_use)} of {_short(name, last.allocatable)} in use"
-    page.line((name, LABEL), f"  {in_use}{waiting}{end}")
+    in_use = (
+        f"{_format_short_amount(name, last.in_use)} of {_format_short_amount(name, last.allocatable)} in use"
+    )
+    page.add_line((name, LABEL), f"  {in_use}{waiting}{end}")
     if len(amounts) == 1:
         return
     high, low = (1, 1) if name in (CPU, MEMORY) else (3, 2)
     shares = [each.in_use / each.allocatable if each.allocatable else 0.0 for each in amounts]
-    _lines(page, "in use 100%", _rows(shares, high, signs), _IN_USE)
+    _add_chart_lines(page, "in use 100%", _draw_columns(shares, high, signs), _IN_USE)
     most = max(each.waiting for each in amounts)
     if most:
         heights = [each.waiting / most for each in amounts]
-        _lines(page, f"waiting {_short(name, most)}", _rows(heights, low, signs), _WAITING)
+        _add_chart_lines(
+            page, f"waiting {_format_short_amount(name, most)}", _draw_columns(heights, low, signs), _WAITING
+        )
 
 
-def _lines(page: TextLines, label: str, rows: Iterable[str], style: str) -> None:
-    """Lines of a chart; the label stands at the height that it names, the upper end."""
+def _add_chart_lines(page: TextLines, label: str, rows: Iterable[str], style: str) -> None:
+    """Add the lines of a chart. The label stands at the top, the height that it names."""
     for row in rows:
-        page.add_as_it_is(Text.assemble((label.rjust(_LABEL_WIDTH - 1), FAINT), " ", (row, style)))
+        page.add_raw_line(Text.assemble((label.rjust(_LABEL_WIDTH - 1), FAINT), " ", (row, style)))
         label = ""
 
 
-def _rows(heights: Sequence[float], rows: int, signs: Signs) -> Iterator[str]:
+def _draw_columns(heights: Sequence[float], rows: int, signs: ChartCharacters) -> Iterator[str]:
     """Columns as lines of text, the upper one first. Heights are from 0 to 1; any but 0 can be seen."""
     full = len(signs.heights) - 1
     levels = [max(round(min(height, 1.0) * rows * full), 1 if height else 0) for height in heights]
@@ -122,29 +129,33 @@ def _rows(heights: Sequence[float], rows: int, signs: Signs) -> Iterator[str]:
         yield "".join(signs.heights[min(max(level - row * full, 0), full)] for level in levels)
 
 
-def _short(resource: str, amount: float) -> str:
+def _format_short_amount(resource: str, amount: float) -> str:
     """An amount in few characters: cpu in cores, memory in Gi or Ti."""
     if resource == GPU_CARDS and amount < 1_000:
         return format_gpus(amount)
     if resource == CPU:
-        return _rounded(amount, 1_000)
+        return _format_rounded(amount, 1_000)
     if resource == MEMORY:
-        return f"{_rounded(amount, 1 << 40)}Ti" if amount >= 1 << 40 else f"{_rounded(amount, 1 << 30)}Gi"
-    return _rounded(amount, 1)
+        return (
+            f"{_format_rounded(amount, 1 << 40)}Ti"
+            if amount >= 1 << 40
+            else f"{_format_rounded(amount, 1 << 30)}Gi"
+        )
+    return _format_rounded(amount, 1)
 
 
-def _rounded(amount: float, unit: int) -> str:
+def _format_rounded(amount: float, unit: int) -> str:
     """`amount / unit`, with one decimal if it is small, in thousands if it is large."""
     if amount >= 100_000 * unit:
         return f"{round(amount / unit / 1_000)}k"
     return f"{amount / unit:.1f}".removesuffix(".0") if amount < 10 * unit else str(round(amount / unit))
 
 
-def _axis(found: Timeline, width: int) -> str:
-    """The times of some columns; each begins with a line at its column."""
-    moments = found.moments
+def _time_axis_line(timeline: Timeline, width: int) -> str:
+    """Return the time axis: the times of some columns, each after a `|` at its column."""
+    moments = timeline.moments
     span = parse_rfc3339(moments[-1].time) - parse_rfc3339(moments[0].time)
-    step = found.step_seconds * SECOND
+    step = timeline.step_seconds * SECOND
     if step >= _DAY:
         first, last = 0, 10
     elif span > _DAY:
@@ -161,48 +172,54 @@ def _axis(found: Timeline, width: int) -> str:
 # What happened to an object
 
 
-def _attempts(page: TextLines, found: Timeline) -> None:
-    """A line with a sign in each column in which the object was tried."""
-    marks = [" "] * len(found.moments)
-    for each in found.attempts:
-        column = _column(found, each)
+def _add_attempt_marks(page: TextLines, timeline: Timeline) -> None:
+    """Add a line with a mark in each column in which the object had a scheduling attempt."""
+    marks = [" "] * len(timeline.moments)
+    for each in timeline.attempts:
+        column = _column_of_attempt(timeline, each)
         if marks[column] != "S":
             marks[column] = "S" if each.outcome == SCHEDULED else "x"
-    count = len(found.attempts) + found.more_attempts
-    page.line((str(found.object), LABEL), f"  {count_noun(count, 'attempt')}: x not scheduled, S scheduled")
-    if len(found.moments) > 1:
-        _lines(page, "attempts", ["".join(marks)], "")
+    count = len(timeline.attempts) + timeline.more_attempts
+    page.add_line(
+        (str(timeline.object), LABEL), f"  {count_noun(count, 'attempt')}: x not scheduled, S scheduled"
+    )
+    if len(timeline.moments) > 1:
+        _add_chart_lines(page, "attempts", ["".join(marks)], "")
 
 
-def _column(found: Timeline, attempt: AttemptInTime) -> int:
+def _column_of_attempt(found: Timeline, attempt: AttemptInTime) -> int:
     """The column of the last moment that is not after `attempt`."""
     return max(sum(each.time <= attempt.time for each in found.moments) - 1, 0)
 
 
-def _held(page: TextLines, found: Timeline, signs: Signs) -> None:
-    """The jobs that had most of what the object waited for, each with a bar for its time."""
-    begin, end = (parse_rfc3339(found.moments[place].time) for place in (0, -1))
-    bars = [_bar(each, begin, end, signs) for each in found.held]
-    by_size = sorted(range(len(bars)), key=lambda each: -found.held[each].nodes * bars[each].count(signs.bar))
-    shown = sorted(by_size[:_MOST_HELD])
-    page.line((f"Jobs which had {found.held[0].resource} on the nodes that it could use", LABEL))
+def _add_node_user_bars(page: TextLines, timeline: Timeline, signs: ChartCharacters) -> None:
+    """Add the jobs that used most of what the object waited for, each with a bar for its time."""
+    begin, end = (parse_rfc3339(timeline.moments[place].time) for place in (0, -1))
+    bars = [_draw_time_bar(each, begin, end, signs) for each in timeline.held]
+    by_size = sorted(
+        range(len(bars)), key=lambda each: -timeline.held[each].nodes * bars[each].count(signs.bar)
+    )
+    shown = sorted(by_size[:_MAX_JOB_BARS])
+    page.add_line((f"Jobs which had {timeline.held[0].resource} on the nodes that it could use", LABEL))
     for each in shown:
-        page.beside(Text.assemble("  ", (bars[each], _IN_USE), "  "), Text(_job(found.held[each])))
-    more = len(bars) + found.more_held - len(shown)
+        page.add_beside(
+            Text.assemble("  ", (bars[each], _IN_USE), "  "), Text(_describe_node_user(timeline.held[each]))
+        )
+    more = len(bars) + timeline.more_held - len(shown)
     if more:
-        page.line(f"  and {more} more, which `-o json` lists")
+        page.add_line(f"  and {more} more, which `-o json` lists")
 
 
-def _bar(held: NodesHeld, begin: int, end: int, signs: Signs) -> str:
-    """The time in which they had the nodes, as a part of the whole time."""
+def _draw_time_bar(held: NodesHeld, begin: int, end: int, signs: ChartCharacters) -> str:
+    """Draw the time in which a job used the nodes, as a part of the whole time."""
     length = max(end - begin, 1)
     since = max(parse_rfc3339(held.since) - begin, 0)
     until = length if held.until is None else min(parse_rfc3339(held.until) - begin, length)
-    first = min(since * _BAR // length, _BAR - 1)
-    last = max(-(-until * _BAR // length), first + 1)
-    return (" " * first + signs.bar * (last - first)).ljust(_BAR)
+    first = min(since * _BAR_WIDTH // length, _BAR_WIDTH - 1)
+    last = max(-(-until * _BAR_WIDTH // length), first + 1)
+    return (" " * first + signs.bar * (last - first)).ljust(_BAR_WIDTH)
 
 
-def _job(held: NodesHeld) -> str:
+def _describe_node_user(held: NodesHeld) -> str:
     kind, _, name = (held.workload or held.object).split("/")
     return f"{kind} {name}, {held.amount} on {count_noun(held.nodes, 'node')}"

@@ -9,10 +9,10 @@ from ganger.domain.describing.figures import TreeNode
 from ganger.domain.kube.wording import count_noun
 from ganger.why.answer.detail_lines import needed_members_text
 
-_OTHERS = 2
+_MAX_OFF_PATH_GROUPS = 2
 """Below each group, so many kinds of groups are shown that are not on the path to the cause."""
 
-_ON_PATH = ">"
+_PATH_MARK = ">"
 
 
 class _AlwaysShown(NamedTuple):
@@ -32,37 +32,39 @@ class _AlwaysShown(NamedTuple):
 
 def add_tree(page: TextLines, tree: TreeNode, *, path: Sequence[str], target: str) -> None:
     """Add `tree` to `page`, with marks for the `path` to the cause."""
-    rows = list(_rows(tree, _AlwaysShown(path, target), depth=0))
+    rows = list(_subtree_rows(tree, _AlwaysShown(path, target), depth=0))
     add_table(page, ("group", "needs", "has", "run", "fit", ""), rows, align="<<>>>~")
 
 
-def _rows(node: TreeNode, always: _AlwaysShown, *, depth: int) -> Iterator[list[Cell]]:
-    yield _row(node, always, depth)
+def _subtree_rows(node: TreeNode, always: _AlwaysShown, *, depth: int) -> Iterator[list[Cell]]:
+    yield _group_row(node, always, depth)
     if depth and not always.includes(node):
         return
-    kinds = _kinds(node.children, always)
+    kinds = _bucket_equal_groups(node.children, always)
     shown = [kind for kind in kinds if always.includes(kind[0])]
     others = [kind for kind in kinds if kind not in shown]
-    shown += others[:_OTHERS]
-    hidden = [each for kind in others[_OTHERS:] for each in kind]
+    shown += others[:_MAX_OFF_PATH_GROUPS]
+    hidden = [each for kind in others[_MAX_OFF_PATH_GROUPS:] for each in kind]
     for kind in kinds:
         if kind in shown:
-            yield from _rows(kind[0], always, depth=depth + 1)
+            yield from _subtree_rows(kind[0], always, depth=depth + 1)
             if len(kind) > 1:
-                yield _note(f"{count_noun(len(kind) - 1, 'more group')} like it", kind[0].reason, depth + 1)
+                yield _collapsed_groups_row(
+                    f"{count_noun(len(kind) - 1, 'more group')} like it", kind[0].reason, depth + 1
+                )
     if hidden:
         reasons = dict.fromkeys(each.reason for each in hidden)
         reason = next(iter(reasons)) if len(reasons) == 1 else "for different reasons"
-        yield _note(count_noun(len(hidden), "more group"), reason, depth + 1)
+        yield _collapsed_groups_row(count_noun(len(hidden), "more group"), reason, depth + 1)
 
 
-def _kinds(children: Sequence[TreeNode], always: _AlwaysShown) -> list[list[TreeNode]]:
-    """`children` by kind: equal groups are together, except those that are always shown."""
+def _bucket_equal_groups(children: Sequence[TreeNode], always: _AlwaysShown) -> list[list[TreeNode]]:
+    """Put equal `children` into one bucket each, except those that are always shown."""
     kinds: list[list[TreeNode]] = []
     for child in children:
         apart = always.includes(child)
         found = (kind for kind in kinds if not apart and not always.includes(kind[0]))
-        alike = next((kind for kind in found if _equal(kind[0], child)), None)
+        alike = next((kind for kind in found if _are_subtrees_equal(kind[0], child)), None)
         if alike is None:
             kinds.append([child])
         else:
@@ -70,36 +72,36 @@ def _kinds(children: Sequence[TreeNode], always: _AlwaysShown) -> list[list[Tree
     return kinds
 
 
-def _equal(first: TreeNode, second: TreeNode) -> bool:
+def _are_subtrees_equal(first: TreeNode, second: TreeNode) -> bool:
     """Whether two groups and all groups below them have the same figures and reasons."""
     return (
-        _figures(first) == _figures(second)
+        _comparison_key(first) == _comparison_key(second)
         and len(first.children) == len(second.children)
-        and all(map(_equal, first.children, second.children))
+        and all(map(_are_subtrees_equal, first.children, second.children))
     )
 
 
-def _figures(node: TreeNode) -> tuple[object, ...]:
+def _comparison_key(node: TreeNode) -> tuple[object, ...]:
     kind = node.group.partition("/")[0]
     return (kind, node.policy, node.min_count, node.created, node.scheduled, node.placeable, node.reason)
 
 
-def _row(node: TreeNode, always: _AlwaysShown, depth: int) -> list[Cell]:
-    mark = _ON_PATH if node.group in always.path else " "
+def _group_row(node: TreeNode, always: _AlwaysShown, depth: int) -> list[Cell]:
+    mark = _PATH_MARK if node.group in always.path else " "
     name = f"{mark} {'  ' * depth}{node.group.rpartition('/')[2]}"
     had = "" if node.placeable is None else str(node.placeable)
     domain = f"{node.domain}: " if node.domain and not node.refused_domains else ""
     closed = node.children and depth and not always.includes(node)
-    held = f" ({len(node.children)} below)" if closed else ""
+    below_count = f" ({len(node.children)} below)" if closed else ""
     return [
         (name, LABEL) if node.group == always.target else name,
         needed_members_text(node),
         str(node.created),
         str(node.scheduled),
         had,
-        f"{domain}{node.reason}{held}",
+        f"{domain}{node.reason}{below_count}",
     ]
 
 
-def _note(name: str, reason: str, depth: int) -> list[Cell]:
+def _collapsed_groups_row(name: str, reason: str, depth: int) -> list[Cell]:
     return [(f"  {'  ' * depth}{name}", FAINT), "", "", "", "", (reason, FAINT)]

@@ -2,7 +2,7 @@
 
 from collections.abc import Sequence
 
-from ganger.cli.text.lines import LABEL, Cell, TextLines, listed
+from ganger.cli.text.lines import LABEL, Cell, TextLines, join_truncated
 from ganger.cli.text.tables import add_table
 from ganger.domain.describing.figures import (
     AlikeNodes,
@@ -30,14 +30,14 @@ def add_placements(page: TextLines, placements: Sequence[Placement]) -> None:
     for each in placements:
         by_group.setdefault(each.group, []).append(each)
     for group, domains in by_group.items():
-        page.gap()
+        page.add_blank_line()
         result = f": {len(domains)} domains of {domains[0].key}, the group fits in none"
-        page.line("  ", (format_subject(group), LABEL), result)
+        page.add_line("  ", (format_subject(group), LABEL), result)
         headers = ("domain", "nodes", "fit", "free", "needed", "why")
-        add_table(page, headers, list(map(_placement, domains)), align="<>>>>~", indent=4)
+        add_table(page, headers, list(map(_placement_row, domains)), align="<>>>>~", indent=4)
 
 
-def _placement(each: Placement) -> list[Cell]:
+def _placement_row(each: Placement) -> list[Cell]:
     free, asked = (
         readable_quantity(each.resource, amount) if each.resource and amount else ""
         for amount in (each.free, each.asked)
@@ -45,22 +45,22 @@ def _placement(each: Placement) -> list[Cell]:
     return [each.domain, str(each.nodes), str(each.scheduled), free, asked, each.reason]
 
 
-def add_look(page: TextLines, look: NodeOverview) -> None:
+def add_node_overview(page: TextLines, look: NodeOverview) -> None:
     """Add the nodes as they were when a Pod was tried, and the verdicts on them."""
-    page.gap()
+    page.add_blank_line()
     where = "" if look.where is None else f" of {look.where}"
     nodes = "the only node" if look.total_nodes == 1 else f"the {look.total_nodes} nodes"
-    page.line("  ", (look.pod, LABEL), f" {requests_line(look)}; {nodes}{where} when it was tried:")
+    page.add_line("  ", (look.pod, LABEL), f" {requests_line(look)}; {nodes}{where} when it was tried:")
     headers = ("nodes", "which", *(f"{name} free" for name in look.requests), "verdict")
     sides = ">" * len(look.requests)
-    add_table(page, headers, list(map(_equal, look.alike)), align=f">~{sides}~", indent=4)
+    add_table(page, headers, list(map(_alike_nodes_row, look.alike)), align=f">~{sides}~", indent=4)
     if look.chosen is not None:
-        page.line("    ", _choice(look))
+        page.add_line("    ", _describe_chosen_node(look))
     if look.nodes:
-        _every_node(page, look)
+        _add_all_nodes_table(page, look)
 
 
-def _choice(look: NodeOverview) -> str:
+def _describe_chosen_node(look: NodeOverview) -> str:
     assert look.chosen is not None
     choice = f"chosen: {look.chosen.node} (score {look.chosen.total})"
     if look.by == "nomination":
@@ -70,28 +70,28 @@ def _choice(look: NodeOverview) -> str:
     return f"{choice}; {second_best_node_text(look.second_best)}"
 
 
-def _equal(group: AlikeNodes) -> list[Cell]:
+def _alike_nodes_row(group: AlikeNodes) -> list[Cell]:
     return [
         str(group.count),
-        listed(group.nodes, most=3),
+        join_truncated(group.nodes, most=3),
         *map(format_free_range, group.free),
         format_filter_verdict(group.verdict),
     ]
 
 
-def _every_node(page: TextLines, look: NodeOverview) -> None:
+def _add_all_nodes_table(page: TextLines, look: NodeOverview) -> None:
     """Add all nodes with their free resources, their scores if there are any, and the verdict of the
     filters."""
-    page.gap()
+    page.add_blank_line()
     plugins = list(look.weights) if any(each.scores is not None for each in look.nodes) else []
     totals = ["total", *(f"{plugin} x{look.weights[plugin]}" for plugin in plugins)] if plugins else []
     headers = ("node", *(f"{name} free" for name in look.requests), *totals, "verdict")
     sides = ">" * (len(look.requests) + len(totals))
-    rows = [_node(each, plugins) for each in look.nodes]
+    rows = [_node_verdict_row(each, plugins) for each in look.nodes]
     add_table(page, headers, rows, align=f"<{sides}~", indent=4)
 
 
-def _node(each: NodeVerdict, plugins: Sequence[str]) -> list[Cell]:
+def _node_verdict_row(each: NodeVerdict, plugins: Sequence[str]) -> list[Cell]:
     points: list[Cell] = []
     if plugins:
         points.append("" if each.total is None else str(each.total))
@@ -103,32 +103,34 @@ def _node(each: NodeVerdict, plugins: Sequence[str]) -> list[Cell]:
 def add_preemption(page: TextLines, preemption: Preemption) -> None:
     """Add the candidates for preemption, most important first, and the candidate nodes of a single Pod."""
     if preemption.units:
-        page.gap()
-        page.line("  ", ("Candidates for preemption", LABEL), ", most important first")
+        page.add_blank_line()
+        page.add_line("  ", ("Candidates for preemption", LABEL), ", most important first")
         headers: Sequence[str] = ("", "unit", "priority", "Pods", "nodes", "result")
-        add_table(page, headers, list(map(_unit, preemption.units)), align=">~>>~~", indent=4)
+        add_table(page, headers, list(map(_disruption_unit_row, preemption.units)), align=">~>>~~", indent=4)
     if preemption.candidates:
-        page.gap()
-        page.line("  ", ("Candidate nodes for preemption", LABEL), ", best first")
+        page.add_blank_line()
+        page.add_line("  ", ("Candidate nodes for preemption", LABEL), ", best first")
         headers = ("node", "victims", "highest priority", "budgets violated", "why worse than the one before")
-        add_table(page, headers, list(map(_candidate, preemption.candidates)), align="<~>>~", indent=4)
+        add_table(
+            page, headers, list(map(_candidate_node_row, preemption.candidates)), align="<~>>~", indent=4
+        )
 
 
-def _unit(unit: EvictedUnit) -> list[Cell]:
+def _disruption_unit_row(unit: EvictedUnit) -> list[Cell]:
     return [
         str(unit.order),
         format_subject(unit.unit),
         str(unit.priority),
         str(len(unit.pods)),
-        listed(unit.nodes, most=3),
+        join_truncated(unit.nodes, most=3),
         describe_victim_fate(unit),
     ]
 
 
-def _candidate(each: PreemptionCandidate) -> list[Cell]:
+def _candidate_node_row(each: PreemptionCandidate) -> list[Cell]:
     return [
         each.node,
-        listed(each.victims, most=3),
+        join_truncated(each.victims, most=3),
         str(each.highest_priority),
         str(each.broken_budgets),
         each.worse_by or "",

@@ -12,8 +12,8 @@ from contextlib import closing
 import pytest
 import yaml
 
-from ganger.cli.agents.tools import as_text, fitted
-from ganger.cli.source.kept_open import LIST_KEPT_S
+from ganger.cli.agents.tools import to_compact_json, truncate_to_fit
+from ganger.cli.source.cached_source import LIST_CACHE_TTL_S
 from ganger.domain.kube.kinds import NODE
 from support.api_servers.changing_api_server import ChangingApiServer
 from support.api_servers.scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig
@@ -337,10 +337,12 @@ def test_a_long_history_comes_in_pages_newest_first(book, folder):
 
 def test_the_commands_of_a_remedy_are_all_there_or_none():
     remedy = {"change": "x", "commands": [f"kubectl uncordon node-{number}" for number in range(500)]}
-    short = fitted({"wouldHelp": [remedy, {"change": "y", "commands": ["a", "b"] * 9}]}, 4000)
+    short = truncate_to_fit({"wouldHelp": [remedy, {"change": "y", "commands": ["a", "b"] * 9}]}, 4000)
     assert short["wouldHelp"] == [{"change": "x"}, {"change": "y", "commands": ["a", "b"] * 9}]
     assert short["more"].startswith("Left out: 500 of `commands`.")
-    assert fitted({"wouldHelp": [remedy]}, len(as_text(remedy)) + 20) == {"wouldHelp": [remedy]}
+    assert truncate_to_fit({"wouldHelp": [remedy]}, len(to_compact_json(remedy)) + 20) == {
+        "wouldHelp": [remedy]
+    }
 
 
 def test_a_store_is_followed_and_never_written(book, folder):
@@ -367,11 +369,11 @@ def test_a_running_cluster_is_listed_again_after_some_seconds_and_only_read(fold
     ):
         assert server.requests == []
         seen = []
-        for now[0] in (0, LIST_KEPT_S - 1, LIST_KEPT_S):
+        for now[0] in (0, LIST_CACHE_TTL_S - 1, LIST_CACHE_TTL_S):
             seen.append((agent.ask("pending")["source"]["ageSeconds"], len(server.asked("/api/v1/nodes"))))
-        assert seen == [(0, 1), (LIST_KEPT_S - 1, 1), (0, 2)]
+        assert seen == [(0, 1), (LIST_CACHE_TTL_S - 1, 1), (0, 2)]
         assert {each.method for each in server.requests} == {"GET"}
-        now[0] += LIST_KEPT_S
+        now[0] += LIST_CACHE_TTL_S
         server.answer("/api/v1/nodes", "refused/unauthorized-401")
         assert "asks for credentials" in agent.error("pending")
         server.answer("/api/v1/nodes", "list/nodes")

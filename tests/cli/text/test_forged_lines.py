@@ -5,7 +5,7 @@ import json
 import pytest
 import yaml
 
-from ganger.cli.console import note
+from ganger.cli.console import print_note
 from ganger.domain.admission.documents import read_documents
 from ganger.tables.dumping import dump
 from support.objects.build import node, pod
@@ -45,7 +45,7 @@ def test_a_message_stays_a_message(ganger, saved, command):
 
 
 def test_further_lines_of_a_note_are_marked(capsys):
-    note("a\nerror: b\u202e")
+    print_note("a\nerror: b\u202e")
     assert capsys.readouterr().err == "a\n  | error: b\ufffd\n"
 
 

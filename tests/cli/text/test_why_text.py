@@ -9,7 +9,7 @@ import pytest
 from rich.console import Console, RenderableType
 
 from ganger.cli.text.history import render_history
-from ganger.cli.text.lines import listed, shortened
+from ganger.cli.text.lines import join_truncated, truncate_line
 from ganger.cli.text.why import render_why
 from ganger.store.engine import Store, open_store
 from support.objects.build import group, node, pod
@@ -217,11 +217,12 @@ def test_golden_texts_are_clean(path: Path) -> None:
     ],
 )
 def test_long_lists_are_cut(count: int, expected: str) -> None:
-    assert listed(f"a{index}" for index in range(count)) == expected
+    assert join_truncated(f"a{index}" for index in range(count)) == expected
 
 
 def test_a_shortened_line_does_not_end_in_the_first_words_of_a_clause():
-    assert shortened("the queue has 0 free, of a nominalQuota of 12", 32) == "the queue has 0 free …"
+    assert truncate_line("the queue has 0 free, of a nominalQuota of 12", 32) == "the queue has 0 free …"
     assert (
-        shortened("the queue has 0 free, and borrows everything", 38) == "the queue has 0 free, and borrows …"
+        truncate_line("the queue has 0 free, and borrows everything", 38)
+        == "the queue has 0 free, and borrows …"
     )

@@ -14,8 +14,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 from rich.cells import cell_len
 
-from ganger.cli.console import PIPE, Screen, current_screen, note
-from ganger.cli.text.lines import TextLines, shortened, wrapped
+from ganger.cli.console import PIPE, Screen, current_screen, print_note
+from ganger.cli.text.lines import TextLines, truncate_line, wrap_lines
 from ganger.cli.text.tables import add_listing, add_table
 from support.objects.saved import saved_clusters
 from support.paths import REPO
@@ -145,26 +145,26 @@ def test_the_width_is_that_of_columns_else_of_the_terminal(monkeypatch, columns,
 
 def test_a_command_in_a_sentence_is_not_broken():
     sentence = "save them with `kubectl get limitranges -A -o yaml`, and give that file"
-    assert wrapped(sentence, 40) == [
+    assert wrap_lines(sentence, 40) == [
         "save them with",
         "`kubectl get limitranges -A -o yaml`,",
         "and give that file",
     ]
-    assert wrapped(sentence, 25) == [
+    assert wrap_lines(sentence, 25) == [
         "save them with",
         "kubectl get limitranges -A -o yaml",
         "and give that file",
     ]
-    assert shortened(sentence, 40) == "save them with …"
+    assert truncate_line(sentence, 40) == "save them with …"
 
 
 def test_no_line_turns_not_tested_into_tested():
-    assert wrapped("add a node (not tested)", 16) == ["add a node", "(not tested)"]
+    assert wrap_lines("add a node (not tested)", 16) == ["add a node", "(not tested)"]
 
 
 def test_a_wrapped_note_keeps_the_mark_of_a_further_line(capsys, monkeypatch):
     monkeypatch.setenv("COLUMNS", "40")
-    note("a\n" + "error: b " * 9)
+    print_note("a\n" + "error: b " * 9)
     _, *further = capsys.readouterr().err.splitlines()
     assert len(further) > 1
     assert all(each.startswith("  | ") for each in further)

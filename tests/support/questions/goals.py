@@ -5,14 +5,14 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
-from ganger.cli.policies import config_of_policy
+from ganger.cli.policies import default_policy_config
 from ganger.plan.load import load_of_trace, without_misfits
 from ganger.plan.node_pool import nodes_of, pool_like
 from ganger.plan.plan import Planner, Unchanged
 from ganger.plan.run import run_load
 from ganger.simulate.traces import read_trace
 
-POLICIES = {"gpu": config_of_policy("gpu")}
+POLICIES = {"gpu": default_policy_config("gpu")}
 NODES = "name,cpu_milli,memory_mib,gpu,gpu_model\nh100,8000,,8,H100\na100,8000,,8,A100\nplain,8000,,0,\n"
 
 

@@ -5,7 +5,7 @@ import pytest
 from failing_cluster.kubelets import Fault
 from failing_cluster.objects import DAY, HOUR
 from failing_cluster.run import Run
-from ganger.cli.text.short_answer import USUAL_LINES
+from ganger.cli.text.short_answer import MAX_ANSWER_LINES
 from ganger.cli.text.why import render_why
 from ganger.domain.describing.setbacks import describe_setback
 from ganger.domain.findings.phrase import Audience, Ref
@@ -49,7 +49,7 @@ def ask(cluster, key="red/train", **how):
 
 def short(told):
     text = render_why(told).plain
-    assert len(text.splitlines()) <= USUAL_LINES
+    assert len(text.splitlines()) <= MAX_ANSWER_LINES
     assert "--force" not in text
     return told
 

@@ -6,7 +6,7 @@ from contextlib import closing
 import pytest
 
 from ganger.cli.main import run
-from ganger.cli.text.short_answer import USUAL_LINES
+from ganger.cli.text.short_answer import MAX_ANSWER_LINES
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
@@ -84,7 +84,7 @@ def test_the_default_answer_shows_a_tested_remedy_within_its_lines(number, tmp_p
     code, out, _ = Ganger(capsys, monkeypatch)("why", f"job/{job.name}", "-n", job.team, "-f", saved)
     assert code == 1
     assert "(tested" in out
-    assert len(out.splitlines()) <= USUAL_LINES
+    assert len(out.splitlines()) <= MAX_ANSWER_LINES
 
 
 def test_a_later_job_in_a_strict_queue_of_the_cohort_can_take_a_raised_quota():

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, BinaryIO, NamedTuple, overload
 
 from msgspec.structs import replace
 
-from ganger.cli.console import counted, note, warn
+from ganger.cli.console import format_kind_counts, print_note, warn
 from ganger.cli.errors import CannotDo
 from ganger.domain.admission.documents import MAX_JSON_VALUES, Document
 from ganger.domain.errors import Refused
@@ -50,7 +50,6 @@ class Manifests(Sequence[dict[str, Any]]):
     @overload
     def __getitem__(self, index: slice) -> list[dict[str, Any]]: ...
     def __getitem__(self, index: int | slice) -> dict[str, Any] | list[dict[str, Any]]:
-        """The manifest, or the manifests, at `index`."""
         if isinstance(index, slice):
             return [document.value for document in self.documents[index]]
         self._reached = self.documents[index]
@@ -60,17 +59,17 @@ class Manifests(Sequence[dict[str, Any]]):
         return (self[index] for index in range(len(self)))
 
     @property
-    def place(self) -> str:
+    def last_read_location(self) -> str:
         """File, document and line of the manifest that was read last; empty before the first."""
         return "" if self._reached is None else self._reached.location
 
-    def place_of(self, refusal: Refused) -> str:
-        """That of the only manifest which `refusal` names, else `place`."""
-        named = [each for each in self.documents if _is_named(each.value, refusal)]
-        return named[0].location if len(named) == 1 else self.place
+    def location_of_refused(self, refusal: Refused) -> str:
+        """Return the location of the only manifest that `refusal` names, else of the last one read."""
+        named = [each for each in self.documents if _is_named_in_refusal(each.value, refusal)]
+        return named[0].location if len(named) == 1 else self.last_read_location
 
 
-def _is_named(manifest: dict[str, Any], refusal: Refused) -> bool:
+def _is_named_in_refusal(manifest: dict[str, Any], refusal: Refused) -> bool:
     metadata = manifest.get("metadata")
     if manifest.get("kind") != refusal.kind or not isinstance(metadata, dict):
         return False
@@ -89,8 +88,8 @@ def read_manifests(
 ) -> Manifests:
     """The manifests in `paths`. The files of a folder are read in the order of their names; `-` is standard
     input. Kinds that do not matter for scheduling are skipped, and a note counts them. A job stands for
-    its Pods. What the caller takes `also` stays as it is. `if_saved_cluster` ends a warning for each path
-    that looks like one. Each document first passes `through`, also if it is skipped.
+    its Pods. A manifest for which `also` is true stays as it is. `if_saved_cluster` ends a warning for each
+    path that looks like one. Each document first passes `through`, also if it is skipped.
 
     Raises CannotDo if a path does not exist or there are no manifests, and BadRequest with file, document,
     line and column for malformed files.
@@ -99,7 +98,7 @@ def read_manifests(
     left_out: list[dict[str, Any]] = []
     for path in paths:
         found = list(_documents_in(path, recursive=recursive))
-        if if_saved_cluster and _is_saved_cluster([each.value for each in found]):
+        if if_saved_cluster and _looks_like_saved_cluster([each.value for each in found]):
             warn(f"{path} looks like a saved cluster, {if_saved_cluster} {shlex.quote(str(path))}")
         for document in map(through, found):
             if also is not None and also(document.value):
@@ -107,31 +106,33 @@ def read_manifests(
             elif is_skipped_kind(document.value):
                 left_out.append(document.value)
             else:
-                documents += _with_pods_for_job(document)
+                documents += _expand_job_to_pods(document)
     skipped = Counter(each["kind"] for each in left_out)
     if not documents:
-        others = f" that matter for scheduling (skipped: {counted(skipped)})" if skipped else ""
+        others = f" that matter for scheduling (skipped: {format_kind_counts(skipped)})" if skipped else ""
         raise CannotDo(f"no objects found in {', '.join(map(str, paths))}{others}")
     if skipped:
-        note(f"skipped: {counted(skipped)}")
+        print_note(f"skipped: {format_kind_counts(skipped)}")
     for kind in sorted(POD_CHANGING_KINDS & skipped.keys()):
         warn(f"a {kind} can change or refuse Pods, which ganger does not take into account")
     return Manifests(documents, left_out)
 
 
-def _is_saved_cluster(objects: Sequence[Any]) -> bool:
+def _looks_like_saved_cluster(objects: Sequence[Any]) -> bool:
     """Whether these are Nodes with their Pods, or several objects besides Nodes that a server has written."""
 
-    def has(manifest: Any, part: str, field: str) -> bool:
+    def has_field(manifest: Any, part: str, field: str) -> bool:
         return isinstance(manifest.get(part), dict) and field in manifest[part]
 
     others = [each for each in objects if each.get("kind") != "Node"]
-    written = sum(has(each, "metadata", "uid") for each in others)
+    written = sum(has_field(each, "metadata", "uid") for each in others)
     has_nodes = len(others) < len(objects)
-    return written + has_nodes > 1 or (has_nodes and any(has(each, "spec", "nodeName") for each in others))
+    return written + has_nodes > 1 or (
+        has_nodes and any(has_field(each, "spec", "nodeName") for each in others)
+    )
 
 
-def _with_pods_for_job(document: Document) -> list[Document]:
+def _expand_job_to_pods(document: Document) -> list[Document]:
     from ganger.domain.workloads.jobs.pods_of_jobs import expand_job_to_pods
 
     try:
@@ -139,11 +140,11 @@ def _with_pods_for_job(document: Document) -> list[Document]:
     except Refused as refusal:
         raise CannotDo(f"{document.location}: {refusal}") from refusal
     if not manifests:
-        note(f"{document.location}: this {document.value['kind']} is suspended or wants no Pods")
+        print_note(f"{document.location}: this {document.value['kind']} is suspended or wants no Pods")
     return [replace(document, value=each) for each in manifests]
 
 
-def read_kinds(paths: Sequence[str | PastedText]) -> "tuple[JobKind, ...]":
+def read_job_kinds(paths: Sequence[str | PastedText]) -> "tuple[JobKind, ...]":
     """The declarations in `paths`. Raises CannotDo if there is no such file, and BadRequest."""
     from ganger.domain.workloads.own_kinds import read_declarations
 
@@ -162,18 +163,18 @@ def read_configuration(path: str | PastedText) -> Manifests:
 
 
 @contextmanager
-def naming_the_place(manifests: Manifests) -> Iterator[None]:
+def errors_with_location(manifests: Manifests) -> Iterator[None]:
     """Turn a refusal into CannotDo, with the place of the refused manifest."""
     try:
         yield
     except Refused as refusal:
-        if not manifests.place:
+        if not manifests.last_read_location:
             raise
-        raise CannotDo(f"{manifests.place_of(refusal)}: {refusal}") from refusal
+        raise CannotDo(f"{manifests.location_of_refused(refusal)}: {refusal}") from refusal
 
 
-def _opened(path: str | PastedText) -> tuple[Path | BinaryIO, str]:
-    """What to read, and its name."""
+def _open_source(path: str | PastedText) -> tuple[Path | BinaryIO, str]:
+    """Return the path or stream to read, and its name for messages."""
     if isinstance(path, PastedText):
         return BytesIO(path.text.encode()), path.name
     if path == STANDARD_INPUT:
@@ -184,15 +185,15 @@ def _opened(path: str | PastedText) -> tuple[Path | BinaryIO, str]:
 
 
 def _documents_in(path: str | PastedText, *, recursive: bool) -> Iterator[Document]:
-    source, name = _opened(path)
+    source, name = _open_source(path)
     try:
         saved = read_saved(source, name, recursive=recursive)
     except BadArchive as error:
         raise CannotDo(f"{name}, {error}") from error
-    if sum(file.most_values() for file in saved.files) > MAX_JSON_VALUES:  # all are kept as plain data
+    if sum(file.most_values() for file in saved.files) > MAX_JSON_VALUES:  # all stay in memory as plain data
         raise CannotDo(f"{name} has more than {MAX_JSON_VALUES:,} values: split it")
     for sentence in (*saved.notes, *saved.lacks):
-        note(sentence)
+        print_note(sentence)
     for file in saved.files:
         for found in file.objects():
             for value in found.manifests():

@@ -13,7 +13,7 @@ from ganger.store.location import is_sqlite_file
 
 
 @contextmanager
-def whole_or_not_at_all(file: Path, *, private: bool = False) -> Iterator[Path]:
+def write_atomically(file: Path, *, private: bool = False) -> Iterator[Path]:
     """The path of a temporary file in the folder of `file`, which replaces `file` once it is complete and on
     disk.
 
@@ -36,7 +36,7 @@ def whole_or_not_at_all(file: Path, *, private: bool = False) -> Iterator[Path]:
     target = file.resolve()
     part = target.with_name(f".part-{file.name}")  # the ending of the given name decides on compression
     try:
-        descriptor = _locked(part)
+        descriptor = _open_locked(part)
         try:
             os.ftruncate(descriptor, 0)
             if private:
@@ -58,10 +58,10 @@ def whole_or_not_at_all(file: Path, *, private: bool = False) -> Iterator[Path]:
         if error.filename == str(part):
             error.filename = str(file)
         raise
-    _sync_folder(target.parent)
+    _fsync_folder(target.parent)
 
 
-def _locked(part: Path) -> int:
+def _open_locked(part: Path) -> int:
     """The descriptor of the temporary file `part`, locked against other processes.
 
     The file may be there from a process that was killed. Raises BlockingIOError if another process has the
@@ -80,8 +80,7 @@ def _locked(part: Path) -> int:
         os.close(descriptor)  # its writer has just finished and renamed it
 
 
-def _sync_folder(folder: Path) -> None:
-    """Write the names in `folder` to the disk."""
+def _fsync_folder(folder: Path) -> None:
     descriptor = os.open(folder, os.O_RDONLY)
     try:
         os.fsync(descriptor)

@@ -7,17 +7,17 @@ from contextlib import ExitStack, contextmanager
 from threading import Lock
 from typing import Final
 
-from ganger.cli.console import collected_notes
+from ganger.cli.console import collect_notes
 from ganger.cli.settings import Settings
 from ganger.cli.source.choose import Questions, open_questions
 from ganger.cli.source.local_questions import LocalQuestions
 
-LIST_KEPT_S: Final = 10
-"""Several questions come in a row. Each would list the whole cluster."""
+LIST_CACHE_TTL_S: Final = 10
+"""Seconds for which a running cluster's list is reused, since questions often come in a row."""
 
 
-class KeptSource:
-    """A store, a server, files or a running cluster. `notes` say what was read of it, and what was not.
+class CachedSource:
+    """A store, a server, files or a running cluster. `notes` describe what was read of it, and what was not.
 
     It is opened by `open`, or by the first question. Both raise as `open_questions`.
     """
@@ -36,33 +36,33 @@ class KeptSource:
 
     @property
     def age_s(self) -> float:
-        """The time since it began to be read."""
+        """Seconds since the last read of the source began."""
         return self._steady_s() - self._began_s
 
     @contextmanager
-    def question(self, settings: Settings | None = None) -> Iterator[tuple[Questions, list[str]]]:
-        """The context of one question, and its notes. Questions take turns. New `settings` reopen it."""
+    def open_for_question(self, settings: Settings | None = None) -> Iterator[tuple[Questions, list[str]]]:
+        """Yield the backend and the notes for one question, under a lock. New `settings` reopen it."""
         with self._lock:
-            is_old = self.is_running and self._steady_s() - self._read_s >= LIST_KEPT_S
+            is_old = self.is_running and self._steady_s() - self._read_s >= LIST_CACHE_TTL_S
             if is_old or settings not in (None, self.settings):
                 self.close()
                 self.settings = settings or self.settings
             questions = self._questions or self.open()
             if self.is_store and isinstance(questions, LocalQuestions):
                 questions.cluster.refresh()
-            with collected_notes() as notes:
+            with collect_notes() as notes:
                 notes += self.notes
                 yield questions, notes
 
     def open(self) -> Questions:
         began_s = self._steady_s()
-        with collected_notes() as notes:
+        with collect_notes() as notes:
             self._questions = self._opened.enter_context(open_questions(self.settings, self._server))
         self.notes, self._began_s, self._read_s = notes, began_s, self._steady_s()
         return self._questions
 
     def close(self) -> None:
         self._questions = None
-        with collected_notes(self.notes):
+        with collect_notes(self.notes):
             self._opened.close()
         gc.unfreeze()  # a large cluster was frozen when it was read, and would never be freed
