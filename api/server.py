@@ -24,7 +24,7 @@ from ganger.api.listening import listener_url, open_listener
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
 from ganger.api.monitoring.scheduler_metrics import register_scheduler_metrics
 from ganger.record.progress import RecorderProgress
-from ganger.schedule.figures import SchedulerFigures
+from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.store.engine import open_store
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
@@ -71,7 +71,7 @@ def serve(
     *,
     worker: bool,
     recorder: RecorderProgress | None = None,
-    scheduler: SchedulerFigures | None = None,
+    scheduler: SchedulerMetrics | None = None,
 ) -> int:
     """Serve until SIGTERM or SIGINT, and return 0. The metrics include those of `recorder` and `scheduler`.
 
@@ -98,7 +98,7 @@ def _run_server(
     clusters: Clusters,
     endpoint: Endpoint,
     recorder: RecorderProgress | None = None,
-    scheduler: SchedulerFigures | None = None,
+    scheduler: SchedulerMetrics | None = None,
 ) -> None:
     _raise_open_file_limit()
     options, listener = endpoint.options, endpoint.listener

@@ -13,7 +13,7 @@ from ganger.domain.observing.observer import Observation
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.record.writer import RecordWriter
-from ganger.schedule.reconcile import Reconciling
+from ganger.schedule.reconcile import BatchReconciler
 from ganger.store.engine import open_store
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
@@ -40,7 +40,7 @@ def scheduled(path: Path, objects: Iterable[Manifest], *settings: SchedulerConfi
     """The cluster of a new store, in which the scheduler has read `objects` and has made all decisions."""
     with closing(open_store(str(path), create=True, durable=False)) as store:
         cluster = Cluster.open(store, DEFAULT_CLUSTER, clock=SystemClock())
-        writer = RecordWriter(cluster, "uid", reconciler=Reconciling)
+        writer = RecordWriter(cluster, "uid", reconciler=BatchReconciler)
         assert cluster.state.observed is not None
         writer.write((), {}, [*cluster.state.observed.scheduler_change_events(("ganger",)), *settings])
         writer.write([_added(each) for each in objects], {})

@@ -9,8 +9,8 @@ from tempfile import TemporaryDirectory
 from benchmarks.busy_dump import write_dump
 from benchmarks.harness import THE_COST, Row, median_ratio
 from ganger.domain.observing.observer import Observation, Observer
-from ganger.sources.reading.files import Tally, opened_source
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.engine import open_store
 from ganger.why.waiting.by_cause import JobsByCause
 from ganger.why.waiting.overview import overview_at
@@ -24,8 +24,8 @@ def measure() -> list[Row]:
         write_dump(file := Path(folder, "cluster.json"), 5000, settings=0)
         with closing(open_store(f"{folder}/log.db", create=True, durable=False)) as store:
             cluster = Cluster.open(store, "default", clock=(clock := VirtualClock(0)))
-            with opened_source(file, file.name, Tally()) as source:
-                follow(cluster, clock, [source])
+            with open_file_source(file, file.name, ReadTally()) as source:
+                write_sources_to_log(cluster, clock, [source])
             by_cause, numbers = JobsByCause(cluster), count()
 
             def cost(kind: str, namespace: str = "") -> float:

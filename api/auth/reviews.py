@@ -19,7 +19,7 @@ from ganger.api.access import Account, PathRight, Right, Unauthorized, list_pods
 from ganger.api.errors import ServiceUnavailable
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import ClusterError, RequestRefused
-from ganger.sources.api_server.kubeconfig import Access
+from ganger.sources.api_server.kubeconfig import ClusterAccess
 from ganger.why.bounded_store import BoundedStore
 from ganger.worker.clocks import steady_us
 
@@ -97,7 +97,7 @@ class KubernetesAuthority:
 
     def __init__(
         self,
-        access: Access,
+        access: ClusterAccess,
         cluster: str,
         now_us: Callable[[], int] = steady_us,
         *,
@@ -159,7 +159,7 @@ class KubernetesAuthority:
         except Empty:
             raise ClusterError(f"all {CONNECTIONS} connections to the API server are busy") from None
         try:
-            return client.review(path, review, _ReviewBody).status
+            return client.post_review(path, review, _ReviewBody).status
         finally:
             self._free.put(client)
 

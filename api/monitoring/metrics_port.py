@@ -19,8 +19,8 @@ from ganger.api.errors import ServiceUnavailable
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.recorder_metrics import RecorderMetrics
 from ganger.api.monitoring.scheduler_metrics import create_scheduler_metrics
-from ganger.record.progress import Figures, RecorderProgress
-from ganger.schedule.figures import SchedulerFigures
+from ganger.record.progress import RecorderProgress, RecorderStats
+from ganger.schedule.scheduler_metrics import SchedulerMetrics
 
 HANGS_AFTER_S: Final = 600
 READY_WITHIN_S: Final = 60
@@ -30,7 +30,7 @@ def metrics_app(
     cluster: str,
     progress: RecorderProgress,
     steady_s: Callable[[], float] = time.monotonic,
-    scheduler: SchedulerFigures | None = None,
+    scheduler: SchedulerMetrics | None = None,
     jobs: JobMetrics | None = None,
     *,
     names_namespaces: bool = False,
@@ -52,12 +52,12 @@ def metrics_app(
             text += await jobs.text(lambda _cluster, _namespace: names_namespaces)
         return Response(text, headers={"Content-Type": CONTENT_TYPE_LATEST})
 
-    def readiness_problems(figures: Figures, now_s: float) -> list[str]:
+    def readiness_problems(figures: RecorderStats, now_s: float) -> list[str]:
         obstacle = None if scheduler is None else scheduler.obstacle()
         blocked = [] if obstacle is None else [f"cannot bind ({obstacle.reason}): {obstacle.message}"]
         return blocked + recorder_readiness_problems(figures, now_s)
 
-    async def probe(check: Callable[[Figures, float], list[str]], code: int, _: Request) -> Response:
+    async def probe(check: Callable[[RecorderStats, float], list[str]], code: int, _: Request) -> Response:
         problems = "\n".join(f"[-]{problem}" for problem in check(progress.figures(), steady_s()))
         return PlainTextResponse(problems, code) if problems else PlainTextResponse("ok")
 
@@ -94,17 +94,17 @@ def serve_in_thread(app: Starlette, listener: socket.socket) -> Iterator[None]:
 # The probes of a recorder. Each returns its problems, and none if it passes.
 
 
-def _liveness_problems(figures: Figures, steady_s: float) -> list[str]:
+def _liveness_problems(figures: RecorderStats, steady_s: float) -> list[str]:
     """Report only a loop that hangs. A restart does not help if the API server or the store is away."""
     age_s = steady_s - figures.counted_at
     return [f"the recorder has done nothing for {age_s:.0f}s"] if age_s > HANGS_AFTER_S else []
 
 
-def recorder_readiness_problems(figures: Figures, steady_s: float) -> list[str]:
+def recorder_readiness_problems(figures: RecorderStats, steady_s: float) -> list[str]:
     """Report each kind that is not watched, or whose changes do not reach the log."""
     problems = [] if figures.kinds or figures.stands_by else ["no kind is listed yet"]
     for resource, kind in sorted(figures.kinds.items()):
-        behind_s = figures.behind_at(kind, steady_s)
+        behind_s = figures.lag_seconds_at(kind, steady_s)
         if not kind.watched:
             problems.append(f"{resource} are not watched")
         elif behind_s > READY_WITHIN_S:

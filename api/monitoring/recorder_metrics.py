@@ -8,13 +8,13 @@ from prometheus_client.core import CounterMetricFamily, GaugeMetricFamily, Metri
 from prometheus_client.registry import Collector
 
 from ganger.domain.log.events import AGREES, DIFFERS, NOT_JUDGED
-from ganger.record.progress import Figures, RecorderProgress
+from ganger.record.progress import RecorderProgress, RecorderStats
 
 _PREFIX: Final = "ganger_recorder_"
 
 
 class RecorderMetrics(Collector):
-    """Reads `progress` at each request. `steady_s` is the clock of `Figures.counted_at`."""
+    """Reads `progress` at each request. `steady_s` is the clock of `RecorderStats.counted_at`."""
 
     def __init__(
         self, cluster: str, progress: RecorderProgress, steady_s: Callable[[], float] = time.monotonic
@@ -39,7 +39,7 @@ class RecorderMetrics(Collector):
             advice.add_metric([self._cluster, agreement], figures.agreements[agreement])
         yield advice
 
-    def _per_resource_metrics(self, figures: Figures) -> Iterator[Metric]:
+    def _per_resource_metrics(self, figures: RecorderStats) -> Iterator[Metric]:
         objects = _gauge("objects", "Objects that are followed", "resource")
         watched = _gauge("watched", "1 if the kind is listed and watched, else 0", "resource")
         behind = _gauge("behind_seconds", "How far the log is behind the cluster", "resource")
@@ -50,7 +50,7 @@ class RecorderMetrics(Collector):
             labels = [self._cluster, resource]
             objects.add_metric(labels, kind.objects)
             watched.add_metric(labels, kind.watched)
-            behind.add_metric(labels, figures.behind_at(kind, self._steady_s()))
+            behind.add_metric(labels, figures.lag_seconds_at(kind, self._steady_s()))
             lists.add_metric(labels, kind.lists)
             expired.add_metric(labels, kind.expired)
             silent.add_metric(labels, kind.silent_connections)

@@ -10,13 +10,13 @@ from prometheus_client.registry import Collector
 from ganger.api.monitoring.metrics import Metrics
 from ganger.domain.log.events import BindingCompleted, BindingFailed, Event, GroupAttempted
 from ganger.domain.state.state import State
-from ganger.record.obstacles import Reason
-from ganger.schedule.figures import SchedulerFigures
+from ganger.record.obstacles import ObstacleReason
+from ganger.schedule.scheduler_metrics import SchedulerMetrics
 
 _VICTIMS: Final = [2**i for i in range(7)]
 
 
-def create_scheduler_metrics(figures: SchedulerFigures) -> Metrics:
+def create_scheduler_metrics(figures: SchedulerMetrics) -> Metrics:
     """All metrics of a scheduler that has no server. Only its loop reads the store."""
     metrics = Metrics(refresh=False)
     metrics.watch(figures.cluster)
@@ -24,7 +24,7 @@ def create_scheduler_metrics(figures: SchedulerFigures) -> Metrics:
     return metrics
 
 
-def register_scheduler_metrics(metrics: Metrics, figures: SchedulerFigures) -> None:
+def register_scheduler_metrics(metrics: Metrics, figures: SchedulerMetrics) -> None:
     """Add the scheduler's `figures` to `metrics`, which watch the cluster already."""
     cluster, registry, name = figures.cluster, metrics.registry, figures.cluster.log.stream
     preemptions = Counter(
@@ -60,7 +60,7 @@ def register_scheduler_metrics(metrics: Metrics, figures: SchedulerFigures) -> N
 
 
 class _SchedulerLoopCollector(Collector):
-    def __init__(self, figures: SchedulerFigures) -> None:
+    def __init__(self, figures: SchedulerMetrics) -> None:
         self._figures = figures
 
     def collect(self) -> Iterator[Metric]:
@@ -77,7 +77,7 @@ class _SchedulerLoopCollector(Collector):
             "1 for the reason why this replica cannot bind, or as a standby could not",
             labels=["cluster", "reason"],
         )
-        for reason in get_args(Reason):
+        for reason in get_args(ObstacleReason):
             blocked.add_metric([cluster, reason], obstacle is not None and obstacle.reason == reason)
         yield from (leads, blocked)
         for family, name, text, value in (

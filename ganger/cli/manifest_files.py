@@ -16,7 +16,7 @@ from ganger.cli.errors import CannotDo
 from ganger.domain.admission.documents import MAX_JSON_VALUES, Document
 from ganger.domain.errors import Refused
 from ganger.domain.workloads.skipped_kinds import POD_CHANGING_KINDS, is_skipped_kind
-from ganger.sources.saved.reader import read_saved
+from ganger.sources.saved.reader import read_saved_files
 from ganger.store.errors import BadArchive
 
 if TYPE_CHECKING:
@@ -187,10 +187,11 @@ def _open_source(path: str | PastedText) -> tuple[Path | BinaryIO, str]:
 def _documents_in(path: str | PastedText, *, recursive: bool) -> Iterator[Document]:
     source, name = _open_source(path)
     try:
-        saved = read_saved(source, name, recursive=recursive)
+        saved = read_saved_files(source, name, recursive=recursive)
     except BadArchive as error:
         raise CannotDo(f"{name}, {error}") from error
-    if sum(file.most_values() for file in saved.files) > MAX_JSON_VALUES:  # all stay in memory as plain data
+    # All stay in memory as plain data.
+    if sum(file.max_value_count() for file in saved.files) > MAX_JSON_VALUES:
         raise CannotDo(f"{name} has more than {MAX_JSON_VALUES:,} values: split it")
     for sentence in (*saved.notes, *saved.lacks):
         print_note(sentence)

@@ -17,9 +17,9 @@ from ganger.domain.log.events import ClusterObserved, NotUnderstood
 from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES, summarize_missing_rights
 from ganger.history.times.moments import Moment as LogMoment
-from ganger.sources.reading.files import Source, Tally, opened_source
-from ganger.sources.reading.following import follow
-from ganger.sources.reading.one_moment import two_lists
+from ganger.sources.reading.files import ObservationSource, ReadTally, open_file_source
+from ganger.sources.reading.merge_lists import diff_object_lists
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.files.compression import open_archive, read_lines
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -86,13 +86,13 @@ def _cluster_from_sources(
         progress_bar("reading") if _is_slow_to_read(observed) else nullcontext(ProgressBar("", None)) as bar,
         _gc_disabled(),
     ):
-        tally, clock = Tally(on_count=bar, declarations=declarations), VirtualClock(0)
+        tally, clock = ReadTally(on_count=bar, declarations=declarations), VirtualClock(0)
         sources = open_sources(observed, paths, opened, tally)
         is_log = has_log_source(sources)
         cluster = opened.enter_context(_temporary_cluster(clock, in_memory=not is_log))
         if is_log:
             gc.enable()  # a log can have any length
-        unread = follow(
+        unread = write_sources_to_log(
             cluster,
             clock,
             sources,
@@ -133,13 +133,13 @@ def open_comparison(
     """
     clock = VirtualClock(0)
     with _temporary_cluster(clock) as cluster, ExitStack() as files:
-        tallies = Tally(declarations=declarations), Tally(declarations=declarations)
+        tallies = ReadTally(declarations=declarations), ReadTally(declarations=declarations)
         sources = [
             _open_list_sources(observed, files, tally)
             for observed, tally in zip((first, second), tallies, strict=True)
         ]
-        compared = two_lists(*sources)
-        unread = follow(cluster, clock, [compared.source], declarations=tallies[1].declarations)
+        compared = diff_object_lists(*sources)
+        unread = write_sources_to_log(cluster, clock, [compared.source], declarations=tallies[1].declarations)
         print_read_summary(tallies[0], [], compared.before)
         print_read_summary(tallies[1], unread, compared.after, compared.source.lacks)
         yield (
@@ -171,7 +171,9 @@ def _temporary_store(opened: ExitStack) -> "Store":
     return opened.enter_context(closing(open_store(str(path), create=True, durable=False)))
 
 
-def _open_list_sources(observed: ObservedCluster, opened: ExitStack, tally: Tally) -> list[Source]:
+def _open_list_sources(
+    observed: ObservedCluster, opened: ExitStack, tally: ReadTally
+) -> list[ObservationSource]:
     sources = open_sources(observed, _rereadable_paths(observed, opened), opened, tally)
     if has_log_source(sources):
         name = display_name_of(observed.files[0])
@@ -180,8 +182,8 @@ def _open_list_sources(observed: ObservedCluster, opened: ExitStack, tally: Tall
 
 
 def open_sources(
-    observed: ObservedCluster, paths: Sequence[tuple[Path, Path]], opened: ExitStack, tally: Tally
-) -> list[Source]:
+    observed: ObservedCluster, paths: Sequence[tuple[Path, Path]], opened: ExitStack, tally: ReadTally
+) -> list[ObservationSource]:
     """Open the files or the API server of `observed`. They are closed with `opened`."""
     if not observed.files:
         from ganger.sources.api_server.opening import open_cluster
@@ -197,18 +199,18 @@ def open_sources(
         return [opened.enter_context(running)]
     namespace = observed.namespace or DEFAULT_NAMESPACE
     return [
-        opened.enter_context(opened_source(path, display_name_of(file), tally, namespace, observed.kind))
+        opened.enter_context(open_file_source(path, display_name_of(file), tally, namespace, observed.kind))
         for file, path in paths
     ]
 
 
-def has_log_source(sources: Sequence[Source]) -> bool:
+def has_log_source(sources: Sequence[ObservationSource]) -> bool:
     """Return True if a source has changes over time, not only the cluster at one moment."""
     return any(source.kind not in SNAPSHOT_SOURCES for source in sources)
 
 
 def print_read_summary(
-    tally: Tally,
+    tally: ReadTally,
     unread: Sequence[NotUnderstood],
     now: int,
     missing: Sequence[str] = (),

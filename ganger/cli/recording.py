@@ -19,7 +19,7 @@ from ganger.cli.settings import Settings
 from ganger.cli.stop_signals import Shutdown
 from ganger.domain.kube.times import rfc3339
 from ganger.record.progress import RecorderProgress
-from ganger.schedule.figures import SchedulerFigures
+from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.worker.clocks import wall_us
 from ganger.worker.cluster import Cluster
 
@@ -42,7 +42,7 @@ class RecorderOrScheduler(Protocol):
 
 @runtime_checkable
 class _HasSchedulerFigures(Protocol):
-    figures: SchedulerFigures
+    figures: SchedulerMetrics
 
 
 @contextmanager
@@ -129,7 +129,7 @@ def serve_until_shutdown(ending: Shutdown, serve: Callable[[], object]) -> None:
             ending.end()
 
 
-def _scheduler_figures(follower: RecorderOrScheduler) -> SchedulerFigures | None:
+def _scheduler_figures(follower: RecorderOrScheduler) -> SchedulerMetrics | None:
     return follower.figures if isinstance(follower, _HasSchedulerFigures) else None
 
 
@@ -138,7 +138,7 @@ def _print_progress_loop(progress: RecorderProgress, done: Event) -> None:
     before, since, every_s = progress.figures(), time.monotonic(), PROGRESS_EVERY_S
     while not done.wait(every_s):
         figures, now = progress.figures(), time.monotonic()
-        print_note(f"{rfc3339(wall_us())} {figures.line(before, now - since, now)}")
+        print_note(f"{rfc3339(wall_us())} {figures.format_status_line(before, now - since, now)}")
         if not any(kind.listing for kind in figures.kinds.values()):
             every_s = REPORT_EVERY_S
         before, since = figures, now

@@ -137,9 +137,9 @@ def _expand_short_kind(words: tuple[str, ...], observed: ObservedCluster) -> tup
     kind = split_name(words).kind
     if kind is None or observed.files:
         return words
-    from ganger.sources.api_server.opening import find_access, is_unknown_word, spelt_out
+    from ganger.sources.api_server.opening import expand_kind_name, find_access, needs_kind_discovery
 
-    if not is_unknown_word(kind):
+    if not needs_kind_discovery(kind):
         return words
     access = find_access(observed.context, observed.kubeconfig, overrides=observed.overrides)
-    return (spelt_out(access, kind) + words[0].removeprefix(kind), *words[1:])
+    return (expand_kind_name(access, kind) + words[0].removeprefix(kind), *words[1:])

@@ -25,7 +25,7 @@ from ganger.history.times.moments import span_of
 from ganger.library.arguments import Document, When, documents, moment_text, quietly, several
 from ganger.replay.replay import ReplayResult, StoredLog, replay, snapshots_of
 from ganger.report.totals import GroupBy, Report, grouping_fault
-from ganger.sources.api_server.opening import is_unknown_word
+from ganger.sources.api_server.opening import needs_kind_discovery
 from ganger.whatif.deleted_jobs import kind_to_delete
 from ganger.whatif.whatif import DEADLINE_S, WhatIf
 from ganger.why.answer.explanation import LEVELS, Explanation
@@ -183,7 +183,7 @@ class OpenedCluster:
             with quietly():
                 place = before.namespace if before.files else namespace or self._namespace
                 words, observed = narrow_source_to_target(words, replace(before, namespace=place))
-            kind = observed.kind if is_unknown_word(observed.kind) else before.kind
+            kind = observed.kind if needs_kind_discovery(observed.kind) else before.kind
             self._settings = replace(self._settings, observed=replace(observed, kind=kind))
         with self._asking() as questions:
             yield questions, NameQuery(words, namespace or self._namespace, only=namespace is not None)

@@ -22,8 +22,8 @@ from ganger.domain.workloads.jobs.readers.batch import parallel_pod_count
 from ganger.domain.workloads.trimming.trimmed_objects import decode_whole
 from ganger.plan.load import CannotPlan, Load
 from ganger.plan.recorded_load import LoadReading
-from ganger.sources.reading.files import Moment, Source, Tally, opened_source
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.files import ObservationSource, ReadTally, TimedObservation, open_file_source
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.listed_cluster import ListedCluster
 
@@ -34,17 +34,17 @@ _WITHOUT_PODS: Final = "the wait for nodes of a Job whose Pods are gone: it is p
 
 def load_of_saved(path: Path, declarations: Sequence[JobKind] = ()) -> Load:
     """Raises as `load_of_listed`."""
-    with opened_source(path, str(path), tally := Tally(declarations=declarations)) as source:
+    with open_file_source(path, str(path), tally := ReadTally(declarations=declarations)) as source:
         if source.kind != "objects":
             raise CannotPlan(f"{path} is a log: read it with `ganger log import`, and plan with the store")
         return load_of_listed(source, str(path), tally.declarations)
 
 
-def load_of_listed(source: Source, name: str, declarations: Sequence[JobKind] = ()) -> Load:
+def load_of_listed(source: ObservationSource, name: str, declarations: Sequence[JobKind] = ()) -> Load:
     """It begins with the oldest Pod or Job that has ended. Raises CannotPlan if none has, and BadSource."""
     clock, history = VirtualClock(0), _History()
     cluster = ListedCluster(_no_store, "saved", clock=clock)
-    unread = follow(
+    unread = write_sources_to_log(
         cluster,
         clock,
         [dataclasses.replace(source, moments=history.read(source.moments))],
@@ -83,9 +83,9 @@ class _History:
         self.ends: dict[str, tuple[int | None, bool]] = {}
         self._jobs: dict[str, int | None] = {}
 
-    def read(self, moments: Iterable[Moment]) -> Iterator[Moment]:
+    def read(self, moments: Iterable[TimedObservation]) -> Iterator[TimedObservation]:
         """`moments`, with Pods that have not ended."""
-        found: dict[tuple[str, str], list[Moment]] = {("batch", "Job"): [], ("", "Pod"): []}
+        found: dict[tuple[str, str], list[TimedObservation]] = {("batch", "Job"): [], ("", "Pod"): []}
         for each in moments:
             found.get((each.seen.api_group, each.seen.kind), []).append(each)
             if each.seen.kind != "Pod":
@@ -106,13 +106,13 @@ class _History:
                 place = each.place
                 key = f"{pod.at('metadata').text('namespace')}/{pod.at('metadata').text('name')}"
                 if (running := self._running(key, pod)) is not None:
-                    yield Moment(
+                    yield TimedObservation(
                         each.at, Observation("ADDED", "", "Pod", running), each.place, key, each.version
                     )
         except ValueError as error:
             raise CannotPlan(f"{place}: {error}") from error
 
-    def _pods_of(self, job: Section, moment: Moment, owners: set[str]) -> Iterator[Section]:
+    def _pods_of(self, job: Section, moment: TimedObservation, owners: set[str]) -> Iterator[Section]:
         """Notes the end of a Job. Its Pods, if it has started and has none."""
         metadata, spec, status = job.at("metadata"), job.at("spec"), job.at("status")
         over, start = status.first_true_condition("", "Complete", "Failed"), status.time("startTime")

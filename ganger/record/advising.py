@@ -1,4 +1,4 @@
-"""When a recorder asks for advice or decides: only while its log has the whole cluster."""
+"""Lets a recorder give advice or decide only while its log has the whole cluster."""
 
 import logging
 from collections.abc import Iterable
@@ -13,17 +13,17 @@ from ganger.domain.workloads.needed_kinds import is_read_only_kind
 from ganger.domain.workloads.other_kinds import is_job_kind
 from ganger.domain.workloads.read_kinds.gang_queues import GANG_QUEUE_KINDS
 from ganger.record.arrivals import Arrival, ListEnded, ListPart, Scope, WatchBegan, WatchBroke
-from ganger.record.gaps import SHORTEST_US, Gaps
+from ganger.record.gaps import MIN_GAP_US, GapTracker
 from ganger.record.obstacles import Obstacle
 from ganger.worker.cluster import Cluster
 
 PAUSE_AFTER_ERROR_US: Final = 60 * SECOND
 
-_NEEDED: Final = (NODE.plural, POD.plural)
+_REQUIRED_RESOURCES: Final = (NODE.plural, POD.plural)
 """There is no advice without these. Another kind that cannot be read is not waited for."""
-_JOBS: Final = BatchJobReader.declared.kind.resource
+_JOBS_RESOURCE: Final = BatchJobReader.declared.kind.resource
 """There is no binding without these: the first Pod of a wave would pass for the last one."""
-_ABOUT_GANGS: Final = frozenset(each.kind.resource for each in GANG_QUEUE_KINDS)
+_GANG_RESOURCES: Final = frozenset(each.kind.resource for each in GANG_QUEUE_KINDS)
 """Kinds that are only read, but on which, as on jobs, the minimum or the topology of a gang can depend."""
 
 log = logging.getLogger("ganger.recorder")
@@ -32,18 +32,18 @@ log = logging.getLogger("ganger.recorder")
 class RecorderAdvice:
     """The advice of one recorder, which has yet to list `unlisted`, or to catch up with them."""
 
-    def __init__(self, cluster: Cluster, gaps: Gaps, unlisted: Iterable[Scope]) -> None:
+    def __init__(self, cluster: Cluster, gaps: GapTracker, unlisted: Iterable[Scope]) -> None:
         self._adviser = Adviser(cluster)
         self._now = cluster.clock.now
         self._gaps = gaps
-        self._unlisted = {scope for scope in unlisted if is_decided_on(scope)}
+        self._unlisted = {scope for scope in unlisted if affects_decisions(scope)}
         self._failed: set[Scope] = set()
         """Not listed either, but advice does not wait for them."""
         self._paused_until = 0
 
     def note(self, arrival: Arrival) -> None:
-        """Take note of an arrival before it is written."""
-        if not is_decided_on(arrival.scope):
+        """Track which scopes are listed. Call it before the arrival is written."""
+        if not affects_decisions(arrival.scope):
             return
         match arrival:
             case ListPart():
@@ -52,15 +52,19 @@ class RecorderAdvice:
                 self._unlisted.discard(arrival.scope)
                 self._failed.discard(arrival.scope)
                 self._adviser.pause()
-            case WatchBroke() if arrival.problem and arrival.scope.resource not in _NEEDED:
+            case WatchBroke() if arrival.problem and arrival.scope.resource not in _REQUIRED_RESOURCES:
                 self._failed |= self._unlisted & {arrival.scope}
                 self._unlisted.discard(arrival.scope)
 
-    def obstacle(self) -> Obstacle | None:
-        """Why the log is not new enough to act on. Advice bears a short gap, and a binding does not."""
+    def staleness_obstacle(self) -> Obstacle | None:
+        """Return why the log is too old to act on. Advice tolerates a short gap; a binding does not."""
         awaited = {scope.resource for scope in self._unlisted}
-        awaited |= {scope.resource for scope in self._failed} & {_JOBS}
-        awaited |= {resource for resource in (*_NEEDED, _JOBS) if not self._gaps.is_caught_up(resource)}
+        awaited |= {scope.resource for scope in self._failed} & {_JOBS_RESOURCE}
+        awaited |= {
+            resource
+            for resource in (*_REQUIRED_RESOURCES, _JOBS_RESOURCE)
+            if not self._gaps.is_caught_up(resource)
+        }
         if not awaited:
             return None
         for resource in sorted(awaited):
@@ -68,10 +72,13 @@ class RecorderAdvice:
                 return Obstacle("cluster", f"{resource} cannot be read: {problem}")
         return Obstacle("starting", f"not read yet: {', '.join(sorted(awaited))}", is_usual=True)
 
-    def due(self) -> list[Advised]:
+    def due_advice(self) -> list[Advised]:
         """The advice that the log must get now. An error is logged and pauses advice, but not recording."""
         now = self._now()
-        is_behind = any(now - (self._gaps.since(resource) or now) >= SHORTEST_US for resource in _NEEDED)
+        is_behind = any(
+            now - (self._gaps.unwatched_since(resource) or now) >= MIN_GAP_US
+            for resource in _REQUIRED_RESOURCES
+        )
         if self._unlisted or is_behind or now < self._paused_until:
             self._adviser.pause()
             return []
@@ -83,8 +90,8 @@ class RecorderAdvice:
             return []
 
 
-def is_decided_on(scope: Scope) -> bool:
+def affects_decisions(scope: Scope) -> bool:
     """Whether advice and decisions depend on the objects of `scope`."""
-    if scope.resource in _ABOUT_GANGS or is_job_kind(f"{scope.kind}.{scope.api_group}"):
+    if scope.resource in _GANG_RESOURCES or is_job_kind(f"{scope.kind}.{scope.api_group}"):
         return True
     return scope.kind != EVENT.name and not is_read_only_kind(scope.api_group, scope.kind)

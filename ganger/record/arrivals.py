@@ -1,4 +1,4 @@
-"""What the threads that read an API server pass to the thread that writes the log."""
+"""The messages from the threads that read an API server to the thread that writes the log."""
 
 from collections.abc import Sequence
 from typing import NamedTuple, TypeAlias
@@ -11,7 +11,7 @@ from ganger.sources.api_server.lists import Collection
 
 
 class Scope(NamedTuple):
-    """What one watch covers: a resource such as `pods`, in one namespace or everywhere (None)."""
+    """The scope of one watch: a resource such as `pods`, in one namespace or everywhere (None)."""
 
     resource: str
     kind: str
@@ -23,8 +23,7 @@ class Scope(NamedTuple):
         return cls(collection.kind.resource, collection.kind.name, collection.namespace)
 
     @classmethod
-    def named(cls, name: str) -> "Scope":
-        """The scope that has this `name`."""
+    def from_name(cls, name: str) -> "Scope":
         resource, kind, namespace = name.split("/")
         return cls(resource, kind, namespace or None)
 
@@ -49,7 +48,7 @@ class Changed(msgspec.Struct, frozen=True, gc=False):
 
 
 class ListBegan(NamedTuple):
-    """All objects follow. A list that has not ended is given up."""
+    """The start of a list of all objects. It replaces an earlier list that has not ended."""
 
     scope: Scope
 
@@ -72,7 +71,7 @@ class ListEnded(NamedTuple):
 class WatchBegan(NamedTuple):
     """The server has accepted a watch, at a time in microseconds.
 
-    `has_caught_up` says that all changes from before the start of its reflector have been passed.
+    `has_caught_up` means that all changes from before the start of its reflector have been passed.
     """
 
     scope: Scope

@@ -18,10 +18,10 @@ from ganger.store.errors import ClockWrong
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 
-AGAIN_US: Final = 5 * SECOND
+RECHECK_INTERVAL_US: Final = 5 * SECOND
 """How often the API server is asked while it disagrees or does not answer."""
-BLUR_US: Final = 2 * SECOND
-"""An API server tells its time in whole seconds, and its answer takes a moment."""
+SERVER_TIME_ERROR_US: Final = 2 * SECOND
+"""An API server reports its time in whole seconds, and its answer takes a moment."""
 
 log = logging.getLogger("ganger.recorder")
 
@@ -29,7 +29,7 @@ log = logging.getLogger("ganger.recorder")
 class ClockCheck:
     """Checks the clock of `cluster`, unless that is virtual. For one thread.
 
-    `ask` returns the time of the API server, or None if that tells none. Raises ClusterError as `ask` does.
+    `ask` returns the time of the API server, or None if that reports none. Raises ClusterError as `ask` does.
     """
 
     def __init__(self, cluster: Cluster, ask: Callable[[], int | None]) -> None:
@@ -44,10 +44,10 @@ class ClockCheck:
         """The machine's clock when it was last compared. As all times here, less the steady clock."""
         if isinstance(clock, SystemClock):
             self._wall = clock.wall() - clock.steady()
-            self._compare(clock)
+            self._sync_with_server(clock)
 
-    def problem(self) -> str:
-        """What is wrong with the machine's clock; empty if nothing is. Asks at once after a jump."""
+    def describe_problem(self) -> str:
+        """Describe what is wrong with the machine's clock; empty if nothing is. Rechecks after a jump."""
         clock = self._clock
         if not isinstance(clock, SystemClock):
             return ""
@@ -56,41 +56,41 @@ class ClockCheck:
             self._wall = wall
             clock.advance_to(clock.now())  # it must not go back
             try:
-                self._compare(clock)
+                self._sync_with_server(clock)
             except ClusterError as error:
                 jumped = (
                     f"this machine's clock has jumped by {format_duration(abs(wall - before))}, and {error}"
                 )
                 self._problem = jumped if abs(wall - before) > TOLERANCE_US else ""
-                self._again_at = clock.steady() + AGAIN_US
+                self._again_at = clock.steady() + RECHECK_INTERVAL_US
             if (leap := clock.offset_us - before) > TOLERANCE_US:
                 log.warning("this machine has slept for %s, by the API server's clock", format_duration(leap))
         return self._problem
 
-    def warn(self) -> None:
-        """Say once that the machine's clock is wrong, and once that it is right again."""
-        problem = self.problem()
+    def warn_on_change(self) -> None:
+        """Log once that the machine's clock is wrong, and once that it is right again."""
+        problem = self.describe_problem()
         if problem and not self._has_warned:
             log.warning("%s; no event is dated by this clock", problem)
         elif self._has_warned and not problem:
             log.warning("this machine's clock is right again")
         self._has_warned = bool(problem)
 
-    def require(self) -> None:
+    def require_correct_clock(self) -> None:
         """Raise ClockWrong unless the API server and the database agree with the machine's clock."""
-        if problem := self.problem():
+        if problem := self.describe_problem():
             raise ClockWrong(problem)
         if isinstance(self._clock, SystemClock):
             self._skew.check(self._clock.wall, self._clock.steady)
 
-    def _compare(self, clock: SystemClock) -> None:
-        told, wall, own = self._ask(), self._wall, clock.offset_us
-        server = wall if told is None else told - clock.steady()
+    def _sync_with_server(self, clock: SystemClock) -> None:
+        server_time, wall, own = self._ask(), self._wall, clock.offset_us
+        server = wall if server_time is None else server_time - clock.steady()
         if abs(wall - server) > TOLERANCE_US:
             skew = wall - server if wall > server else wall - server - SECOND  # not "39d" for 40 days
             self._problem = describe_clock_skew("API server", skew) + ": correct it"
-            self._again_at = clock.steady() + AGAIN_US
+            self._again_at = clock.steady() + RECHECK_INTERVAL_US
             clock.pin(own if abs(own - server) <= TOLERANCE_US else server)
         else:
             self._problem, self._again_at = "", math.inf
-            clock.pin(wall if abs(wall - server) <= max(abs(own - server), BLUR_US) else own)
+            clock.pin(wall if abs(wall - server) <= max(abs(own - server), SERVER_TIME_ERROR_US) else own)

@@ -1,4 +1,4 @@
-"""Keeps track of the times in which a kind is not watched, and says which of them the log must have.
+"""Tracks the times in which a kind is not watched, and decides which of them the log must have.
 
 A gap is written twice: without an end while it lasts, so that readers know of it, and again with its end.
 The moment between two watches is no gap, unless changes were lost in it.
@@ -15,7 +15,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import GapCause, NotWatched
 from ganger.record.arrivals import Scope, WatchBroke
 
-SHORTEST_US: Final = 2 * SECOND
+MIN_GAP_US: Final = 2 * SECOND
 SETTLE_US: Final = SECOND
 """A server accepts a watch first and refuses its version then. A gap is over if the watch lasts so long."""
 
@@ -37,7 +37,7 @@ class _Gap:
         return self.written_as is not None
 
 
-class Gaps:
+class GapTracker:
     """The gaps of all resources. Times are in microseconds."""
 
     def __init__(self) -> None:
@@ -53,10 +53,10 @@ class Gaps:
                     gap.since, gap.cause, until=until, lost=gap.lost, written_as=gap.cause
                 )
 
-    def broke(self, arrival: WatchBroke) -> None:
-        """A scope is not watched. The first cause counts, unless a later one says more."""
+    def on_watch_broken(self, arrival: WatchBroke) -> None:
+        """Open or extend the gap of a scope. The first cause counts, unless a later one is more specific."""
         gap = self._gaps.setdefault(arrival.scope.resource, _Gap(arrival.since, arrival.cause))
-        if gap.until is not None and not _is_notable(gap, gap.until) and not gap.problem:
+        if gap.until is not None and not _is_worth_logging(gap, gap.until) and not gap.problem:
             gap.since, gap.cause = arrival.since, arrival.cause
         gap.broken.add(arrival.scope)
         gap.until = None
@@ -66,8 +66,8 @@ class Gaps:
             gap.cause = arrival.cause
         gap.problem = arrival.problem or gap.problem
 
-    def listed(self, scope: Scope, at: int) -> None:
-        """A list has replaced the changes of the gap."""
+    def on_list_ended(self, scope: Scope, at: int) -> None:
+        """Record that a list has replaced the changes in the gap."""
         gap = self._gaps.get(scope.resource)
         if gap is None:
             return
@@ -76,15 +76,14 @@ class Gaps:
         if gap.cause != "listing" and (scope.resource, gap.cause) != ("events", "expired"):
             gap.lost = True
 
-    def watched(self, scope: Scope, at: int, *, has_caught_up: bool = False) -> None:
-        """A scope is watched again."""
+    def on_watch_resumed(self, scope: Scope, at: int, *, has_caught_up: bool = False) -> None:
         gap = self._gaps.get(scope.resource)
         if gap is not None:
             gap.has_caught_up |= has_caught_up
             gap.broken.discard(scope)
             gap.until = None if gap.broken else max(at, gap.since, gap.listed_at)
 
-    def since(self, resource: str) -> int | None:
+    def unwatched_since(self, resource: str) -> int | None:
         """Since when `resource` is not watched; None if it is, also in the moment between two watches."""
         gap = self._gaps.get(resource)
         if gap is None or gap.until is not None:
@@ -93,55 +92,59 @@ class Gaps:
         return None if is_between_watches else gap.since
 
     def is_caught_up(self, resource: str) -> bool:
-        """Whether `resource` is watched, and what a gap has held back has had time to arrive."""
+        """Whether `resource` is watched, and the changes that a gap delayed have had time to arrive."""
         gap = self._gaps.get(resource)
         if gap is None or gap.until is None:
-            return self.since(resource) is None
-        return gap.has_caught_up or bool(gap.listed_at) or not _is_notable(gap, gap.until)
+            return self.unwatched_since(resource) is None
+        return gap.has_caught_up or bool(gap.listed_at) or not _is_worth_logging(gap, gap.until)
 
     def problem_of(self, resource: str) -> str:
-        """The error that keeps `resource` from being watched; empty if there is none."""
+        """Return the error that prevents watching `resource`; empty if there is none."""
         gap = self._gaps.get(resource)
         return "" if gap is None or gap.until is not None else gap.problem
 
-    def problems(self) -> set[str]:
-        """What keeps the gaps in the log from ending."""
+    def logged_gap_problems(self) -> set[str]:
+        """Return the error messages of the gaps that the log has without an end."""
         return {gap.problem for gap in self._gaps.values() if gap.is_written and gap.problem}
 
-    def unended(self) -> list[NotWatched]:
+    def open_gap_events(self) -> list[NotWatched]:
         """The gaps that the log has without an end."""
-        return _together((name, _fact(gap, None)) for name, gap in self._gaps.items() if gap.is_written)
+        return _merge_equal_gaps(
+            (name, _not_watched_event(gap, None)) for name, gap in self._gaps.items() if gap.is_written
+        )
 
-    def due(self, now: int) -> list[NotWatched]:
-        """The facts that the log must get now."""
+    def take_due_events(self, now: int) -> list[NotWatched]:
+        """Return the NotWatched events that the log must get now, and mark them as written."""
         facts = []
         for resource, gap in list(self._gaps.items()):
             if gap.until is not None and now - gap.until >= SETTLE_US:
                 del self._gaps[resource]
-                if _is_notable(gap, gap.until):
-                    facts.append((resource, _fact(gap, gap.until)))
-            elif gap.written_as != gap.cause and _is_notable(gap, gap.until or now):
+                if _is_worth_logging(gap, gap.until):
+                    facts.append((resource, _not_watched_event(gap, gap.until)))
+            elif gap.written_as != gap.cause and _is_worth_logging(gap, gap.until or now):
                 gap.written_as = gap.cause
-                facts.append((resource, _fact(gap, None)))
-        return _together(facts)
+                facts.append((resource, _not_watched_event(gap, None)))
+        return _merge_equal_gaps(facts)
 
-    def stop(self, resources: Iterable[str], now: int) -> list[NotWatched]:
+    def events_on_stop(self, resources: Iterable[str], now: int) -> list[NotWatched]:
         """The last facts of a recorder: from `now` on, none of `resources` is watched."""
-        ended = self.due(now + SETTLE_US)
+        ended = self.take_due_events(now + SETTLE_US)
         written = {resource for resource, gap in self._gaps.items() if gap.is_written}
         stopped = NotWatched(cause="stopped", kinds=(), since=now)
-        return ended + _together((resource, stopped) for resource in resources if resource not in written)
+        return ended + _merge_equal_gaps(
+            (resource, stopped) for resource in resources if resource not in written
+        )
 
 
-def _is_notable(gap: _Gap, until: int) -> bool:
-    return gap.is_written or gap.lost or gap.cause == "stopped" or until - gap.since >= SHORTEST_US
+def _is_worth_logging(gap: _Gap, until: int) -> bool:
+    return gap.is_written or gap.lost or gap.cause == "stopped" or until - gap.since >= MIN_GAP_US
 
 
-def _fact(gap: _Gap, until: int | None) -> NotWatched:
+def _not_watched_event(gap: _Gap, until: int | None) -> NotWatched:
     return NotWatched(cause=gap.cause, kinds=(), lost=gap.lost, since=gap.since, until=until)
 
 
-def _together(facts: Iterable[tuple[str, NotWatched]]) -> list[NotWatched]:
+def _merge_equal_gaps(facts: Iterable[tuple[str, NotWatched]]) -> list[NotWatched]:
     """One fact for all resources that have the same gap."""
     resources: defaultdict[NotWatched, list[str]] = defaultdict(list)
     for resource, fact in facts:

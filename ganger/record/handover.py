@@ -15,7 +15,7 @@ from ganger.store.leases import UNSETTLED, acquire, read_lease_status, release
 from ganger.worker.cluster import Cluster
 from ganger.worker.peers import TTL_S, Peers, new_process_name
 
-LOOK_S: Final = 0.25
+LEASE_POLL_S: Final = 0.25
 """How often a process checks a lease that another process has."""
 
 log = logging.getLogger("ganger.recorder")
@@ -29,7 +29,10 @@ class SchedulerRole(NamedTuple):
 
 
 class SchedulerHook(Protocol):
-    """What a scheduler adds to each turn of the recorder's loop, while it has the lease with `epoch`."""
+    """The steps that a scheduler adds to each turn of the recorder's loop, while it has the lease.
+
+    `epoch` is that of its lease.
+    """
 
     role: SchedulerRole
     epoch: int
@@ -42,7 +45,7 @@ class SchedulerHook(Protocol):
         """Decide and act on a current log. Returns the seconds until more is due, or why it may not act."""
 
 
-def handed_over(state: State, role: SchedulerRole | None) -> Sequence[Payload]:
+def role_change_events(state: State, role: SchedulerRole | None) -> Sequence[Payload]:
     """The facts that give ganger `role` in the log; with None, ganger only watches.
 
     ganger no longer schedules the Pods of an earlier scheduler name.
@@ -53,7 +56,7 @@ def handed_over(state: State, role: SchedulerRole | None) -> Sequence[Payload]:
     return state.observed.scheduler_change_events((role.name,), evicts_others=role.evicts_others)
 
 
-def refuse_while_scheduled(cluster: Cluster) -> None:
+def require_no_scheduler(cluster: Cluster) -> None:
     """Raise Forbidden if a scheduler runs on this log. A scheduler without heartbeats loses its lease."""
     store, stream, observed = cluster.log.store, cluster.log.stream, cluster.state.observed
     if observed is None or not observed.schedules:
@@ -64,7 +67,7 @@ def refuse_while_scheduled(cluster: Cluster) -> None:
     if not peers.has_gone(first.holder, first.beat):
         log.warning("waiting up to %.0fs to see whether the scheduler of this record still runs", TTL_S)
     while not peers.has_gone(first.holder, first.beat):
-        time.sleep(LOOK_S)
+        time.sleep(LEASE_POLL_S)
         found = read_lease_status(store, stream)
         if found is None or found.holder is None:
             return

@@ -19,12 +19,12 @@ class LoggedGap(NamedTuple):
 
 def gaps_by_kind(log: EventLog, until: int | None = None) -> list[LoggedGap]:
     """All gaps of the log up to position `until`, each of one kind, by their beginning."""
-    found: dict[tuple[int, str], LoggedGap] = {}
+    gaps: dict[tuple[int, str], LoggedGap] = {}
     for stored in log.history(CLUSTER, until=until):
         fact = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(fact, NotWatched):
             for kind in fact.kinds:
-                known = found.get((fact.since, kind))
+                known = gaps.get((fact.since, kind))
                 first = stored if known is None else known.first
-                found[fact.since, kind] = LoggedGap(first, replace(fact, kinds=(kind,)))
-    return [found[key] for key in sorted(found)]
+                gaps[fact.since, kind] = LoggedGap(first, replace(fact, kinds=(kind,)))
+    return [gaps[key] for key in sorted(gaps)]

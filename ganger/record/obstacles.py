@@ -8,14 +8,17 @@ from typing import Literal, NamedTuple, TypeAlias
 
 from ganger.store.errors import ClockWrong, StoreError
 
-Reason: TypeAlias = Literal["starting", "store", "clock", "cluster", "name", "binding", "hung"]
+ObstacleReason: TypeAlias = Literal["starting", "store", "clock", "cluster", "name", "binding", "hung"]
 """The values of a metric's label. docs/operate.md explains each."""
 
 
 class Obstacle(NamedTuple):
-    """One that `is_usual` is part of each start or takeover, so it is a fault only if it lasts."""
+    """A reason why a scheduler binds nothing. If it `is_usual`, it is a fault only if it lasts.
 
-    reason: Reason
+    A usual one is part of each start or takeover.
+    """
+
+    reason: ObstacleReason
     message: str
     is_usual: bool = False
 
@@ -24,5 +27,5 @@ STARTING = Obstacle("starting", "the replica has not read its log and the cluste
 CATCHING_UP = Obstacle("starting", "the replica catches up with the cluster after a pause", is_usual=True)
 
 
-def obstacle_of(error: StoreError) -> Obstacle:
+def obstacle_from_error(error: StoreError) -> Obstacle:
     return Obstacle("clock" if isinstance(error, ClockWrong) else "store", str(error))

@@ -21,12 +21,12 @@ from ganger.record.arrivals import (
 )
 from ganger.record.obstacles import STARTING, Obstacle
 
-_MORE_OBJECTS: Final = {"ADDED": 1, "MODIFIED": 0, "DELETED": -1}
+_OBJECT_COUNT_DELTA: Final = {"ADDED": 1, "MODIFIED": 0, "DELETED": -1}
 
 
 @dataclass
-class KindFigures:
-    """How the objects of one kind are followed."""
+class KindStats:
+    """The statistics of the list and watch of one kind."""
 
     objects: int = 0
     behind_s: float = 0
@@ -40,10 +40,10 @@ class KindFigures:
 
 
 @dataclass
-class Figures:
-    """What a recorder has done since it started."""
+class RecorderStats:
+    """The statistics of a recorder since its start."""
 
-    kinds: defaultdict[str, KindFigures] = field(default_factory=lambda: defaultdict(KindFigures))
+    kinds: defaultdict[str, KindStats] = field(default_factory=lambda: defaultdict(KindStats))
     """By resource, such as `pods` or `podgroups.scheduling.volcano.sh`."""
     events: int = 0
     """Events that were written to the log."""
@@ -51,15 +51,15 @@ class Figures:
     """The size of the objects that the API server has sent."""
     not_understood: int = 0
     agreements: Counter[str] = field(default_factory=Counter)
-    """Advice, by how it compares with what the cluster's scheduler said."""
+    """Advice, by how it compares with what the cluster's scheduler reported."""
     counted_at: float = field(default_factory=time.monotonic)
     """When the loop has last set `behind_s`, by the monotonic clock."""
     stands_by: bool = False
     """Whether this is a replica of a scheduler which waits for the lease, and so reads nothing."""
     _objects: Counter[Scope] = field(default_factory=Counter)
 
-    def stand_by(self) -> None:
-        """Follow no kind, and be alive all the same."""
+    def reset_for_standby(self) -> None:
+        """Clear the kinds, and renew `counted_at`, so that a standby replica counts as alive."""
         self.kinds.clear()
         self._objects.clear()
         self.stands_by, self.counted_at = True, time.monotonic()
@@ -70,14 +70,13 @@ class Figures:
         self._objects[scope] += more
         self.kinds[scope.resource].objects += more
 
-    def count(self, arrival: Arrival) -> None:
-        """Add what has come from a reflector."""
+    def count_arrival(self, arrival: Arrival) -> None:
         scope = arrival.scope
         kind = self.kinds[scope.resource]
         match arrival:
             case Changed():
                 self.bytes_read += arrival.size
-                if arrival.seen is not None and (more := _MORE_OBJECTS[arrival.seen.change]):
+                if arrival.seen is not None and (more := _OBJECT_COUNT_DELTA[arrival.seen.change]):
                     self.add_objects(scope, more)
             case ListBegan():
                 kind.listing = True
@@ -95,16 +94,18 @@ class Figures:
                 kind.expired += cause == "expired"
                 kind.silent_connections += cause == "silent"
 
-    def behind_at(self, kind: KindFigures, steady_s: float) -> float:
+    def lag_seconds_at(self, kind: KindStats, steady_s: float) -> float:
         """How many seconds `kind` is behind at `steady_s`. A loop that hangs cannot count its own delay."""
         return kind.behind_s + steady_s - self.counted_at
 
-    def line(self, before: "Figures", seconds: float, steady_s: float) -> str:
+    def format_status_line(self, before: "RecorderStats", seconds: float, steady_s: float) -> str:
         """A report at `steady_s` on the `seconds` since the figures were as `before`."""
         if self.stands_by:
             return "waiting for the lease"
         kinds = self.kinds
-        behind_s = max((self.behind_at(kind, steady_s) for kind in kinds.values() if kind.watched), default=0)
+        behind_s = max(
+            (self.lag_seconds_at(kind, steady_s) for kind in kinds.values() if kind.watched), default=0
+        )
         parts = [
             f"{len(kinds)} kinds, {sum(kind.objects for kind in kinds.values()):,} objects, "
             f"{(self.events - before.events) / seconds:,.1f} events a second"
@@ -125,20 +126,20 @@ class RecorderProgress:
     def __init__(self) -> None:
         self.obstacle: Obstacle | None = STARTING
         """Why the loop of a scheduler did not get to its last turn. For a standby: why it could not lead."""
-        self._figures = Figures()
+        self._figures = RecorderStats()
         self._lock = Lock()
 
     @contextmanager
-    def changing(self) -> Iterator[Figures]:
-        """The figures, which no other thread reads or changes in the context."""
+    def locked_figures(self) -> Iterator[RecorderStats]:
+        """Yield the figures under the lock, for changing them."""
         with self._lock:
             yield self._figures
 
     def idle_s(self) -> float:
-        """The seconds since the loop has last come round."""
+        """Return the seconds since the last turn of the loop."""
         return time.monotonic() - self._figures.counted_at
 
-    def figures(self) -> Figures:
+    def figures(self) -> RecorderStats:
         """A copy of the figures as they are now."""
         with self._lock:
             return deepcopy(self._figures)

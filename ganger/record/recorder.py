@@ -35,7 +35,7 @@ from ganger.domain.workloads.needed_kinds import (
 )
 from ganger.domain.workloads.own_kinds import declaration_events, logged_declarations
 from ganger.domain.workloads.read_scope import SOME_NAMESPACES
-from ganger.record.advising import RecorderAdvice, is_decided_on
+from ganger.record.advising import RecorderAdvice, affects_decisions
 from ganger.record.arrivals import (
     Arrival,
     Changed,
@@ -47,21 +47,21 @@ from ganger.record.arrivals import (
     WatchBroke,
 )
 from ganger.record.clock_check import ClockCheck
-from ganger.record.gaps import SETTLE_US, SHORTEST_US, Gaps
-from ganger.record.handover import SchedulerHook, handed_over, refuse_while_scheduled
+from ganger.record.gaps import MIN_GAP_US, SETTLE_US, GapTracker
+from ganger.record.handover import SchedulerHook, require_no_scheduler, role_change_events
 from ganger.record.logged_gaps import gaps_by_kind
-from ganger.record.obstacles import CATCHING_UP, Obstacle, obstacle_of
+from ganger.record.obstacles import CATCHING_UP, Obstacle, obstacle_from_error
 from ganger.record.progress import RecorderProgress
-from ganger.record.reflector import missing_rule
-from ganger.record.reflectors import DISCOVER_EVERY_S, Reflectors, collections_of
+from ganger.record.reflector import describe_missing_rbac_rule
+from ganger.record.reflectors import DISCOVER_EVERY_S, Reflectors, discover_collections
 from ganger.record.sorter import TICK_S, Sorter
 from ganger.record.writer import Keep, RecordWriter
 from ganger.sources.api_server.client import ApiClient
-from ganger.sources.api_server.discovery import unused_declarations
+from ganger.sources.api_server.discovery import unused_declaration_notes
 from ganger.sources.api_server.errors import RequestRefused
-from ganger.sources.api_server.identity import minor_of_cluster, uid_of_cluster
+from ganger.sources.api_server.identity import fetch_cluster_uid, fetch_minor_version
 from ganger.sources.api_server.lists import Collection
-from ganger.sources.api_server.watches import newest_version
+from ganger.sources.api_server.watches import fetch_resource_version
 from ganger.store.errors import (
     ClockWrong,
     StoreError,
@@ -76,9 +76,9 @@ HEARTBEAT_US: Final = 10 * SECOND
 """A recorder commits at least so often, so that the next one knows when its gap began."""
 PAUSED_US: Final = 10 * SECOND
 """A turn of the loop that takes so long is a gap: the machine has slept, for example."""
-BUSY: Final = 20
+BUSY_ARRIVALS: Final = 20
 BUSY_TICK_S: Final = 0.1
-"""After a turn with BUSY arrivals, the next one collects for so long: a commit costs as much as they do."""
+"""The time for which a turn collects after a busy one: a commit costs as much as its arrivals do."""
 RETRY_S: Final = 0.5
 
 _STORE_OUTAGES: Final = (StoreFull, StoreLocked, StoreReadOnly, StoreUnavailable)
@@ -88,13 +88,13 @@ log = logging.getLogger("ganger.recorder")
 
 
 class OtherNamespaces(GangerError):
-    """A record would keep objects that are not followed any more."""
+    """The record has namespaces that would no longer be watched, so their objects would go stale."""
 
 
 class Recorder:
     """Records the cluster that `client` asks into `cluster`: its `namespaces`, or all without any.
 
-    The resources that are `left_out` are never asked for. Then `lacks` says all that the record lacks.
+    The resources that are `left_out` are never asked for. Then `lacks` describes all that the record lacks.
     The kinds of `declarations` are followed too; with None, those that the log declares.
     With `hook`, that has a part in each turn in place of the advice. A wrong clock is then not waited
     for, but raises ClockWrong: another replica may have a right one.
@@ -118,31 +118,33 @@ class Recorder:
         self.progress = progress or RecorderProgress()
         self._hook, self._cluster, self._now = hook, cluster, cluster.clock.now
         declarations = logged_declarations(cluster.state) if declarations is None else declarations
-        discover = partial(collections_of, client, namespaces, left_out, declarations)
+        discover = partial(discover_collections, client, namespaces, left_out, declarations)
         self._collections = discover()
-        _check_pods_allowed(client, self._collections)
-        identity, minor = uid_of_cluster(client), minor_of_cluster(client)
+        _require_pod_list_access(client, self._collections)
+        identity, minor = fetch_cluster_uid(client), fetch_minor_version(client)
         self._clock_check = clock_check or ClockCheck(cluster, client.server_time)
-        self._writer = self._take_over(
+        self._writer = self._take_over_log(
             identity, keep, lacks or ([SOME_NAMESPACES] if namespaces else []), minor
         )
-        versions = self._declare(client, declarations)
-        _check_namespaces([scope.namespace for scope in versions if scope.kind == POD.name], namespaces)
-        with self.progress.changing() as figures:
+        versions = self._log_declarations(client, declarations)
+        _require_same_namespaces(
+            [scope.namespace for scope in versions if scope.kind == POD.name], namespaces
+        )
+        with self.progress.locked_figures() as figures:
             for scope in versions:
                 figures.add_objects(scope, self._writer.count(scope.api_group, scope.kind, scope.namespace))
         optional = optional_resources([each.kind for each in self._collections])
         self._unread = UnreadScopes(cluster.state.listed, optional)
         scopes = map(Scope.of, self._collections)
         self._resources = {scope.resource for scope in scopes if scope not in self._unread}
-        self._gaps = Gaps()
+        self._gaps = GapTracker()
         if self._writer.written_at is not None:
             unended = [gap for _, gap in gaps_by_kind(cluster.log) if gap.until is None]
             self._gaps.resume(self._resources, unended, min(self._writer.written_at, self._now()))
-        versions |= {scope: "" for scope in versions if self._is_outdated(scope)}
+        versions |= {scope: "" for scope in versions if self._needs_relist(scope)}
         unlisted = {scope for scope in map(Scope.of, self._collections) if not versions.get(scope)}
         self._unlisted = set(unlisted)
-        decided_on = filter(is_decided_on, map(Scope.of, self._collections))
+        decided_on = filter(affects_decisions, map(Scope.of, self._collections))
         self._awaited = frozenset(() if hook is None else decided_on)
         self._advice = RecorderAdvice(cluster, self._gaps, unlisted | self._awaited)
         self._sorter = Sorter(hurries_pods=hook is not None)
@@ -168,20 +170,20 @@ class Recorder:
 
     def run(self, discover_every_s: float = DISCOVER_EVERY_S) -> None:
         """Record until `stop`. Raises ClusterReplaced, and errors of the store that do not pass."""
-        if facts := handed_over(self._cluster.state, None if self._hook is None else self._hook.role):
+        if facts := role_change_events(self._cluster.state, None if self._hook is None else self._hook.role):
             self._facts += facts
             self._versions = dict.fromkeys(self._awaited, "")  # or a successor would not list them
             self._flush()
         self._reflectors.start(self._collections, discover_every_s)
         try:
             while not self._stopped.is_set() and self._reflectors.failure is None:
-                self._turn()
+                self._run_loop_turn()
         finally:
             self._sorter.close()
             self._reflectors.stop()
             self._stopped.set()
-        self._turn()
-        self._facts += self._gaps.stop(self._resources, self._now())
+        self._run_loop_turn()
+        self._facts += self._gaps.events_on_stop(self._resources, self._now())
         self._flush()
         if self._reflectors.failure is not None:
             raise self._reflectors.failure
@@ -190,7 +192,7 @@ class Recorder:
         """Have `run` write what has arrived, and return. For any thread."""
         self._stopped.set()
 
-    def has_listed(self) -> bool:
+    def has_listed_all_kinds(self) -> bool:
         """Whether the first list of each kind is in the log, or has failed. For any thread."""
         return not self._unlisted
 
@@ -198,24 +200,26 @@ class Recorder:
         """Have the next turn begin now. For any thread."""
         self._sorter.wake()
 
-    def add(self, facts: Sequence[Payload]) -> None:
+    def commit_facts(self, facts: Sequence[Payload]) -> None:
         """Commit `facts` as one batch, if need be after an outage. For the thread of `run`."""
-        self._commit(lambda: self._writer.write((), {}, facts))
+        self._commit_with_retry(lambda: self._writer.write((), {}, facts))
 
-    def _take_over(self, identity: str, keep: Keep, lacks: Sequence[str], minor: int) -> RecordWriter:
+    def _take_over_log(self, identity: str, keep: Keep, lacks: Sequence[str], minor: int) -> RecordWriter:
         writer = partial(RecordWriter, self._cluster, identity, keep, lacks=lacks, minor=minor)
         if self._hook is not None:
             return writer(epoch=self._hook.epoch, reconciler=self._hook.reconciler)
-        refuse_while_scheduled(self._cluster)
+        require_no_scheduler(self._cluster)
         return writer()
 
-    def _declare(self, client: ApiClient, declarations: Sequence[JobKind]) -> dict[Scope, str]:
+    def _log_declarations(self, client: ApiClient, declarations: Sequence[JobKind]) -> dict[Scope, str]:
         """Log `declarations`, and return the versions to go on from. A kind that has changed needs a list."""
-        for sentence in unused_declarations(client, declarations, (each.kind for each in self._collections)):
+        for sentence in unused_declaration_notes(
+            client, declarations, (each.kind for each in self._collections)
+        ):
             log.warning(sentence)
         state, writer = self._cluster.state, self._writer
         events = declaration_events(state, declarations, drops_others=True)
-        scopes = [Scope.named(name) for name in writer.versions()]
+        scopes = [Scope.from_name(name) for name in writer.versions()]
         for gone in (each for each in events if isinstance(each, ObjectGone)):
             log.warning("%s are no longer declared, and are logged as deleted", gone.key)
             for scope in (each for each in scopes if each.resource == gone.key):
@@ -223,31 +227,35 @@ class Recorder:
                 writer.end_list(scope.api_group, scope.kind, scope.namespace, {scope.name: ""})
         if changed := {each.key for each in events}:
             writer.write((), {each.name: "" for each in scopes if each.resource in changed}, events)
-        return {Scope.named(name): version for name, version in writer.versions().items()}
+        return {Scope.from_name(name): version for name, version in writer.versions().items()}
 
-    def _is_outdated(self, scope: Scope) -> bool:
+    def _needs_relist(self, scope: Scope) -> bool:
         """Whether a list is needed. A gang of another system may have become a declared kind, too.
 
         A scheduler which is new to the record begins with lists: it reads its own Pods by other rules.
         """
         hook = self._hook
-        if hook is not None and is_decided_on(scope) and handed_over(self._cluster.state, hook.role):
+        if (
+            hook is not None
+            and affects_decisions(scope)
+            and role_change_events(self._cluster.state, hook.role)
+        ):
             return True
         is_declared = (scope.api_group, scope.kind) in DECLARED
-        return self._writer.is_outdated(scope.name) or (is_declared and bool(self._newly_listed(scope)))
+        return self._writer.is_outdated(scope.name) or (is_declared and bool(self._kind_listed_events(scope)))
 
-    def _newly_listed(self, scope: Scope) -> list[KindListed]:
+    def _kind_listed_events(self, scope: Scope) -> list[KindListed]:
         """The fact that `scope` was listed, if the log needs it and does not have it."""
         kind, namespace = listed_kind_name(scope.api_group, scope.kind), scope.namespace or ""
         if kind is None or (kind, namespace) in self._cluster.state.listed:
             return []
         return [KindListed(kind=kind, namespace=namespace)]
 
-    def _turn(self) -> None:
+    def _run_loop_turn(self) -> None:
         arrivals, oldest = self._sorter.take(self._tick_s)
-        self._tick_s = BUSY_TICK_S if len(arrivals) >= BUSY else TICK_S
+        self._tick_s = BUSY_TICK_S if len(arrivals) >= BUSY_ARRIVALS else TICK_S
         self._check_clock()
-        self._note_delay("paused", PAUSED_US)
+        self._add_gap_if_delayed("paused", PAUSED_US)
         for arrival in arrivals:
             if isinstance(arrival, Changed):
                 self._versions[arrival.scope] = arrival.version
@@ -255,28 +263,30 @@ class Recorder:
                     self._seen.append(arrival.seen)
             else:
                 self._advice.note(arrival)
-                self._accept(arrival)
-        self._facts += self._gaps.due(self._now())
+                self._on_list_or_watch_change(arrival)
+        self._facts += self._gaps.take_due_events(self._now())
         if (observed := self._cluster.state.observed) is not None:
             self._facts += observed.version_change_events(ClusterVersion(self._reflectors.minor, "server"))
         if self._seen or self._versions or self._facts or self._now() - self._committed_at >= HEARTBEAT_US:
             self._flush()
         if self._hook is None:
-            self._advise()
+            self._commit_due_advice()
         else:
-            self._steer(self._hook, arrivals)
-        self._count(arrivals, oldest)
-        self._warn()
+            self._run_scheduler_hook(self._hook, arrivals)
+        self._update_stats(arrivals, oldest)
+        self._warn_of_new_problems()
 
-    def _accept(self, arrival: ListBegan | ListPart | ListEnded | WatchBegan | WatchBroke) -> None:
+    def _on_list_or_watch_change(
+        self, arrival: ListBegan | ListPart | ListEnded | WatchBegan | WatchBroke
+    ) -> None:
         scope = arrival.scope
         match arrival:
             case ListBegan():
-                self._unread.listed(scope)
+                self._unread.mark_listed(scope)
                 self._resources.add(scope.resource)
-                # After half a list, a watch from the old version would undo what the list has said.
+                # After half a list, a watch from the old version would undo what the list has reported.
                 self._versions[scope] = ""
-                self._flush_events()
+                self._flush_if_has_events()
                 self._writer.begin_list(scope.api_group, scope.kind, scope.namespace)
             case ListPart():
                 self._seen += arrival.seen
@@ -284,31 +294,31 @@ class Recorder:
             case ListEnded():
                 self._end_list(scope, arrival.version)
             case WatchBegan():
-                self._gaps.watched(scope, arrival.at, has_caught_up=arrival.has_caught_up)
+                self._gaps.on_watch_resumed(scope, arrival.at, has_caught_up=arrival.has_caught_up)
             case WatchBroke() if scope in self._unread:
-                self._unread.broke(arrival)
+                self._unread.on_watch_broken(arrival)
             case WatchBroke():
                 self._resources.add(scope.resource)
-                self._gaps.broke(arrival)
+                self._gaps.on_watch_broken(arrival)
         if isinstance(arrival, ListEnded) or (isinstance(arrival, WatchBroke) and arrival.problem):
             self._unlisted.discard(scope)
 
     def _end_list(self, scope: Scope, version: str) -> None:
-        self._flush_events()
+        self._flush_if_has_events()
         self._versions.pop(scope, None)
         # In the transaction of the version: a recorder which resumes there does not list again.
-        facts = self._newly_listed(scope) if version else []
+        facts = self._kind_listed_events(scope) if version else []
         versions = {scope.name: version}
-        self._commit(
+        self._commit_with_retry(
             lambda: self._writer.end_list(scope.api_group, scope.kind, scope.namespace, versions, facts)
         )
         if version:
-            self._gaps.listed(scope, self._now())
+            self._gaps.on_list_ended(scope, self._now())
         else:
-            self._gaps.watched(scope, self._now())
+            self._gaps.on_watch_resumed(scope, self._now())
             self._resources.discard(scope.resource)
 
-    def _flush_events(self) -> None:
+    def _flush_if_has_events(self) -> None:
         """Versions alone wait for the next commit. So an empty list, as most are, needs only one."""
         if self._seen or self._facts:
             self._flush()
@@ -318,101 +328,102 @@ class Recorder:
         versions = {scope.name: version for scope, version in self._versions.items()}
         self._seen, self._versions, self._facts = [], {}, []
         listing, self._has_list_part = self._has_list_part, False
-        self._commit(lambda: self._writer.write(seen, versions, facts, listing=listing))
+        self._commit_with_retry(lambda: self._writer.write(seen, versions, facts, listing=listing))
 
-    def _advise(self) -> None:
-        if advice := self._advice.due():
-            self.add(advice)
-            with self.progress.changing() as figures:
+    def _commit_due_advice(self) -> None:
+        if advice := self._advice.due_advice():
+            self.commit_facts(advice)
+            with self.progress.locked_figures() as figures:
                 figures.agreements.update(each.agreement for each in advice)
 
-    def _steer(self, hook: SchedulerHook, arrivals: Sequence[Arrival]) -> None:
+    def _run_scheduler_hook(self, hook: SchedulerHook, arrivals: Sequence[Arrival]) -> None:
         hook.note(arrivals)
         if self._stopped.is_set():
             return
         try:
-            outcome = self._obstacle() or hook.turn(self.add)
-        except self._outages as error:
-            outcome = obstacle_of(error)
-            self.add(())  # waits for the store, and reads a decision whose answer was lost
+            outcome = self._staleness_obstacle() or hook.turn(self.commit_facts)
+        except self._retryable_errors as error:
+            outcome = obstacle_from_error(error)
+            self.commit_facts(())  # waits for the store, and reads a decision whose answer was lost
         if isinstance(outcome, Obstacle):
             self.progress.obstacle = outcome
         else:
             self.progress.obstacle, self._tick_s = None, min(self._tick_s, outcome)
 
-    def _obstacle(self) -> Obstacle | None:
-        """Why the log is too old to act on."""
-        return self._advice.obstacle() or (CATCHING_UP if self._now() < self._caught_up_at else None)
+    def _staleness_obstacle(self) -> Obstacle | None:
+        """Return why the log is too old to act on; None if it is current."""
+        return self._advice.staleness_obstacle() or (
+            CATCHING_UP if self._now() < self._caught_up_at else None
+        )
 
-    def _commit(self, write: Callable[[], list[Event]]) -> None:
+    def _commit_with_retry(self, write: Callable[[], list[Event]]) -> None:
         position = self._cluster.position
         try:
             events = write()
-        except self._outages as error:
-            self.progress.obstacle = obstacle_of(error)
+        except self._retryable_errors as error:
+            self.progress.obstacle = obstacle_from_error(error)
             log.warning("%s; the recorder waits for the store", error)
-            events = self._after_outage(lambda: self._committed_after(position) or write())
+            events = self._retry_during_outage(lambda: self._events_committed_after(position) or write())
             log.warning("the store can be written again")
-            self._note_delay("store", SHORTEST_US)
+            self._add_gap_if_delayed("store", MIN_GAP_US)
         self._committed_at = self._now()
-        with self.progress.changing() as figures:
+        with self.progress.locked_figures() as figures:
             figures.events += len(events)
             figures.not_understood += sum(isinstance(event.payload, NotUnderstood) for event in events)
 
-    def _committed_after(self, position: int) -> list[Event]:
+    def _events_committed_after(self, position: int) -> list[Event]:
         """The events of a commit whose answer was lost. Writing its changes again would repeat them."""
         self._writer.versions()  # waits for the transaction of a lost connection
         self._cluster.refresh()
         return [self._cluster.event(each + 1) for each in range(position, self._cluster.position)]
 
-    def _after_outage(self, write: Callable[[], list[Event]]) -> list[Event]:
+    def _retry_during_outage(self, write: Callable[[], list[Event]]) -> list[Event]:
         """Repeat `write` until it succeeds. Raises the store's error if the recorder is stopped first."""
         began = time.monotonic()
         while True:
             is_last = self._stopped.wait(RETRY_S)
             try:
                 return write()
-            except self._outages:
+            except self._retryable_errors:
                 if is_last:
                     raise
-            self._count((), dict.fromkeys(self._resources, began))
+            self._update_stats((), dict.fromkeys(self._resources, began))
 
     def _check_clock(self) -> None:
-        """A recorder goes on with a wrong clock, and a scheduler ends its term."""
+        """Warn of a wrong clock. A scheduler raises ClockWrong instead, which ends its term."""
         if self._hook is None:
-            self._clock_check.warn()
-        elif problem := self._clock_check.problem():
+            self._clock_check.warn_on_change()
+        elif problem := self._clock_check.describe_problem():
             raise ClockWrong(problem)
 
     @property
-    def _outages(self) -> tuple[type[StoreError], ...]:
-        """The errors that the loop waits out."""
+    def _retryable_errors(self) -> tuple[type[StoreError], ...]:
         return OUTAGES if self._hook is None else _STORE_OUTAGES
 
-    def _note_delay(self, cause: GapCause, shortest_us: int) -> None:
-        """State a gap of all kinds if the loop was held up for `shortest_us` or longer."""
+    def _add_gap_if_delayed(self, cause: GapCause, shortest_us: int) -> None:
+        """Add a gap of all kinds if the loop was delayed for `shortest_us` or longer."""
         since, self._awake_at = self._awake_at, self._now()
         if self._awake_at - since >= shortest_us:
             kinds = tuple(sorted(self._resources))
             self._facts.append(NotWatched(cause=cause, kinds=kinds, since=since, until=self._awake_at))
             self._caught_up_at = self._awake_at + SETTLE_US
 
-    def _count(self, arrivals: Sequence[Arrival], oldest: dict[str, float]) -> None:
+    def _update_stats(self, arrivals: Sequence[Arrival], oldest: dict[str, float]) -> None:
         now, steady = self._now(), time.monotonic()
-        with self.progress.changing() as figures:
+        with self.progress.locked_figures() as figures:
             figures.counted_at = steady
             for arrival in arrivals:
-                figures.count(arrival)
+                figures.count_arrival(arrival)
             for resource in figures.kinds.keys() - self._resources:
                 del figures.kinds[resource]
             for resource in self._resources:
-                kind, since = figures.kinds[resource], self._gaps.since(resource)
+                kind, since = figures.kinds[resource], self._gaps.unwatched_since(resource)
                 kind.watched = since is None
                 kind.behind_s = max(steady - oldest.get(resource, steady), (now - (since or now)) / SECOND)
 
-    def _warn(self) -> None:
-        """Name each problem once, for as long as it lasts."""
-        problems = self._gaps.problems() | self._unread.problems()
+    def _warn_of_new_problems(self) -> None:
+        """Log each problem once, and log when all have ended."""
+        problems = self._gaps.logged_gap_problems() | self._unread.problem_messages()
         for problem in sorted(problems - self._problems):
             log.warning("%s; the recorder keeps trying", problem)
         if self._problems and not problems:
@@ -420,19 +431,19 @@ class Recorder:
         self._problems = problems
 
 
-def _check_pods_allowed(client: ApiClient, collections: Sequence[Collection]) -> None:
+def _require_pod_list_access(client: ApiClient, collections: Sequence[Collection]) -> None:
     for pods in (each for each in collections if each.kind.name == POD.name):
         try:
-            newest_version(client, pods)
+            fetch_resource_version(client, pods)
         except RequestRefused as error:
             if error.code != HTTPStatus.FORBIDDEN:
                 raise
             hint = "; or record one namespace, with -n NAME" if pods.namespace is None else ""
-            text = f"{client.who} refuses to list Pods: {missing_rule(pods)}{hint}"
+            text = f"{client.who} refuses to list Pods: {describe_missing_rbac_rule(pods)}{hint}"
             raise RequestRefused(text, code=error.code) from error
 
 
-def _check_namespaces(recorded: Sequence[str | None], wanted: Sequence[str]) -> None:
+def _require_same_namespaces(recorded: Sequence[str | None], wanted: Sequence[str]) -> None:
     if any(name not in wanted if wanted else name is not None for name in recorded):
         before = " ".join(f"-n {name}" for name in sorted(filter(None, recorded))) or "all namespaces"
         raise OtherNamespaces(
@@ -442,11 +453,11 @@ def _check_namespaces(recorded: Sequence[str | None], wanted: Sequence[str]) -> 
 
 # Kinds that a record can do without, and has never listed. A role of an earlier release forbids them.
 #
-# They have no gaps, since the log says nothing of them. An answer that needs one says that it was not read.
+# They have no gaps, since the log has nothing of them. An answer that needs one notes that it was not read.
 
 
 class UnreadScopes:
-    """Follows those of a recorder, whose log has `listed` some kinds. `optional` are more resources."""
+    """Tracks the optional scopes that the log has never `mark_listed`. `optional` names further resources."""
 
     def __init__(self, listed: Iterable[tuple[str, str]], optional: Container[str]) -> None:
         self._listed = set(listed)
@@ -455,16 +466,16 @@ class UnreadScopes:
 
     def __contains__(self, scope: Scope) -> bool:
         is_optional = scope.resource in self._optional or is_read_only_kind(scope.api_group, scope.kind)
-        return is_optional and _entry_of(scope) not in self._listed
+        return is_optional and _listed_key_of(scope) not in self._listed
 
-    def broke(self, arrival: WatchBroke) -> None:
+    def on_watch_broken(self, arrival: WatchBroke) -> None:
         self._broken[arrival.scope] = arrival
 
-    def listed(self, scope: Scope) -> None:
-        self._listed.add(_entry_of(scope))
+    def mark_listed(self, scope: Scope) -> None:
+        self._listed.add(_listed_key_of(scope))
         self._broken.pop(scope, None)
 
-    def problems(self) -> set[str]:
+    def problem_messages(self) -> set[str]:
         """A sentence for all that are forbidden, and one for each other problem, once all were tried."""
         broken = self._broken.values()
         if any(each.cause in ("listing", "undiscovered") for each in broken):
@@ -476,5 +487,5 @@ class UnreadScopes:
         return problems
 
 
-def _entry_of(scope: Scope) -> tuple[str, str]:
+def _listed_key_of(scope: Scope) -> tuple[str, str]:
     return listed_kind_name(scope.api_group, scope.kind) or "", scope.namespace or ""

@@ -1,12 +1,12 @@
 """Follows one kind: a list, then one watch after the other, each from the last version that was seen.
 
 A dead connection and a quiet kind look the same, and bookmarks are not promised. So each watch asks to be
-ended after less than a minute. A connection without a byte for longer than the client's patience is dead.
+ended after less than a minute. A connection without a byte for longer than the client's read timeout is dead.
 
 A server accepts a watch with the version of another or a restored cluster, and then sends nothing. So the
 cluster's uid is compared before each watch. The version is compared too, unless the last watch was healthy.
 
-A watch does not tell when it has caught up, which a scheduler must know. So its first watches are short. It
+A watch does not report when it has caught up, which a scheduler must know. So its first watches are short. It
 has caught up at the version that the cluster had before them, or when the server ends one after a silence.
 A server sends what it has at once, and the end shows that nothing is still on the way.
 """
@@ -31,19 +31,25 @@ from ganger.record.arrivals import (
     WatchBroke,
 )
 from ganger.sources.api_server.client import ApiClient
-from ganger.sources.api_server.errors import ClusterError, CredentialsFailed, RequestRefused, Silent
-from ganger.sources.api_server.identity import uid_of_cluster
-from ganger.sources.api_server.lists import PAGE, Collection, page_of
-from ganger.sources.api_server.watches import WatchEvent, newest_version, number_of_version, watch, watch_list
+from ganger.sources.api_server.errors import ClusterError, CredentialsFailed, RequestRefused, StreamStalled
+from ganger.sources.api_server.identity import fetch_cluster_uid
+from ganger.sources.api_server.lists import PAGE_SIZE, Collection, fetch_page
+from ganger.sources.api_server.watches import (
+    WatchEvent,
+    fetch_resource_version,
+    parse_resource_version,
+    watch,
+    watch_list,
+)
 
 WATCH_TIMEOUTS_S: Final = range(45, 60)
-"""Below the client's patience, and below the minute after which load balancers close idle connections."""
+"""Below the client's read timeout, and the minute after which load balancers close idle connections."""
 CATCH_UP_TIMEOUT_S: Final = 1
-CATCH_UP_PATIENCE_S: Final = 5
+CATCH_UP_READ_TIMEOUT_S: Final = 5
 """Not every proxy passes the timeout on, or the end of a watch."""
 SILENCE_US: Final = SECOND // 2
-FIRST_PAUSE_S: Final = 0.02
-LONGEST_PAUSE_S: Final = 15.0
+MIN_BACKOFF_S: Final = 0.02
+MAX_BACKOFF_S: Final = 15.0
 
 
 class ClusterReplaced(GangerError):
@@ -54,7 +60,7 @@ class Reflector:
     """Passes what happens in `collection` after `version` to `put`; without a version, a list first.
 
     `identity` is the uid of kube-system, empty if it is not known. `now` is the time in microseconds.
-    If it `catches_up`, it tells when it has, by a WatchBegan or, if a watch fails before that, by a list.
+    If it `catches_up`, it reports when it has, by a WatchBegan or, if a watch fails before that, by a list.
     """
 
     def __init__(
@@ -82,30 +88,30 @@ class Reflector:
         self._pause_s = 0.0
 
     def step(self) -> float:
-        """Make one list or one watch; the seconds to wait before the next step. Raises ClusterReplaced."""
+        """Run one list or one watch; return the backoff in seconds. Raises ClusterReplaced."""
         began = self._now()
-        self._pause_s = min(max(2 * self._pause_s, FIRST_PAUSE_S), LONGEST_PAUSE_S)
+        self._pause_s = min(max(2 * self._pause_s, MIN_BACKOFF_S), MAX_BACKOFF_S)
         try:
-            self._check_identity()
+            self._require_same_cluster()
             if not self.version:
                 self._list()
-                return 0  # the pause is kept: a server that refuses each watch is not listed in a loop
+                return 0  # the backoff stays: a server that refuses each watch is not listed in a loop
             self._watch()
         except ClusterError as error:
             self.client.close()
             self._is_version_trusted = False
-            was_catching_up, broke = self._is_behind and self.version, self._broken_by(error)
+            was_catching_up, broke = self._is_behind and self.version, self._watch_broke_from_error(error)
             if was_catching_up:  # a kind with a problem is not waited for, so the list is tried first
                 self.version, broke = "", broke._replace(problem="")
             self._put(broke)
-        if self._now() - began > LONGEST_PAUSE_S * SECOND:
+        if self._now() - began > MAX_BACKOFF_S * SECOND:
             self._pause_s = 0
         return self._pause_s * random.uniform(0.5, 1)
 
-    def _check_identity(self) -> None:
+    def _require_same_cluster(self) -> None:
         if not self._identity:
             return
-        found = uid_of_cluster(self.client)
+        found = fetch_cluster_uid(self.client)
         if not found:
             raise ClusterError(
                 f"{self.client.who} does not show the namespace kube-system, which identifies the cluster: "
@@ -117,16 +123,16 @@ class Reflector:
                 f"not {self._identity}): record it under another name, with `--cluster NAME`"
             )
 
-    def _broken_by(self, error: ClusterError) -> WatchBroke:
+    def _watch_broke_from_error(self, error: ClusterError) -> WatchBroke:
         cause: GapCause = "unreachable"
         since, problem = self._now(), str(error)
         match error:
-            case Silent():
+            case StreamStalled():
                 cause, since = "silent", self._heard_at
             case CredentialsFailed():
                 cause = "unauthorized"
             case RequestRefused(code=HTTPStatus.FORBIDDEN):
-                cause, problem = "forbidden", missing_rule(self.collection)
+                cause, problem = "forbidden", describe_missing_rbac_rule(self.collection)
             case RequestRefused(code=HTTPStatus.NOT_FOUND) if self.collection.kind.group:
                 cause = "notServed"  # for the core API, only a proxy answers so
             case RequestRefused(code=HTTPStatus.GONE):
@@ -140,17 +146,19 @@ class Reflector:
     # Watches
 
     def _watch(self) -> None:
-        reached = number_of_version(self.version)
+        reached = parse_resource_version(self.version)
         is_sure = self._is_version_trusted and not self._is_behind
-        newest = 0 if is_sure else number_of_version(newest_version(self.client, self.collection))
+        newest = (
+            0 if is_sure else parse_resource_version(fetch_resource_version(self.client, self.collection))
+        )
         if 0 < newest < reached:  # the cluster's etcd was restored from a backup
             self.version = ""
             self._put(WatchBroke(self._scope, self._now(), "restored"))
             return
-        self._tell_if_caught_up(0 < newest == reached)
+        self._report_if_caught_up(0 < newest == reached)
         if self._is_behind:
             events = watch(
-                self.client, self.collection, self.version, CATCH_UP_TIMEOUT_S, CATCH_UP_PATIENCE_S
+                self.client, self.collection, self.version, CATCH_UP_TIMEOUT_S, CATCH_UP_READ_TIMEOUT_S
             )
         else:
             events = watch(self.client, self.collection, self.version, random.choice(WATCH_TIMEOUTS_S))
@@ -159,19 +167,19 @@ class Reflector:
         idle_since = self._now()
         for event in events:
             self._heard_at = self._now()
-            number = number_of_version(event.version)
+            number = parse_resource_version(event.version)
             if 0 < number <= reached:
                 continue  # from a server that is behind the one which was asked before
             reached, self.version = number, event.version
             self._is_version_trusted, self._pause_s = True, 0
             self._put(Changed(self._scope, event.version, event.seen, event.size))
-            self._tell_if_caught_up(0 < newest <= reached)
+            self._report_if_caught_up(0 < newest <= reached)
             if event.seen is not None:
                 idle_since = self._now()
-        self._tell_if_caught_up(self._now() - idle_since >= SILENCE_US)
+        self._report_if_caught_up(self._now() - idle_since >= SILENCE_US)
         self._put(WatchBroke(self._scope, self._now(), "unreachable"))
 
-    def _tell_if_caught_up(self, has_caught_up: bool) -> None:
+    def _report_if_caught_up(self, has_caught_up: bool) -> None:
         if self._is_behind and has_caught_up:
             self._is_behind = False
             self._put(WatchBegan(self._scope, self._now(), has_caught_up=True))
@@ -184,7 +192,7 @@ class Reflector:
         self._put(ListEnded(self._scope, self.version))
 
     def _list_by_watch(self) -> str:
-        """The version of the list; empty if WatchList does not work. After a failure, pages are used."""
+        """List by WatchList and return the version; empty if that fails, and pages are then used."""
         self._has_watch_list = False
         try:
             version = self._put_initial_events(watch_list(self.client, self.collection))
@@ -210,13 +218,13 @@ class Reflector:
                 break  # an ordinary watch: something on the way has dropped sendInitialEvents
             part.append(event.seen)
             size += event.size
-            if len(part) == PAGE:
+            if len(part) == PAGE_SIZE:
                 self._put(ListPart(self._scope, part, size))
                 part, size = [], 0
         return ""
 
     def _list_by_pages(self) -> str:
-        kind, page = self.collection.kind, page_of(self.client, self.collection)
+        kind, page = self.collection.kind, fetch_page(self.client, self.collection)
         if not page.version:
             raise ClusterError(f"{self.client.who} lists {kind.resource} without a resourceVersion")
         self._put(ListBegan(self._scope))
@@ -228,11 +236,11 @@ class Reflector:
             self._put(ListPart(self._scope, seen, sum(map(len, page.objects))))
             if not page.rest:
                 return page.version
-            page = page_of(self.client, self.collection, page.rest)
+            page = fetch_page(self.client, self.collection, page.rest)
 
 
-def missing_rule(collection: Collection) -> str:
-    """The rule of RBAC that allows to follow `collection`."""
+def describe_missing_rbac_rule(collection: Collection) -> str:
+    """Describe the RBAC rule that is needed to list and watch `collection`."""
     kind, namespace = collection
     role = "a ClusterRole" if namespace is None else f"a Role of namespace {namespace}"
     return f'missing in {role}: `list` and `watch` on `{kind.plural}` in API group "{kind.group}"'

@@ -13,25 +13,25 @@ from ganger.record.reflector import Reflector
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.discovery import served_kinds
 from ganger.sources.api_server.errors import ClusterError
-from ganger.sources.api_server.identity import minor_of_cluster
+from ganger.sources.api_server.identity import fetch_minor_version
 from ganger.sources.api_server.lists import Collection
 
 DISCOVER_EVERY_S: Final = 30.0
-TURN_S: Final = 30.0
-"""How long a first list waits for the one before it. Nodes and groups come before the Pods that name them."""
-STOP_S: Final = 0.2
-"""How long a stop waits for a thread. One that is connecting cannot be interrupted, and ends later."""
+LIST_ORDER_TIMEOUT_S: Final = 30.0
+"""The timeout of a first list for the one before it: Nodes and groups come before their Pods."""
+JOIN_TIMEOUT_S: Final = 0.2
+"""The timeout for joining a thread. One that is connecting cannot be interrupted, and ends later."""
 
 log = logging.getLogger("ganger.recorder")
 
 
-def collections_of(
+def discover_collections(
     client: ApiClient,
     namespaces: Sequence[str],
     left_out: Container[str] = (),
     declarations: Sequence[JobKind] = (),
 ) -> list[Collection]:
-    """What there is to follow, in `namespaces` or, without any, everywhere. Raises ClusterError."""
+    """Return the collections to watch in `namespaces`, or everywhere if it is empty. Raises ClusterError."""
     return [
         Collection(kind, namespace)
         for kind in needed_kinds(served_kinds(client, needed_api_groups(declarations)), declarations)
@@ -40,7 +40,7 @@ def collections_of(
     ]
 
 
-class _Running(NamedTuple):
+class _ReflectorThread(NamedTuple):
     reflector: Reflector
     thread: Thread
     stopped: Event
@@ -49,7 +49,7 @@ class _Running(NamedTuple):
 class Reflectors:
     """Passes all that happens after `versions` to `put`. `failure` is an error that has ended a thread.
 
-    The scopes that are `awaited` are listed before all others, or else tell when they have caught up.
+    The scopes that are `awaited` are listed before all others, or else report when they have caught up.
     """
 
     def __init__(
@@ -73,37 +73,37 @@ class Reflectors:
         self._now = now
         self._versions = dict(versions)
         self._awaited = awaited
-        self._running: dict[Scope, _Running] = {}
+        self._running: dict[Scope, _ReflectorThread] = {}
         self._missing: set[Scope] = set()
         self._discovered_at: int | None = None
         self._stopped = Event()
 
     def start(self, collections: Sequence[Collection], discover_every_s: float) -> None:
         """Follow `collections`, and what later discoveries find."""
-        self._follow(sorted(collections, key=lambda each: Scope.of(each) not in self._awaited))
-        self._discovery = self._thread("discovery", lambda: self._discover(discover_every_s))
+        self._sync_reflectors(sorted(collections, key=lambda each: Scope.of(each) not in self._awaited))
+        self._discovery = self._start_thread("discovery", lambda: self._run_discovery_loop(discover_every_s))
 
     def stop(self) -> None:
         """End all threads. `put` must not wait any more."""
         self._stopped.set()
         self._client.abort()
-        self._discovery.join(STOP_S)
+        self._discovery.join(JOIN_TIMEOUT_S)
         running = list(self._running.values())
         for each in running:
-            _interrupt(each)
+            _interrupt_reflector(each)
         for each in running:
-            each.thread.join(STOP_S)
+            each.thread.join(JOIN_TIMEOUT_S)
 
-    def _discover(self, every_s: float) -> None:
+    def _run_discovery_loop(self, every_s: float) -> None:
         while not self._stopped.wait(every_s):
             try:
-                self._follow(self._discover_collections())
-                self.minor = minor_of_cluster(self._client)
+                self._sync_reflectors(self._discover_collections())
+                self.minor = fetch_minor_version(self._client)
             except ClusterError as error:
                 if not self._stopped.is_set():
                     log.warning("cannot look for new kinds: %s", error)
 
-    def _follow(self, collections: Sequence[Collection]) -> None:
+    def _sync_reflectors(self, collections: Sequence[Collection]) -> None:
         wanted = {Scope.of(collection): collection for collection in collections}
         listed = Event()
         listed.set()
@@ -111,16 +111,16 @@ class Reflectors:
             if scope in self._running:
                 self._running[scope].reflector.collection = collection  # its API version may be new
             elif not self._stopped.is_set():
-                listed = self._start(scope, collection, after=listed)
+                listed = self._start_reflector(scope, collection, after=listed)
         # A server that has just started does not name all kinds yet. So a kind must be missing twice.
         missing = (self._running.keys() | self._versions.keys()) - wanted.keys()
         for scope in missing & self._missing:
-            self._remove(scope)
+            self._remove_reflector(scope)
         self._missing, self._discovered_at = missing, self._now()
 
-    def _start(self, scope: Scope, collection: Collection, *, after: Event) -> Event:
-        """Start a reflector, which makes its first list `after` another one; what the next one waits for."""
-        version, client = self._versions.pop(scope, ""), self._client.another()
+    def _start_reflector(self, scope: Scope, collection: Collection, *, after: Event) -> Event:
+        """Start a reflector whose first list follows `after`; return the Event for the next one."""
+        version, client = self._versions.pop(scope, ""), self._client.clone()
         reflector = Reflector(
             client,
             collection,
@@ -135,7 +135,7 @@ class Reflectors:
         def run() -> None:
             with closing(client):
                 if not version:
-                    after.wait(TURN_S)
+                    after.wait(LIST_ORDER_TIMEOUT_S)
                 while not stopped.is_set():
                     pause_s = reflector.step()
                     listed.set()
@@ -146,20 +146,20 @@ class Reflectors:
             self._put(WatchBroke(scope, self._now(), "listing"))
         else:
             self._put(WatchBroke(scope, self._discovered_at, "undiscovered"))
-        self._running[scope] = _Running(reflector, self._thread(scope.name, run), stopped)
+        self._running[scope] = _ReflectorThread(reflector, self._start_thread(scope.name, run), stopped)
         return after if version else listed
 
-    def _remove(self, scope: Scope) -> None:
-        """A kind that is not served any more has no objects."""
+    def _remove_reflector(self, scope: Scope) -> None:
+        """Stop watching a kind that is no longer served, and report an empty list for it."""
         self._versions.pop(scope, None)
         running = self._running.pop(scope, None)
         if running is not None:
-            _interrupt(running)
+            _interrupt_reflector(running)
             running.thread.join()
         self._put(ListBegan(scope))
         self._put(ListEnded(scope, ""))
 
-    def _thread(self, name: str, work: Callable[[], None]) -> Thread:
+    def _start_thread(self, name: str, work: Callable[[], None]) -> Thread:
         def run() -> None:
             try:
                 work()
@@ -171,6 +171,6 @@ class Reflectors:
         return thread
 
 
-def _interrupt(running: _Running) -> None:
+def _interrupt_reflector(running: _ReflectorThread) -> None:
     running.stopped.set()
     running.reflector.client.abort()

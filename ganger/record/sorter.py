@@ -1,13 +1,14 @@
 """Puts the changes of all watches into the order in which they happened.
 
 Each kind has a connection of its own, so a Pod can arrive before the Node that it was bound to. But the kinds
-share one etcd, and with it one sequence of versions. A change is held until every watch has shown a version
-that reaches it. A quiet watch shows none, so a change is also released after HOLD_S, with all older ones.
+share one etcd, and with it one sequence of versions. A change is buffered until every watch has shown a
+version that reaches it. A quiet watch shows none, so a change is also released after HOLD_S, with all older
+ones.
 
 For a scheduler, a new Pod goes early if it and all older changes have what they depend on (`depends_on`).
 It overtakes no change that has arrived.
 
-The order across kinds is a help, not a promise: the fold accepts any. The order within a watch is kept.
+The order across kinds is a help, not a promise: the fold accepts any. The order within a watch is preserved.
 """
 
 import enum
@@ -29,7 +30,7 @@ from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
 from ganger.domain.workloads.needed_kinds import BUILT_IN, OWN
 from ganger.domain.workloads.trimming.observed_manifests import decode_as
 from ganger.domain.workloads.trimming.trimmed_objects import TrimmedObject, TrimmedPod
-from ganger.record.advising import is_decided_on
+from ganger.record.advising import affects_decisions
 from ganger.record.arrivals import (
     Arrival,
     Changed,
@@ -39,7 +40,7 @@ from ganger.record.arrivals import (
     WatchBegan,
     WatchBroke,
 )
-from ganger.sources.api_server.watches import number_of_version
+from ganger.sources.api_server.watches import parse_resource_version
 from ganger.sources.http_client.bursts import PAUSE_S
 
 _JOB: Final = BatchJobReader.declared.kind
@@ -60,13 +61,13 @@ _BUILT_IN: Final = frozenset((*OWN, *((kind.group, kind.name) for kind in BUILT_
 class DependsOn(enum.Enum):
     NOTHING = enum.auto()
     JOB_KINDS = enum.auto()
-    """The kinds for which `is_job_kind` holds."""
+    """The kinds for which `is_job_kind` is true."""
     ALL = enum.auto()
 
 
 def is_job_kind(scope: Scope) -> bool:
     """Whether objects of `scope` can make a gang of the Pods of a Job: Jobs, and custom jobs and gangs."""
-    return scope == JOBS or ((scope.api_group, scope.kind) not in _BUILT_IN and is_decided_on(scope))
+    return scope == JOBS or ((scope.api_group, scope.kind) not in _BUILT_IN and affects_decisions(scope))
 
 
 def is_new_pod(change: Changed) -> bool:
@@ -74,15 +75,15 @@ def is_new_pod(change: Changed) -> bool:
 
 
 def depends_on(change: Changed) -> DependsOn:
-    if (seen := change.seen) is None or not is_decided_on(change.scope):
+    if (seen := change.seen) is None or not affects_decisions(change.scope):
         return DependsOn.NOTHING
     if change.scope == JOBS:
         return DependsOn.JOB_KINDS if _has_no_owner(seen) else DependsOn.ALL
     if seen.pod is None or seen.change == "DELETED" or seen.pod.metadata.deletion_timestamp:
         return DependsOn.ALL
     if seen.change == "ADDED":
-        return _of_new_pod(seen.pod)
-    return DependsOn.NOTHING if _stays_on_its_node(seen.pod) else DependsOn.ALL
+        return _new_pod_depends_on(seen.pod)
+    return DependsOn.NOTHING if _is_bound_and_undisrupted(seen.pod) else DependsOn.ALL
 
 
 def _has_no_owner(job: Observation) -> bool:
@@ -92,13 +93,13 @@ def _has_no_owner(job: Observation) -> bool:
         return False  # the observer reports it
 
 
-def _stays_on_its_node(pod: TrimmedPod) -> bool:
-    """A binding or a start frees nothing. A watch keeps a bound Pod's conditions only at a disruption."""
+def _is_bound_and_undisrupted(pod: TrimmedPod) -> bool:
+    """A binding or a start frees nothing. A bound Pod's conditions are trimmed, except at a disruption."""
     return bool(pod.spec.node_name) and pod.status.phase not in TERMINAL_PHASES and not pod.status.conditions
 
 
-def _of_new_pod(pod: TrimmedPod) -> DependsOn:
-    if pod.spec.node_name or _names_objects(pod):
+def _new_pod_depends_on(pod: TrimmedPod) -> DependsOn:
+    if pod.spec.node_name or _references_other_objects(pod):
         return DependsOn.ALL
     owners = [(each.api_version, each.kind) for each in pod.metadata.owner_references or ()]
     others = [each for each in gang_refs_of(pod) if each.system != Labelled.system]
@@ -108,8 +109,8 @@ def _of_new_pod(pod: TrimmedPod) -> DependsOn:
     return DependsOn.JOB_KINDS if is_of_job and all(each.owner for each in others) else DependsOn.ALL
 
 
-def _names_objects(pod: TrimmedPod) -> bool:
-    """Whether it may need a group, a topology, a claim, or the labels of Namespaces."""
+def _references_other_objects(pod: TrimmedPod) -> bool:
+    """Whether the Pod may need a group, a topology, a claim, or the labels of Namespaces."""
     spec = pod.spec
     if pod.metadata.annotations or spec.scheduling_group or spec.volumes or spec.resource_claims:
         return True
@@ -117,19 +118,19 @@ def _names_objects(pod: TrimmedPod) -> bool:
     return b'"podAffinity"' in affinity or b'"podAntiAffinity"' in affinity
 
 
-HOLD_S: Final = 0.2
-SHORT_HOLD_S: Final = PAUSE_S + 0.01
-"""For a Pod that goes early. An older change may lie in the socket of a reader that pauses."""
+REORDER_DELAY_S: Final = 0.2
+EARLY_POD_DELAY_S: Final = PAUSE_S + 0.01
+"""The delay of a Pod that goes early. An older change may lie in the socket of a reader that pauses."""
 TICK_S: Final = 0.05
-"""How long `take` collects arrivals, so that many share one commit."""
-MOST_BYTES: Final = 8 << 20
+"""The interval in which `take` collects arrivals, so that many share one commit."""
+MAX_BUFFER_BYTES: Final = 8 << 20
 """With so much in the sorter, the readers wait, and by TCP so does the API server."""
 
 _OVERHEAD_BYTES: Final = 500
 _version: Final = attrgetter("version")
 
 
-class _Held(msgspec.Struct, frozen=True, gc=False):
+class _Buffered(msgspec.Struct, frozen=True, gc=False):
     version: int
     since_s: float
     size: int
@@ -146,8 +147,8 @@ class Sorter:
         self._hurries_pods = hurries_pods
         self._lock = Lock()
         self._changed = Condition(self._lock)
-        self._held: list[_Held] = []
-        self._ready: list[_Held] = []
+        self._held: list[_Buffered] = []
+        self._ready: list[_Buffered] = []
         self._shown: dict[Scope, int] = {}
         self._bytes = 0
         self._closed = False
@@ -159,33 +160,33 @@ class Sorter:
         if self._hurries_pods and isinstance(arrival, Changed):
             depends, is_hurried = depends_on(arrival), is_new_pod(arrival)
         with self._lock:
-            while self._is_full() and _may_wait(arrival) and not self._closed:
+            while self._is_full() and _may_block_when_full(arrival) and not self._closed:
                 self._changed.wait()
             if self._closed:
                 return
-            self._add(arrival, depends, is_hurried=is_hurried)
+            self._buffer_arrival(arrival, depends, is_hurried=is_hurried)
             if self._is_full():
                 self._changed.notify_all()
 
     def take(self, wait_s: float = TICK_S) -> tuple[list[Arrival], dict[str, float]]:
-        """What is due after `wait_s`, in order, and by resource since when the oldest of it has waited.
+        """Return the arrivals due after `wait_s`, in order, and each resource's oldest arrival time.
 
         Everything is due at once if the sorter is full or closed. A Pod that goes early ends the wait.
         """
         with self._changed:
             if early := self._early_pods():
-                wait_s = min(wait_s, early[0].since_s + SHORT_HOLD_S - self._now_s())
+                wait_s = min(wait_s, early[0].since_s + EARLY_POD_DELAY_S - self._now_s())
             self._changed.wait_for(lambda: self._is_full() or self._closed or self._is_woken, wait_s)
             self._is_woken = False
             if self._is_full() or self._closed:
-                self._release()
+                self._release_up_to()
             else:
-                old = self._now_s() - HOLD_S
+                old = self._now_s() - REORDER_DELAY_S
                 overdue = [each.version for each in self._held if each.since_s <= old]
-                self._release(max([min(self._shown.values(), default=0), *overdue]))
-                old = self._now_s() - SHORT_HOLD_S
+                self._release_up_to(max([min(self._shown.values(), default=0), *overdue]))
+                old = self._now_s() - EARLY_POD_DELAY_S
                 if due := [each.version for each in self._early_pods() if each.since_s <= old]:
-                    self._release(due[-1])
+                    self._release_up_to(due[-1])
             taken, self._ready = self._ready, []
             self._bytes -= sum(each.size for each in taken)
             self._changed.notify_all()
@@ -205,28 +206,30 @@ class Sorter:
             self._changed.notify_all()
 
     def _is_full(self) -> bool:
-        return self._bytes >= MOST_BYTES
+        return self._bytes >= MAX_BUFFER_BYTES
 
-    def _add(self, arrival: Arrival, depends: DependsOn, *, is_hurried: bool) -> None:
+    def _buffer_arrival(self, arrival: Arrival, depends: DependsOn, *, is_hurried: bool) -> None:
         scope, size = arrival.scope, _OVERHEAD_BYTES
         if isinstance(arrival, Changed):
             size += arrival.size
-            self._shown[scope] = version = max(number_of_version(arrival.version), self._shown.get(scope, 0))
-            self._held.append(_Held(version, self._now_s(), size, arrival, depends, is_hurried))
+            self._shown[scope] = version = max(
+                parse_resource_version(arrival.version), self._shown.get(scope, 0)
+            )
+            self._held.append(_Buffered(version, self._now_s(), size, arrival, depends, is_hurried))
         elif isinstance(arrival, WatchBegan | WatchBroke):
-            self._held.append(_Held(self._shown.setdefault(scope, 0), self._now_s(), size, arrival))
+            self._held.append(_Buffered(self._shown.setdefault(scope, 0), self._now_s(), size, arrival))
         else:
             # A list has no place among versions, and those of a restored cluster begin lower.
             size += arrival.size if isinstance(arrival, ListPart) else 0
-            self._release()
-            self._ready.append(_Held(0, self._now_s(), size, arrival))
+            self._release_up_to()
+            self._ready.append(_Buffered(0, self._now_s(), size, arrival))
             self._shown.pop(scope, None)
             if isinstance(arrival, ListEnded) and arrival.version:
-                self._shown[scope] = number_of_version(arrival.version)
+                self._shown[scope] = parse_resource_version(arrival.version)
         self._bytes += size
 
-    def _early_pods(self) -> list[_Held]:
-        """The new Pods that only wait for the end of their short hold, in order."""
+    def _early_pods(self) -> list[_Buffered]:
+        """Return the new Pods that only wait for the end of their short delay, in order."""
         if not any(each.is_hurried for each in self._held):
             return []
         of_jobs = (version for scope, version in self._shown.items() if is_job_kind(scope))
@@ -240,13 +243,13 @@ class Sorter:
         first_waiting = min(waiting, default=math.inf)
         return [each for each in self._held if each.is_hurried and each.version < first_waiting]
 
-    def _release(self, until: int | None = None) -> None:
+    def _release_up_to(self, until: int | None = None) -> None:
         self._held.sort(key=_version)
         due = len(self._held) if until is None else bisect_right(self._held, until, key=_version)
         self._ready += self._held[:due]
         del self._held[:due]
 
 
-def _may_wait(arrival: Arrival) -> bool:
+def _may_block_when_full(arrival: Arrival) -> bool:
     """The thread that takes also starts the reflectors. It would wait for itself."""
     return not (isinstance(arrival, WatchBroke) and arrival.cause == "listing")

@@ -28,12 +28,10 @@ OBSERVER_REVISION: Final = 8
 """Raise it if the same objects give other events than before. Each record is then listed again, once."""
 
 Reconciler = Callable[[State], Callable[[Iterable[Payload]], Iterable[Payload]]]
-"""For a batch that follows a State: what the log gets for that which the observer says."""
+"""Given the State before a batch, returns a function that maps observed events to those to log."""
 
 
-class _Memory(NamedTuple):
-    """All that a recorder knows."""
-
+class _RecorderState(NamedTuple):
     journal: Journal
     observer: Observer
     versions: JournaledDict[str, str]
@@ -68,7 +66,7 @@ class RecordWriter:
         self._pages = RecorderPages(cluster.log.store, cluster.log.stream, epoch)
         self._reconciler = reconciler
         self._unlisted: set[ObjectName] = set()
-        self._memory: _Memory | None = None
+        self._memory: _RecorderState | None = None
         first = ClusterObserved(
             cluster=identity,
             keep=keep,
@@ -77,26 +75,26 @@ class RecordWriter:
             minor=minor,
             minor_from="server" if minor else "none",
         )
-        is_new = self._begin(first)
+        is_new = self._write_first_event(first)
         check_same_record(cluster, identity, keep)
         written_at = self._pages.take_over()
         self.written_at = None if is_new else written_at
         """When an earlier recorder last wrote, if only versions; None for a new log."""
         if cluster.lost_head is not None:
-            self._record_loss(cluster.lost_head.at)
+            self._record_store_loss(cluster.lost_head.at)
             cluster.lost_head = None
 
     def versions(self) -> dict[str, str]:
         """The resourceVersions that were written last, by the names that the caller gave them."""
-        return {name: version for name, version in self._recall().versions.items() if version}
+        return {name: version for name, version in self._load_state().versions.items() if version}
 
     def is_outdated(self, name: str) -> bool:
         """Whether the objects up to the version `name` were read by other rules, so that a list is needed."""
-        return self._recall().revisions.get(name) != OBSERVER_REVISION
+        return self._load_state().revisions.get(name) != OBSERVER_REVISION
 
     def count(self, api_group: str, kind: str, namespace: str | None) -> int:
-        """How many objects of a kind are remembered."""
-        return len(set(self._names(api_group, kind, namespace)))
+        """Return how many objects of a kind the observer knows."""
+        return len(set(self._object_names(api_group, kind, namespace)))
 
     def write(
         self,
@@ -109,21 +107,21 @@ class RecordWriter:
         """Commit `facts`, what is new in `observations`, and `versions` together. "" drops a version.
 
         An observation that the fold cannot take becomes NotUnderstood, and the others are written.
-        `listing` says that they have a part of a list, within which no snapshot is needed.
+        `listing` means that they have a part of a list, within which no snapshot is needed.
         """
         refused: dict[int, BaseException] = {}
         while True:
-            memory, self._memory = self._recall(), None
+            memory, self._memory = self._load_state(), None
             now, observer = self._cluster.clock.now(), memory.observer
             payloads, starts = list(facts), []
             reconciled = self._reconciler(self._cluster.state)
             for number, seen in enumerate(observations):
                 starts.append(len(payloads))
                 error = refused.get(number)
-                said = (
+                observed = (
                     observer.observe(seen, now) if error is None else observer.report_unreadable(seen, error)
                 )
-                payloads += reconciled(said)
+                payloads += reconciled(observed)
             try:
                 return self._commit(memory, payloads, versions, now, listing=listing)
             except Unfoldable as fault:
@@ -133,8 +131,8 @@ class RecordWriter:
                 refused[number] = fault.__cause__ or fault
 
     def begin_list(self, api_group: str, kind: str, namespace: str | None = None) -> None:
-        """A list begins, or begins again. Its objects go to `write`."""
-        self._unlisted.update(self._names(api_group, kind, namespace))
+        """Note that a list begins, or begins again. Its objects go to `write`."""
+        self._unlisted.update(self._object_names(api_group, kind, namespace))
 
     def end_list(
         self,
@@ -144,16 +142,16 @@ class RecordWriter:
         versions: Mapping[str, str],
         facts: Sequence[Payload] = (),
     ) -> list[Event]:
-        """The list is complete: objects that were not written since it began are deleted."""
-        gone = sorted(self._unlisted.intersection(self._names(api_group, kind, namespace)))
+        """Complete a list: delete the objects that were not written since it began."""
+        gone = sorted(self._unlisted.intersection(self._object_names(api_group, kind, namespace)))
         try:
             return self.write(list(map(deletion_observation, gone)), versions, facts)
         except BaseException:
             self._unlisted.update(gone)  # for the next call
             raise
 
-    def _begin(self, first: ClusterObserved) -> bool:
-        """Write `first` if the log is empty; whether it was."""
+    def _write_first_event(self, first: ClusterObserved) -> bool:
+        """Write `first` if the log is empty; return whether it was."""
         cluster = self._cluster
         if not cluster.log.head().position:
             with suppress(Unfoldable):  # another process was faster
@@ -164,21 +162,21 @@ class RecordWriter:
         cluster.refresh()
         return False
 
-    def _record_loss(self, seen_at: int) -> None:
+    def _record_store_loss(self, seen_at: int) -> None:
         """Commit a gap for a store that went back, and that each kind needs a list, also after a restart."""
         names = list(self.versions())
         for name in names:
-            self._recall().revisions[name] = 0
+            self._load_state().revisions[name] = 0
         if self.written_at is None:  # the whole log is gone
             kinds, since, until = {NODE.plural, POD.plural}, seen_at, self._cluster.clock.now()
         else:  # the recorder ends this gap, like those that are open already
             unended = {gap.kinds[0] for _, gap in gaps_by_kind(self._cluster.log) if gap.until is None}
-            kinds = {Scope.named(name).resource for name in names} - unended
+            kinds = {Scope.from_name(name).resource for name in names} - unended
             since, until = self.written_at, None
         gap = NotWatched(cause="store", kinds=tuple(sorted(kinds)), lost=True, since=since, until=until)
         self.write((), {}, [gap] if kinds else [])
 
-    def _recall(self) -> _Memory:
+    def _load_state(self) -> _RecorderState:
         if self._memory is None:
             journal = Journal(self._pages.read())
             observer = Observer(
@@ -188,14 +186,14 @@ class RecordWriter:
                 schedules=lambda: self._cluster.state.schedules,
                 readers=lambda: readers_in(self._cluster.state),
             )
-            self._memory = _Memory(
+            self._memory = _RecorderState(
                 journal, observer, journal.open("versions", str, str), journal.open("revisions", str, int)
             )
         return self._memory
 
     def _commit(
         self,
-        memory: _Memory,
+        memory: _RecorderState,
         payloads: Sequence[Payload],
         versions: Mapping[str, str],
         now: int,
@@ -212,22 +210,22 @@ class RecordWriter:
         self._memory = memory
         return events
 
-    def _names(self, api_group: str, kind: str, namespace: str | None) -> list[ObjectName]:
+    def _object_names(self, api_group: str, kind: str, namespace: str | None) -> list[ObjectName]:
         prefix = "" if namespace is None else f"{namespace}/"
-        keys = self._recall().observer.known_keys(api_group, kind)
+        keys = self._load_state().observer.known_keys(api_group, kind)
         return [(api_group, kind, key) for key in keys if key.startswith(prefix)]
 
 
 def check_same_record(cluster: Cluster, identity: str, keep: Keep) -> None:
-    """Raise Forbidden unless the log is of the cluster with this `identity`, and keeps the same."""
-    found = cluster.state.observed
-    if found is None:
+    """Raise Forbidden unless the log is of the cluster with this `identity`, and has the same `keep`."""
+    observed = cluster.state.observed
+    if observed is None:
         problem = "is a simulated one"
-    elif found.cluster != identity:
-        there, here = found.cluster or "unknown", identity or "unknown"
+    elif observed.cluster != identity:
+        there, here = observed.cluster or "unknown", identity or "unknown"
         problem = f"is a record of another cluster (the uid of kube-system is {there} there, {here} here)"
-    elif found.keep != keep:
-        problem = f"is recorded with --keep {found.keep}, not --keep {keep}"
+    elif observed.keep != keep:
+        problem = f"is recorded with --keep {observed.keep}, not --keep {keep}"
     else:
         return
     raise Forbidden(f"cluster {cluster.log.stream!r} {problem}: choose another name with --cluster")

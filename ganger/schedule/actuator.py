@@ -1,4 +1,4 @@
-"""What all actuators share, which carry out logged decisions: their interface, and the last check."""
+"""The interface of the actuators, which carry out logged decisions, and their last checks."""
 
 from __future__ import annotations
 
@@ -16,12 +16,12 @@ from ganger.domain.state.state import State
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
-    from ganger.schedule.requests import Requests
+    from ganger.schedule.api_requests import RequestSender
 
 
 @dataclass(frozen=True, slots=True)
 class TurnContext:
-    """What an actuator is given for one turn. Every event in the State of `cluster` is already committed."""
+    """The input of an actuator for one turn. Every event in the State of `cluster` is already committed."""
 
     cluster: Cluster
     now: int
@@ -32,7 +32,7 @@ class TurnContext:
     """True after a start or a takeover. The remaining work must then be read from the State, not `events`."""
     version_of: Callable[[str, str], str]
     """The newest resourceVersion of an object, by kind (`Pod`) and key; empty if it is gone."""
-    requests: Requests
+    requests: RequestSender
 
 
 class Actuator(Protocol):
@@ -55,8 +55,8 @@ class Actuator(Protocol):
 _NODE_FILTERS: Final = ("NodeUnschedulable", "TaintToleration", "NodeAffinity")
 
 
-def node_problem(state: State, pod: Pod) -> str | None:
-    """Why the node of the assumed `pod` cannot take it any more; None if it can."""
+def node_rejection_reason(state: State, pod: Pod) -> str | None:
+    """Return why the node of the assumed `pod` cannot take it any more; None if it can."""
     name = str(pod.node)
     if name not in state.nodes:
         return f'node "{name}" not found'
@@ -74,25 +74,25 @@ def node_problem(state: State, pod: Pod) -> str | None:
     return None
 
 
-def missing_members(state: State, pods: Sequence[Pod]) -> str | None:
+def below_minimum_message(state: State, pods: Sequence[Pod]) -> str | None:
     """A sentence on a group of the assumed `pods` that would stay below its minimum; None if none would."""
     leaves = dict.fromkeys(pod.group for pod in pods if pod.group is not None)
     chains = [chain for chain in map(state.chain_to_root, leaves) if chain.flaw is None]
     groups = {(group.kind, group.key): group for chain in chains for group in chain.groups}
     for group in groups.values():
-        if not state.forest.tree(group).has_minimum(partial(_members, state)):
+        if not state.forest.tree(group).has_minimum(partial(_placed_member_count, state)):
             return f"{group.kind} {group.key} has lost members before they were bound"
     return None
 
 
-def _members(state: State, leaf: str) -> int:
-    """The Pods of a PodGroup that have a node. A leader counts with the Pods that follow it."""
+def _placed_member_count(state: State, leaf: str) -> int:
+    """Count the Pods of a PodGroup that have a node. A leader counts with the Pods that follow it."""
     bound, lacks = state.members_of(leaf).bound, state.gpu.vacancies.get(f"{POD_GROUP}/{leaf}")
     followers = sum(each.node is None and each.pod in bound for each in lacks.expected) if lacks else 0
     return len(bound) + followers
 
 
-def decision_about(cluster: Cluster, pod: Pod, kind: type[PodAssumed | PodEvicted]) -> Event | None:
+def latest_decision_about(cluster: Cluster, pod: Pod, kind: type[PodAssumed | PodEvicted]) -> Event | None:
     """The newest event of this `kind` about `pod`; None if the log was cut after it."""
     history = cluster.log.history(pod.subject, newest_first=True)
     return next((cluster.event(each.position) for each in history if each.type == kind.__name__), None)

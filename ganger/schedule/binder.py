@@ -18,10 +18,15 @@ from ganger.domain.state.conditions import SCHEDULER_ERROR
 from ganger.domain.state.objects import Pod
 from ganger.domain.state.pre_bind import BIND_TIMEOUT_US
 from ganger.domain.state.state import State
-from ganger.schedule.actuator import TurnContext, decision_about, missing_members, node_problem
-from ganger.schedule.claims.readiness import ClaimsReady, ClaimsRefused, Readiness
-from ganger.schedule.pod_requests import BIND, CHECK, PodRequests, binding_refused
-from ganger.schedule.requests import ServerAnswer
+from ganger.schedule.actuator import (
+    TurnContext,
+    below_minimum_message,
+    latest_decision_about,
+    node_rejection_reason,
+)
+from ganger.schedule.api_requests import ServerAnswer
+from ganger.schedule.claims.readiness import ClaimsFailed, ClaimsReady, Readiness
+from ganger.schedule.pod_requests import BIND, CHECK, PodRequests, node_refused_event
 
 POSITION_ANNOTATION: Final = "ganger.dev/log-position"
 """On a bound Pod: the position of its PodAssumed in the log."""
@@ -42,10 +47,14 @@ class Binder:
         if turn_context.is_first:
             self.close()
         for barrier in self._barriers:
-            barrier.follow(turn_context.cluster.state)
+            barrier.drop_unassumed_members(turn_context.cluster.state)
         self._barriers = [barrier for barrier in self._barriers if barrier.members]
         self._barriers += self._new_barriers(turn_context)
-        return [failed for barrier in self._barriers for failed in barrier.turn(turn_context, self._prepare)]
+        return [
+            failed
+            for barrier in self._barriers
+            for failed in barrier.advance_bindings(turn_context, self._prepare)
+        ]
 
     def close(self) -> None:
         for barrier in self._barriers:
@@ -67,7 +76,7 @@ class Binder:
         return [_Barrier(turn_context, entity, pods, positions) for (entity, _), pods in decisions.items()]
 
 
-class _Member:
+class _MemberBinding:
     """An assumed Pod. `position` is where its PodAssumed is; None if an earlier leader may have bound it."""
 
     def __init__(self, turn_context: TurnContext, pod: Pod, entity: str, position: int | None) -> None:
@@ -91,69 +100,69 @@ class _Member:
         return self.requests.node is not None
 
     @property
-    def is_open(self) -> bool:
+    def still_needs_binding(self) -> bool:
         """Whether the Pod is neither bound nor being deleted, as far as the answers show."""
         return not (self.is_bound or self.requests.is_leaving)
 
     @property
     def can_be_given_up(self) -> bool:
-        return not self.may_land and self.requests.under_way != BIND
+        return not self.may_land and self.requests.in_flight_purpose != BIND
 
     def fail(self, reason: str) -> None:
         if self.failure is None:
             self.failure = reason
             self.requests.cancel()
 
-    def take_answer(self, now: int) -> None:
-        if (taken := self.requests.answer(now)) is None:
+    def handle_response(self, now: int) -> None:
+        if (taken := self.requests.pop_response(now)) is None:
             return
         purpose, answer = taken
         if purpose in (CHECK, BIND):
-            self._binding_answered(answer, is_dry=purpose == CHECK)
+            self._on_binding_response(answer, is_dry=purpose == CHECK)
         elif purpose == _GIVE_UP:
             self.may_land &= not answer.ok
         elif self.requests.version and self._conflict is not None:
             (message, sent), self._conflict = self._conflict, None
-            if self.is_open and sent in ("", self.requests.version):  # no change of the Pod explains it
+            # No change of the Pod explains it.
+            if self.still_needs_binding and sent in ("", self.requests.version):
                 self.fail(message)
-        if not self.is_open:
+        if not self.still_needs_binding:
             self.requests.await_watch(now)
 
-    def ask(self, turn_context: TurnContext, *, is_dry: bool) -> None:
-        """Send the next request, if one is due."""
+    def send_next_request(self, turn_context: TurnContext, *, is_dry: bool) -> None:
         requests = self.requests
-        if not requests.may_ask(turn_context.now):
+        if not requests.may_send(turn_context.now):
             return
-        if not self.is_open:
-            requests.read(turn_context)
+        if not self.still_needs_binding:
+            requests.get_pod(turn_context)
         elif self.failure is not None:
             if self.may_land:
-                self._void_bindings(turn_context, self.failure)
+                self._invalidate_sent_bindings(turn_context, self.failure)
         elif self._conflict is not None or not (requests.version or is_dry):
-            requests.read(turn_context)
+            requests.get_pod(turn_context)
         elif not (is_dry and self.has_passed):
-            self._bind(turn_context, is_dry=is_dry)
+            self._send_binding(turn_context, is_dry=is_dry)
 
-    def _void_bindings(self, turn_context: TurnContext, message: str) -> None:
+    def _invalidate_sent_bindings(self, turn_context: TurnContext, message: str) -> None:
         """Change the Pod's resourceVersion, so that a binding request that is still in flight fails."""
         if not self.requests.version:
-            self.requests.read(turn_context)
+            self.requests.get_pod(turn_context)
             return
         condition = {"type": "PodScheduled", "status": "False", "reason": SCHEDULER_ERROR, "message": message}
-        self.requests.void_earlier(turn_context, _GIVE_UP, condition)
+        self.requests.invalidate_in_flight(turn_context, _GIVE_UP, condition)
 
-    def _bind(self, turn_context: TurnContext, *, is_dry: bool) -> None:
+    def _send_binding(self, turn_context: TurnContext, *, is_dry: bool) -> None:
         requests = self.requests
         if self._position is None:
-            decided = decision_about(
+            decided = latest_decision_about(
                 turn_context.cluster, turn_context.cluster.state.pods[requests.key], PodAssumed
             )
             self._position = 0 if decided is None else decided.position
         self._sent_version = "" if is_dry else requests.version
         annotations = {POSITION_ANNOTATION: str(self._position)} if self._position else {}
-        requests.bind(turn_context, self.node, annotations, is_dry=is_dry)
+        requests.send_binding(turn_context, self.node, annotations, is_dry=is_dry)
 
-    def _binding_answered(self, answer: ServerAnswer, *, is_dry: bool) -> None:
+    def _on_binding_response(self, answer: ServerAnswer, *, is_dry: bool) -> None:
         if answer.ok:
             self.has_passed = True
             self.requests.node = None if is_dry else self.node
@@ -163,7 +172,7 @@ class _Member:
             self._conflict = message, self._sent_version
             return
         self.may_land |= not (is_dry or answer.is_refusal)
-        if self.requests.refuses(CHECK if is_dry else BIND, answer):
+        if self.requests.is_final_refusal(CHECK if is_dry else BIND, answer):
             self.refusal = answer
             self.fail(message)
 
@@ -174,17 +183,16 @@ class _Barrier:
     def __init__(
         self, turn_context: TurnContext, entity: str, pods: Sequence[Pod], positions: dict[str, int]
     ) -> None:
-        self.members = [_Member(turn_context, pod, entity, positions.get(pod.uid)) for pod in pods]
+        self.members = [_MemberBinding(turn_context, pod, entity, positions.get(pod.uid)) for pod in pods]
         self._is_passed = False
         self._is_delayed = False
         """Whether a request has failed. The other requests may then wait long in their lane."""
         self._deadline = turn_context.now + BIND_TIMEOUT_US
         self._failure: str | None = None
         if any(member.may_land for member in self.members):
-            self._failure = missing_members(turn_context.cluster.state, pods)
+            self._failure = below_minimum_message(turn_context.cluster.state, pods)
 
-    def follow(self, state: State) -> None:
-        """Drop the members that are not assumed any more."""
+    def drop_unassumed_members(self, state: State) -> None:
         left = []
         for member in self.members:
             key = member.requests.key
@@ -199,14 +207,16 @@ class _Barrier:
             member.requests.cancel()
         self.members = left
 
-    def turn(self, turn_context: TurnContext, prepare: Prepare) -> list[BindingFailed | NodeRefused]:
+    def advance_bindings(
+        self, turn_context: TurnContext, prepare: Prepare
+    ) -> list[BindingFailed | NodeRefused]:
         state = turn_context.cluster.state
         # 1. Read the answers, and check each member against the current State.
         for member in self.members:
-            member.take_answer(turn_context.now)
+            member.handle_response(turn_context.now)
             self._is_delayed |= member.requests.failures > 0
-            is_tried = member.is_open and member.failure is None
-            if is_tried and (problem := self._problem(turn_context, member, prepare)):
+            is_tried = member.still_needs_binding and member.failure is None
+            if is_tried and (problem := self._member_failure_reason(turn_context, member, prepare)):
                 member.fail(problem)
         # 2. Pass the barrier once all unbound members have passed their dry run. One failure fails all.
         if not self._is_passed:
@@ -214,18 +224,20 @@ class _Barrier:
         # 3. Send dry runs once all members have their claims, and real bindings after the barrier.
         if self._is_passed or self._failure or all(each.is_ready or each.is_bound for each in self.members):
             for member in self.members:
-                member.ask(turn_context, is_dry=not self._is_passed)
-        return list(self._failed_bindings(state))
+                member.send_next_request(turn_context, is_dry=not self._is_passed)
+        return list(self._pop_failed_bindings(state))
 
-    def _problem(self, turn_context: TurnContext, member: _Member, prepare: Prepare) -> str | None:
-        """Why `member` must not be bound, according to the State; None if there is no such reason."""
+    def _member_failure_reason(
+        self, turn_context: TurnContext, member: _MemberBinding, prepare: Prepare
+    ) -> str | None:
+        """Return why `member` must not be bound, according to the State; None without such a reason."""
         state = turn_context.cluster.state
         pod = state.pods[member.requests.key]
         if pod.deletion is not None:
             return f"Pod {pod.key} is being deleted"
         if not (member.is_ready and self._is_passed) and self._failure is None:
             prepared = prepare(turn_context, pod)
-            if isinstance(prepared, ClaimsRefused):
+            if isinstance(prepared, ClaimsFailed):
                 return prepared.reason
             member.is_ready = isinstance(prepared, ClaimsReady)
         if turn_context.now >= self._deadline and (
@@ -234,11 +246,11 @@ class _Barrier:
             lacks = "an answer of the API server" if member.is_ready else "its volumes or devices"
             return f"Pod {pod.key} has timed out waiting for {lacks}"
         # The node is checked only when a request for this member may be about to be sent.
-        may_be_sent = member.requests.may_ask(turn_context.now) or (
+        may_be_sent = member.requests.may_send(turn_context.now) or (
             self._is_delayed and bool(turn_context.events) and member.requests.is_queued
         )
         is_due = may_be_sent and (self._is_passed or not member.has_passed)
-        return node_problem(state, pod) if is_due else None
+        return node_rejection_reason(state, pod) if is_due else None
 
     def _check_barrier(self, state: State) -> None:
         """Pass the barrier, fail all members, or go on waiting."""
@@ -249,14 +261,14 @@ class _Barrier:
                 self._failure = self._failure or member.failure
         unbound = [member for member in self.members if not member.is_bound]
         if self._failure is None and all(member.has_passed for member in unbound):
-            problems = (node_problem(state, state.pods[member.requests.key]) for member in unbound)
+            problems = (node_rejection_reason(state, state.pods[member.requests.key]) for member in unbound)
             self._failure = next(filter(None, problems), None)
             self._is_passed = self._failure is None
         if self._failure is not None:
             for member in self.members:
                 member.fail(self._failure)
 
-    def _failed_bindings(self, state: State) -> Iterator[BindingFailed | NodeRefused]:
+    def _pop_failed_bindings(self, state: State) -> Iterator[BindingFailed | NodeRefused]:
         """Fail the bindings that can no longer succeed. Before the barrier, all members fail together."""
         failed = []
         for member in self.members:
@@ -265,7 +277,7 @@ class _Barrier:
                 # The API server binds no terminating Pod. A victim stays assumed until it is terminating.
                 if pod.deletion_observed and not member.is_bound:
                     failed.append((member, pod))
-            elif member.failure is not None and member.is_open:
+            elif member.failure is not None and member.still_needs_binding:
                 if member.can_be_given_up:
                     failed.append((member, pod))
                 elif not self._is_passed:
@@ -276,6 +288,6 @@ class _Barrier:
             member.requests.cancel()
         for member, pod in failed if state.policy is not None else ():
             if member.refusal is not None:
-                yield binding_refused(pod, member.node, member.refusal)
+                yield node_refused_event(pod, member.node, member.refusal)
         gone = {member for member, _ in failed}
         self.members = [member for member in self.members if member not in gone]

@@ -19,13 +19,13 @@ from ganger.domain.state.objects import (
 from ganger.domain.state.queue import Entity, Lane
 from ganger.domain.state.state import State
 from ganger.domain.workloads.trimming.verdicts import GATED
-from ganger.schedule.disruptions import is_disrupted, is_own
-from ganger.schedule.requests import pod_path
+from ganger.schedule.api_requests import pod_path
+from ganger.schedule.disruptions import is_disrupted, is_own_preemption
 from ganger.schedule.status_patches import changed_conditions, condition_in
 
 
-class WantedOfPod(NamedTuple):
-    """`condition` is None if the Pod has not been tried. The condition on the API server then stays."""
+class DesiredPodStatus(NamedTuple):
+    """The status to write. `condition` is None for an untried Pod, whose condition on the server stays."""
 
     key: str
     uid: str
@@ -36,7 +36,7 @@ class WantedOfPod(NamedTuple):
     def paths(self) -> tuple[str]:
         return (pod_path(self.key),)
 
-    def changes(self, found: Mapping[str, Any]) -> dict[str, Any]:
+    def status_patch(self, found: Mapping[str, Any]) -> dict[str, Any]:
         if found["spec"].get("nodeName"):  # it is bound, but the watch has not shown that yet
             return {}
         status: dict[str, Any] = {}
@@ -48,10 +48,12 @@ class WantedOfPod(NamedTuple):
         return status
 
 
-def wanted_of(state: State, entity: Entity, pod: Pod, short: str = "", held: str = "") -> WantedOfPod | None:
+def desired_pod_status(
+    state: State, entity: Entity, pod: Pod, short: str = "", reserved: str = ""
+) -> DesiredPodStatus | None:
     """The desired status of `pod`; None if there is nothing to write.
 
-    `short` is the sentence for a gang that is partly bound. `held` is the sentence for a Pod that is
+    `short` is the sentence for a gang that is partly bound. `reserved` is the sentence for a Pod that is
     unschedulable while nodes are reserved for another job. The API server itself writes the condition of a
     Pod with scheduling gates.
     """
@@ -59,46 +61,48 @@ def wanted_of(state: State, entity: Entity, pod: Pod, short: str = "", held: str
         return None
     condition = pod.condition
     if entity.gate is not None:
-        condition = StatusCondition("False", UNSCHEDULABLE, _why_gated(state, entity), entity.timestamp)
+        condition = StatusCondition("False", UNSCHEDULABLE, _gated_message(state, entity), entity.timestamp)
     elif condition is None or condition.reason == GATED:
-        return None if pod.nominated is None else WantedOfPod(pod.key, pod.uid, None, pod.nominated)
-    elif condition.reason == UNSCHEDULABLE and (more := f"{_domains_of(state, pod)} {held}".strip()):
+        return None if pod.nominated is None else DesiredPodStatus(pod.key, pod.uid, None, pod.nominated)
+    elif condition.reason == UNSCHEDULABLE and (
+        more := f"{_describe_topology_labels(state, pod)} {reserved}".strip()
+    ):
         condition = replace(condition, message=f"{condition.message.removesuffix('.')}. {more}")
     if short:
         condition = StatusCondition(
             "False", condition.reason, f"{short}; {condition.message}", condition.since
         )
-    return WantedOfPod(pod.key, pod.uid, condition, pod.nominated)
+    return DesiredPodStatus(pod.key, pod.uid, condition, pod.nominated)
 
 
-def _domains_of(state: State, pod: Pod) -> str:
+def _describe_topology_labels(state: State, pod: Pod) -> str:
     """Sentences that name the labels of the gang's topology constraints, which Kubernetes' texts omit."""
     groups = () if pod.group is None else state.chain_to_root(pod.group).groups
     keys = list(dict.fromkeys(each.topology_key for each in groups if each.topology_key))
     sentences = [f"The gang requires nodes with one value of the label {' and '.join(keys)}."] if keys else []
-    sentences += [f"No node has the label {key}." for key in keys if _is_unknown(state, key)]
-    return " ".join(filter(None, (*sentences, ignored_topology(state, pod))))
+    sentences += [f"No node has the label {key}." for key in keys if _no_node_has_label(state, key)]
+    return " ".join(filter(None, (*sentences, ignored_topology_message(state, pod))))
 
 
-def ignored_topology(state: State, pod: Pod) -> str:
-    """A sentence if `pod` prefers one domain of a label that no node has. That does not keep it waiting."""
+def ignored_topology_message(state: State, pod: Pod) -> str:
+    """Return a sentence if `pod` prefers one domain of a label that no node has, which does not block it."""
     groups = () if pod.group is None else state.chain_to_root(pod.group).groups
     racks = (*(each.preference for each in groups), pod.rack and pod.rack.preference)
     rack = next(filter(None, racks), None)
     if (
         state.policy is None
         or rack is None
-        or not _is_unknown(state, key := topology_levels(state, rack)[-1])
+        or not _no_node_has_label(state, key := topology_levels(state, rack)[-1])
     ):
         return ""
     return f"No node has the label {key}, so the preferred topology has no effect."
 
 
-def _is_unknown(state: State, label: str) -> bool:
+def _no_node_has_label(state: State, label: str) -> bool:
     return not state.nodes.usage_for_cycle().columns.domains(label)
 
 
-def _why_gated(state: State, entity: Entity) -> str:
+def _gated_message(state: State, entity: Entity) -> str:
     assert entity.gate is not None
     group = None if entity.is_pod else state.group_of(entity.name)
     if group is None or entity.gate.lane is Lane.INCOMPLETE:
@@ -113,7 +117,7 @@ def _why_gated(state: State, entity: Entity) -> str:
 # The desired status of a built-in PodGroup or CompositePodGroup. Source: KEP-4671, KEP-6012.
 
 
-class WantedOfGroup(NamedTuple):
+class DesiredGroupStatus(NamedTuple):
     """`scheduled` is the condition PodGroupInitiallyScheduled or CompositePodGroupInitiallyScheduled."""
 
     kind: str
@@ -130,7 +134,7 @@ class WantedOfGroup(NamedTuple):
             for version in (*kind.versions, *kind.converted)
         ]
 
-    def changes(self, found: Mapping[str, Any]) -> dict[str, Any]:
+    def status_patch(self, found: Mapping[str, Any]) -> dict[str, Any]:
         wanted, scheduled = {}, f"{self.kind}InitiallyScheduled"
         if self.scheduled is not None and condition_in(found, scheduled).get("status") != "True":
             wanted[scheduled] = self.scheduled  # once it is True, it stays so
@@ -140,7 +144,7 @@ class WantedOfGroup(NamedTuple):
         return {"conditions": conditions} if conditions else {}
 
 
-def wanted_of_group(state: State, group: Group) -> WantedOfGroup | None:
+def desired_group_status(state: State, group: Group) -> DesiredGroupStatus | None:
     """The desired status of `group`; None if there is nothing to write, or it is no object on the server.
 
     The State counts a group as scheduled from the decision on. The condition is written only once a quorum is
@@ -149,19 +153,20 @@ def wanted_of_group(state: State, group: Group) -> WantedOfGroup | None:
     if group.foreign or (group.alpha is not None and group.alpha.version == "v1alpha1"):
         return None
     scheduled = group.condition
-    if scheduled is not None and scheduled.status == "True" and not _is_bound(state, group):
+    if scheduled is not None and scheduled.status == "True" and not _is_quorum_bound(state, group):
         scheduled = None
     disruption = group.disruption
-    if disruption is not None and not is_own(disruption.reason, disruption.message, state.schedules):
+    if disruption is not None and not is_own_preemption(
+        disruption.reason, disruption.message, state.schedules
+    ):
         disruption = None
     if scheduled is None and disruption is None:
         return None
-    return WantedOfGroup(group.kind, group.key, group.uid, scheduled, disruption)
+    return DesiredGroupStatus(group.kind, group.key, group.uid, scheduled, disruption)
 
 
-def _is_bound(state: State, group: Group) -> bool:
-    """Whether the quorum of `group` is on nodes."""
+def _is_quorum_bound(state: State, group: Group) -> bool:
     if group.kind == "PodGroup":
         return sum(key not in state.assumed for key in state.members_of(group.key).bound) >= group.min_count
     children = state.forest.tree(group).children
-    return sum(_is_bound(state, child.group) for child in children) >= group.min_count
+    return sum(_is_quorum_bound(state, child.group) for child in children) >= group.min_count

@@ -12,21 +12,23 @@ from ganger.domain.state.objects import DISRUPTION_TARGET, Pod
 from ganger.schedule.status_patches import condition_in
 
 
-def is_victim(pod: Pod) -> bool:
+def awaits_eviction(pod: Pod) -> bool:
     """Whether the log has decided to delete `pod`, and the watch has not shown that yet."""
     return pod.deletion is not None and not pod.deletion_observed
 
 
-def is_own(reason: str, message: str, schedulers: Sequence[str]) -> bool:
+def is_own_preemption(reason: str, message: str, schedulers: Sequence[str]) -> bool:
     """Whether a condition is from a preemption by one of `schedulers`, whose name begins its message."""
     return reason == PREEMPTED and message.partition(": ")[0] in schedulers
 
 
-def is_disrupted(found: Mapping[str, Any]) -> bool:
-    """Whether the object `found` has a true DisruptionTarget."""
-    return condition_in(found, DISRUPTION_TARGET).get("status") == "True"
+def is_disrupted(manifest: Mapping[str, Any]) -> bool:
+    """Whether `manifest` has a true DisruptionTarget."""
+    return condition_in(manifest, DISRUPTION_TARGET).get("status") == "True"
 
 
-def is_disrupted_by_others(found: Mapping[str, Any], schedulers: Sequence[str]) -> bool:
-    said = condition_in(found, DISRUPTION_TARGET)
-    return is_disrupted(found) and not is_own(said.get("reason", ""), said.get("message", ""), schedulers)
+def is_disrupted_by_others(manifest: Mapping[str, Any], schedulers: Sequence[str]) -> bool:
+    condition = condition_in(manifest, DISRUPTION_TARGET)
+    return is_disrupted(manifest) and not is_own_preemption(
+        condition.get("reason", ""), condition.get("message", ""), schedulers
+    )

@@ -15,26 +15,26 @@ from typing import Any, Final
 from ganger.domain.describing.kube_events import PREEMPTED, RELEASED, EventType, truncate_note
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.state.objects import Pod
-from ganger.schedule.requests import MERGE_PATCH, Requests, ServerAnswer, WriteRequest
-from ganger.schedule.status_patches import pause_after
+from ganger.schedule.api_requests import MERGE_PATCH, RequestSender, ServerAnswer, WriteRequest
+from ganger.schedule.status_patches import backoff_after
 
-EVERY_US: Final = SECOND // 50
+REQUEST_INTERVAL_US: Final = SECOND // 50
 BURST: Final = 100
 """With EVERY_US, the rate of kube-scheduler's own client."""
-SERIES_EVERY_US: Final = 60 * SECOND
+SERIES_INTERVAL_US: Final = 60 * SECOND
 """The second occurrence is written at once. After that, the count is written at most once in this time."""
-MOST_SERIES: Final = 20_000
-MOST_IN_FLIGHT: Final = 4
-MOST_TRIES: Final = 6
+MAX_SERIES: Final = 20_000
+MAX_IN_FLIGHT: Final = 4
+MAX_TRIES: Final = 6
 
-_WHY_GONE: Final = (PREEMPTED.reason, RELEASED.reason)
+_EVICTION_REASONS: Final = (PREEMPTED.reason, RELEASED.reason)
 
 log = logging.getLogger("ganger.recorder")
 
 
 @dataclass(eq=False)
 class _EventSeries:
-    """`told` is the count that the server has, 0 if it lacks the Event."""
+    """An Event and its repeats. `told` is the count that the server has, 0 if it lacks the Event."""
 
     event: dict[str, Any]
     last_us: int
@@ -43,7 +43,7 @@ class _EventSeries:
     due_us: int = 0
     failures: int = 0
 
-    def request(self) -> WriteRequest:
+    def build_request(self) -> WriteRequest:
         metadata = self.event["metadata"]
         path = f"/apis/events.k8s.io/v1/namespaces/{metadata['namespace']}/events"
         series = {"series": {"count": self.count, "lastObservedTime": rfc3339_micro(self.last_us)}}
@@ -55,7 +55,7 @@ class _EventSeries:
 
 
 class EventWriter:
-    """Keeps one Event for each Pod and reason. A new note replaces that Event, even if it is unwritten."""
+    """Writes one Event for each Pod and reason. A new note replaces that Event, even if it is unwritten."""
 
     def __init__(self) -> None:
         self.dropped = 0
@@ -69,7 +69,7 @@ class EventWriter:
         self._problem: int | None = None
 
     def add(self, pod: Pod, what: EventType, note: str, now: int, *, by: str = "") -> None:
-        """Something has happened to `pod`. It is reported `by` its own scheduler, unless another is given."""
+        """Queue an Event about `pod`. It is reported `by` the Pod's scheduler, unless another is given."""
         key, note = (pod.uid, what.reason), truncate_note(note)
         series = self._series.pop(key, None)
         if series is not None and series.event["note"] == note:
@@ -77,34 +77,36 @@ class EventWriter:
         else:
             if series is not None:
                 self._waiting.pop(series, None)
-            series = _EventSeries(self._event(pod, what, note, now, by or pod.spec.scheduler), now)
+            series = _EventSeries(self._build_event(pod, what, note, now, by or pod.spec.scheduler), now)
         self._series[key] = series
         self._reasons.add(what.reason)
         if series not in self._in_flight:
             self._waiting[series] = None
         if (
-            len(self._series) > MOST_SERIES
+            len(self._series) > MAX_SERIES
             and (oldest := self._series.popitem(last=False)[1]) in self._waiting
         ):
             del self._waiting[oldest]
             self.dropped += 1
 
-    def forget(self, uid: str) -> None:
-        """The Pod `uid` is gone. Drop its queued Events, except those that say why it was evicted."""
+    def drop_events_of_pod(self, uid: str) -> None:
+        """Drop the queued Events of the deleted Pod `uid`, except those about its eviction."""
         for reason in self._reasons:
             series = self._series.pop((uid, reason), None)
-            if series is not None and (reason not in _WHY_GONE or len(self._waiting) > MOST_SERIES):
+            if series is not None and (reason not in _EVICTION_REASONS or len(self._waiting) > MAX_SERIES):
                 self._waiting.pop(series, None)
 
-    def advance(self, requests: Requests, now: int) -> None:
+    def advance(self, requests: RequestSender, now: int) -> None:
         """Read the answers, and send what is next."""
         for series, (future, count) in list(self._in_flight.items()):
             if future.done():
                 del self._in_flight[series]
-                self._answered(series, count, future.result(), now)
+                self._on_response(series, count, future.result(), now)
         # A token bucket: each request costs EVERY_US of time, and at most BURST requests are saved up.
-        self._spent_until_us = max(self._spent_until_us, now - BURST * EVERY_US)
-        allowed = min(MOST_IN_FLIGHT - len(self._in_flight), (now - self._spent_until_us) // EVERY_US)
+        self._spent_until_us = max(self._spent_until_us, now - BURST * REQUEST_INTERVAL_US)
+        allowed = min(
+            MAX_IN_FLIGHT - len(self._in_flight), (now - self._spent_until_us) // REQUEST_INTERVAL_US
+        )
         due: list[_EventSeries] = []
         for series in self._waiting:
             if len(due) >= allowed:
@@ -113,19 +115,19 @@ class EventWriter:
                 due.append(series)
         for series in due:
             del self._waiting[series]
-            self._in_flight[series] = requests.send(series.request()), series.count
-            self._spent_until_us += EVERY_US
+            self._in_flight[series] = requests.send(series.build_request()), series.count
+            self._spent_until_us += REQUEST_INTERVAL_US
 
-    def _answered(self, series: _EventSeries, count: int, answer: ServerAnswer, now: int) -> None:
+    def _on_response(self, series: _EventSeries, count: int, answer: ServerAnswer, now: int) -> None:
         if answer.ok:
             series.told, series.failures, self._problem = count, 0, None
-            series.due_us = now + SERIES_EVERY_US if count > 1 else now
+            series.due_us = now + SERIES_INTERVAL_US if count > 1 else now
         elif answer.code == HTTPStatus.CONFLICT and not series.told:  # an earlier answer was lost
             series.told = 1
-        elif answer.code == HTTPStatus.NOT_FOUND and series.told:  # the server keeps Events for an hour
+        elif answer.code == HTTPStatus.NOT_FOUND and series.told:  # the server retains Events for an hour
             series.told = 0
-        elif _is_transient(answer) and series.failures + 1 < MOST_TRIES:
-            series.due_us = now + pause_after(series.failures)
+        elif _is_transient(answer) and series.failures + 1 < MAX_TRIES:
+            series.due_us = now + backoff_after(series.failures)
             series.failures += 1
         else:
             self.dropped += 1
@@ -136,7 +138,7 @@ class EventWriter:
         if series.count > series.told:
             self._waiting[series] = None
 
-    def _event(self, pod: Pod, what: EventType, note: str, now: int, by: str) -> dict[str, Any]:
+    def _build_event(self, pod: Pod, what: EventType, note: str, now: int, by: str) -> dict[str, Any]:
         self._named_us = max(self._named_us + 1, now)
         name = f"{pod.name[:230].rstrip('.-')}.{self._named_us * 1000:x}"
         regarding = {"apiVersion": "v1", "kind": "Pod", "namespace": pod.namespace, "name": pod.name}

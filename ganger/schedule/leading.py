@@ -4,8 +4,8 @@ The lease fences the log, but not the API server. So a leader also stops sending
 replica may consider it dead.
 
 A leader that cannot do its work stops its heartbeats. A healthy standby then takes over, as from a dead
-leader. If there is no such standby, the leader keeps the lease, and its next heartbeat makes the lease valid
-again.
+leader. If there is no such standby, the leader retains the lease, and its next heartbeat makes the lease
+valid again.
 """
 
 import logging
@@ -13,24 +13,24 @@ from collections.abc import Callable
 from threading import Event, Thread
 from typing import Final, Self
 
-from ganger.record.handover import LOOK_S
-from ganger.record.obstacles import Obstacle, obstacle_of
+from ganger.record.handover import LEASE_POLL_S
+from ganger.record.obstacles import Obstacle, obstacle_from_error
 from ganger.store.engine import Store
 from ganger.store.errors import LeaseHeld, StaleEpoch, StoreError
 from ganger.store.leases import UNSETTLED, Lease, acquire, read_lease_status, release, renew
 from ganger.worker.peers import TTL_S, Peers
 from ganger.worker.pool import HEARTBEAT_INTERVAL_S
 
-TRUSTED_S: Final = TTL_S * 2 / 3
-"""How long after the beginning of its last heartbeat a leader may send requests."""
-_UNCONFIRMED: Final = Obstacle("store", f"the store has not confirmed the lease for {TRUSTED_S:.0f}s")
+RENEW_DEADLINE_S: Final = TTL_S * 2 / 3
+"""The time after the beginning of its last heartbeat in which a leader may send requests."""
+_UNCONFIRMED: Final = Obstacle("store", f"the store has not confirmed the lease for {RENEW_DEADLINE_S:.0f}s")
 _OFFERED: Final = Obstacle("starting", "this replica has offered its lease to a standby", is_usual=True)
 _ENDED: Final = Obstacle("starting", "the term of this replica ends", is_usual=True)
 
 log = logging.getLogger("ganger.recorder")
 
 
-class Lead:
+class Leadership:
     """A context manager that renews `lease` on a thread, and releases it on exit.
 
     `taken_s` is a time by the clock `steady` just before the lease was taken. `after` is the previous holder,
@@ -46,11 +46,11 @@ class Lead:
         """Asked before each heartbeat, on its thread."""
         self._store = store
         self._steady = steady
-        self._until_s = taken_s + TRUSTED_S
+        self._until_s = taken_s + RENEW_DEADLINE_S
         self._failure = _UNCONFIRMED
         self._ended = Event()
         self._lost: StaleEpoch | None = None
-        self._thread = Thread(target=self._beat, name="heartbeat", daemon=True)
+        self._thread = Thread(target=self._run_heartbeat_loop, name="heartbeat", daemon=True)
 
     def __enter__(self) -> Self:
         self._thread.start()
@@ -64,44 +64,44 @@ class Lead:
         except StoreError as error:
             log.warning("the lease could not be released, so another replica must wait for it: %s", error)
 
-    def holds(self) -> bool:
+    def is_leading(self) -> bool:
         """Whether the store has lately confirmed the lease, and has not failed since. For any thread."""
         return self.obstacle() is None
 
     def obstacle(self) -> Obstacle | None:
-        """Why the lease must not be relied on. For any thread."""
+        """Return why the lease must not be relied on, if so. For any thread."""
         if self._lost is not None or self._ended.is_set():
             return _ENDED
         return None if self._steady() < self._until_s else self._failure
 
-    def check(self) -> None:
+    def raise_if_lost(self) -> None:
         """Raise StaleEpoch if a heartbeat has found that another replica leads."""
         if self._lost is not None:
             raise self._lost
 
     def renew(self) -> None:
-        """One heartbeat. `holds` and `check` tell how it went."""
+        """Send one heartbeat. `is_leading` and `raise_if_lost` show its result."""
         began = self._steady()
         try:
             renew(self._store, self.lease)
         except StaleEpoch as error:
             self._lost = error
         except StoreError as error:
-            self._until_s, self._failure = 0, obstacle_of(error)
+            self._until_s, self._failure = 0, obstacle_from_error(error)
         else:
-            self._until_s, self._failure = began + TRUSTED_S, _UNCONFIRMED
+            self._until_s, self._failure = began + RENEW_DEADLINE_S, _UNCONFIRMED
 
-    def _beat(self) -> None:
+    def _run_heartbeat_loop(self) -> None:
         pause_s = HEARTBEAT_INTERVAL_S
         while not self._ended.wait(pause_s):
             if self.is_useless():
-                self._failure, pause_s = _OFFERED, LOOK_S
+                self._failure, pause_s = _OFFERED, LEASE_POLL_S
             else:
                 self.renew()
                 pause_s = HEARTBEAT_INTERVAL_S
 
 
-class Candidate:
+class LeaderCandidate:
     """The process `name`, which wants the lease of `stream`. `steady` is a clock in seconds."""
 
     def __init__(self, store: Store, stream: str, name: str, steady: Callable[[], float]) -> None:
@@ -113,13 +113,15 @@ class Candidate:
         self._waits_for: str | None = None
         self._checked_until_s = 0.0
 
-    def lead(self, *, is_fit: bool = True) -> Lead | None:
+    def try_acquire_lease(self, *, is_fit: bool = True) -> Leadership | None:
         """Take the lease if this process `is_fit`, unless a running process has it. Raises StoreError.
 
         A standby must know whether it could write. So now and then it locks the stream, as a write does.
         """
-        found, began = read_lease_status(self._store, self._stream), self._steady()
-        holder, beat, epoch = (None, None, None) if found is None else (found.holder, found.beat, found.epoch)
+        standing, began = read_lease_status(self._store, self._stream), self._steady()
+        holder, beat, epoch = (
+            (None, None, None) if standing is None else (standing.holder, standing.beat, standing.epoch)
+        )
         try:
             if holder is not None and holder != self._name and not self._peers.has_gone(holder, beat):
                 raise LeaseHeld(self._stream, holder=holder)
@@ -136,4 +138,4 @@ class Candidate:
                 self._checked_until_s = began + HEARTBEAT_INTERVAL_S
             return None
         self._waits_for = None
-        return Lead(self._store, lease, holder, began, self._steady)
+        return Leadership(self._store, lease, holder, began, self._steady)

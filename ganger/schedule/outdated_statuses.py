@@ -1,12 +1,12 @@
 """Finds the entities whose Pods may need another status, without a look at all entities that wait.
 
-The status follows from the entity, and the queue says which entities have changed. But it also says whether
-nodes are reserved or avoided, and that changes without the entity. Most entities are alike in this respect:
-those with the same priority, namespace and Pod shapes get the same answer. So a review asks one of each kind.
-An entity that a reservation names, or whose job a node has refused, is a kind of its own.
+The status follows from the entity, and the queue knows which entities have changed. But the status also shows
+whether nodes are reserved or avoided, and that changes without the entity. Most entities are alike in this
+respect: those with the same priority, namespace and Pod shapes get the same answer. So a review asks one of
+each bucket. An entity that a reservation names, or whose job a node has refused, is a bucket of its own.
 
-A kind is outdated only if two reviews in a row say so. When one hold follows another, the moment between them
-would otherwise cost two writes for each waiting Pod.
+A bucket is outdated only if two reviews in a row find that. When one hold follows another, the moment between
+them would otherwise cost two writes for each waiting Pod.
 """
 
 from collections.abc import Iterable
@@ -25,8 +25,8 @@ from ganger.domain.state.gpu.job_records import job_subject_of_entity
 from ganger.domain.state.queue import Entity, Queue
 from ganger.domain.state.state import State
 
-REVIEW_EVERY_US: Final = SECOND // 2
-MOST_A_TURN: Final = 200
+REVIEW_INTERVAL_US: Final = SECOND // 2
+MAX_PER_TURN: Final = 200
 """So many entities that have not changed themselves are checked in one turn. Bindings wait for a turn."""
 
 
@@ -37,13 +37,13 @@ class NodesLeftOut(NamedTuple):
     avoided: bool
 
 
-def nodes_left_out(state: State, entity: Entity, now: int) -> NodesLeftOut:
+def find_nodes_left_out(state: State, entity: Entity, now: int) -> NodesLeftOut:
     may_avoid = entity.gate is None and state.gpu.setbacks.has_refusing_nodes
     avoids = may_avoid and bool(avoided_nodes(state, entity, state.pending_of(entity), now))
     return NodesLeftOut(is_blocked_by_reservation(state, entity, now), avoids)
 
 
-class _Kind(NamedTuple):
+class _Bucket(NamedTuple):
     """Entities that had the answer `left_out`, and will all get the same answer later."""
 
     left_out: NodesLeftOut
@@ -55,15 +55,15 @@ class _Kind(NamedTuple):
 
 
 class OutdatedStatuses:
-    """Follows the queue of one cluster."""
+    """Tracks which entities in the queue of one cluster need a new status."""
 
     def __init__(self) -> None:
         self._queue: Queue | None = None
         self._version = 0
         """The newest version in that queue at the last call."""
-        self._seen: dict[str, tuple[object, _Kind]] = {}
-        """By entity, as of its last check: its own values that decide its Pods' status, and its kind."""
-        self._kinds: dict[_Kind, dict[str, None]] = {}
+        self._seen: dict[str, tuple[object, _Bucket]] = {}
+        """By entity, as of its last check: its own values that decide its Pods' status, and its bucket."""
+        self._kinds: dict[_Bucket, dict[str, None]] = {}
         self._unchecked: dict[str, bool] = {}
         """The entities to check in the next turns, and whether they count as outdated in any case."""
         self._named: set[str] = set()
@@ -72,36 +72,35 @@ class OutdatedStatuses:
         self._surroundings: object = None
         self._needs_review = False
         self._next_review_us = 0
-        self._suspects: set[_Kind] = set()
+        self._suspects: set[_Bucket] = set()
 
-    def doubt_all(self) -> None:
+    def invalidate_all(self) -> None:
         """Let all entities count as outdated, over the next turns."""
         self._unchecked = dict.fromkeys(self._seen, True)
 
-    def left_out(self, name: str) -> NodesLeftOut:
-        """The answer for the entity `name` as of its last check."""
+    def cached_nodes_left_out(self, name: str) -> NodesLeftOut:
         return self._seen[name][1].left_out
 
-    def find(self, state: State, now: int) -> tuple[list[Entity], list[str]]:
+    def find_outdated(self, state: State, now: int) -> tuple[list[Entity], list[str]]:
         """The entities that are outdated since the last call, and the names of those that left the queue."""
         queue, entities = state.queue, state.queue.entities
         changed = list(queue.names_changed_since(self._version))[::-1] if queue is self._queue else entities
         self._queue, self._version = queue, queue.newest_version
-        names = *changed, *self._follow_surroundings(state, now), *islice(self._unchecked, MOST_A_TURN)
+        names = *changed, *self._track_reservations(state, now), *islice(self._unchecked, MAX_PER_TURN)
         outdated = []
         for name in filter(entities.__contains__, dict.fromkeys(names)):
-            is_doubted, before = self._unchecked.get(name), self._forget(name)
-            if self._remember(state, entities[name], now) != before or is_doubted:
+            is_doubted, before = self._unchecked.get(name), self._unindex_entity(name)
+            if self._index_entity(state, entities[name], now) != before or is_doubted:
                 outdated.append(entities[name])
         # All entities are known now, so the surplus has left. Mostly, those are among the oldest.
         gone = list(islice(filterfalse(entities.__contains__, self._seen), len(self._seen) - len(entities)))
         for name in gone:
-            self._forget(name)
+            self._unindex_entity(name)
         if self._needs_review and now >= self._next_review_us:
-            self._review(state, now)
+            self._review_buckets(state, now)
         return outdated, gone
 
-    def _follow_surroundings(self, state: State, now: int) -> list[str]:
+    def _track_reservations(self, state: State, now: int) -> list[str]:
         """Note what is reserved or avoided. Returns the entities that gain or lose a reservation."""
         setbacks = state.gpu.setbacks
         reserved = [(each.entities, each.priority, each.nodes) for each in active_reservations(state, now)]
@@ -116,27 +115,27 @@ class OutdatedStatuses:
         before, self._named = self._named, {name for entities, _, _ in reserved for name in entities}
         return sorted(before ^ self._named)
 
-    def _review(self, state: State, now: int) -> None:
+    def _review_buckets(self, state: State, now: int) -> None:
         differing = [
             kind
             for kind, names in self._kinds.items()
-            if nodes_left_out(state, state.queue.entities[next(reversed(names))], now) != kind.left_out
+            if find_nodes_left_out(state, state.queue.entities[next(reversed(names))], now) != kind.left_out
         ]
         for kind in filter(self._suspects.__contains__, differing):
             self._check_later(self._kinds[kind])
         self._suspects = set(differing)
-        self._needs_review, self._next_review_us = bool(differing), now + REVIEW_EVERY_US
+        self._needs_review, self._next_review_us = bool(differing), now + REVIEW_INTERVAL_US
 
     def _check_later(self, names: Iterable[str]) -> None:
         for name in names:
             self._unchecked.setdefault(name, False)
 
-    def _remember(self, state: State, entity: Entity, now: int) -> object:
-        """File `entity` under its kind. Returns all values that decide its Pods' status."""
+    def _index_entity(self, state: State, entity: Entity, now: int) -> object:
+        """Put `entity` into its bucket. Returns all values that decide its Pods' status."""
         name, refused = entity.name, self._refused_jobs
         is_apart = name in self._named or (bool(refused) and job_subject_of_entity(state, entity) in refused)
-        kind = _Kind(
-            nodes_left_out(state, entity, now),
+        kind = _Bucket(
+            find_nodes_left_out(state, entity, now),
             entity.priority,
             entity.namespace,
             frozenset(pod.spec.shape for pod in state.pending_of(entity)),
@@ -148,8 +147,8 @@ class OutdatedStatuses:
         self._kinds.setdefault(kind, {})[name] = None
         return values
 
-    def _forget(self, name: str) -> object:
-        """Undo `_remember`, and return what it has returned; None for an unknown entity."""
+    def _unindex_entity(self, name: str) -> object:
+        """Undo `_index_entity`, and return what it has returned; None for an unknown entity."""
         if name not in self._seen:
             return None
         values, kind = self._seen.pop(name)

@@ -15,23 +15,23 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log.events import BINDING_REFUSED, NodeRefused
 from ganger.domain.state.objects import Pod
 from ganger.schedule.actuator import TurnContext
-from ganger.schedule.requests import ServerAnswer, WriteRequest, pod_path
+from ganger.schedule.api_requests import ServerAnswer, WriteRequest, pod_path
 
-FIRST_PAUSE_US: Final = SECOND // 10
-LONGEST_PAUSE_US: Final = 10 * SECOND
-WATCH_PATIENCE_US: Final = 30 * SECOND
+INITIAL_BACKOFF_US: Final = SECOND // 10
+MAX_BACKOFF_US: Final = 10 * SECOND
+WATCH_TIMEOUT_US: Final = 30 * SECOND
 """If the watch does not show within this time what the server has answered, the Pod is read again."""
-SERVER_ERRORS: Final = 3
+MAX_SERVER_ERRORS: Final = 3
 """This many 500s count as a refusal, if they span ERRORS_LAST_US. An unreachable webhook causes them."""
 CHECK: Final = "check the binding of"
 BIND: Final = "bind"
-ERRORS_LAST_US: Final = {CHECK: 5 * SECOND, BIND: 60 * SECOND}
+ERROR_SPAN_US: Final = {CHECK: 5 * SECOND, BIND: 60 * SECOND}
 """A dry run fails soon, to free capacity for other gangs. A failed binding leaves a partial gang."""
 
 log = logging.getLogger("ganger.scheduler")
 
 
-def binding_refused(pod: Pod, node: str, answer: ServerAnswer) -> NodeRefused:
+def node_refused_event(pod: Pod, node: str, answer: ServerAnswer) -> NodeRefused:
     return NodeRefused(
         group=pod.group, message=answer.message, node=node, pod=pod.key, reason=BINDING_REFUSED, uid=pod.uid
     )
@@ -56,7 +56,7 @@ class PodRequests:
         self._not_before = 0
 
     @property
-    def under_way(self) -> str | None:
+    def in_flight_purpose(self) -> str | None:
         """The purpose of the request whose answer was not taken yet."""
         return None if self._asked is None else self._asked[0]
 
@@ -65,10 +65,10 @@ class PodRequests:
         """Whether the open request still waits to be sent."""
         return self._asked is not None and not (self._asked[1].running() or self._asked[1].done())
 
-    def may_ask(self, now: int) -> bool:
+    def may_send(self, now: int) -> bool:
         return self._asked is None and now >= self._not_before
 
-    def ask(
+    def send(
         self,
         turn_context: TurnContext,
         purpose: str,
@@ -76,17 +76,20 @@ class PodRequests:
         below: str = "",
         body: Any = None,
     ) -> None:
-        """Send a request to the path of the Pod, followed by `below`. `answer` returns `purpose` with it."""
+        """Send a request to the path of the Pod, followed by `below`.
+
+        `pop_response` returns `purpose` with it.
+        """
         request = WriteRequest(method, pod_path(self.key) + below, body, urgent=True, lane=self._lane)
         self._asked = purpose, turn_context.requests.send(request)
 
-    def read(self, turn_context: TurnContext) -> None:
-        self.ask(turn_context, "read", "GET")
+    def get_pod(self, turn_context: TurnContext) -> None:
+        self.send(turn_context, "read", "GET")
 
-    def bind(
+    def send_binding(
         self, turn_context: TurnContext, node: str, annotations: Mapping[str, str], *, is_dry: bool
     ) -> None:
-        """The purpose is BIND, or CHECK for a dry run, which is sent without a resourceVersion."""
+        """Send a binding with the purpose BIND, or CHECK for a dry run, which has no resourceVersion."""
         metadata = {
             "name": self.key.partition("/")[2],
             "uid": self.uid,
@@ -96,12 +99,12 @@ class PodRequests:
         target = {"kind": "Node", "name": node}
         binding = {"apiVersion": "v1", "kind": "Binding", "metadata": metadata, "target": target}
         purpose, below = (CHECK, "/binding?dryRun=All") if is_dry else (BIND, "/binding")
-        self.ask(turn_context, purpose, "POST", below, binding)
+        self.send(turn_context, purpose, "POST", below, binding)
 
     def set_condition(self, turn_context: TurnContext, purpose: str, condition: Mapping[str, str]) -> None:
         metadata = {"uid": self.uid, "resourceVersion": self.version}
         dated = {**condition, "lastTransitionTime": rfc3339(turn_context.now)}
-        self.ask(
+        self.send(
             turn_context,
             purpose,
             "PATCH",
@@ -109,58 +112,61 @@ class PodRequests:
             {"metadata": metadata, "status": {"conditions": [dated]}},
         )
 
-    def void_earlier(self, turn_context: TurnContext, purpose: str, condition: Mapping[str, str]) -> None:
+    def invalidate_in_flight(
+        self, turn_context: TurnContext, purpose: str, condition: Mapping[str, str]
+    ) -> None:
         """Set `condition`, so that no earlier request can succeed any more."""
-        # A patch that changes nothing keeps the resourceVersion. The Pod cannot have this message already.
+        # A patch that changes nothing preserves the resourceVersion. The Pod cannot have this message
+        # already.
         message = f"{condition['message']} (at resourceVersion {self.version})"
         self.set_condition(turn_context, purpose, {**condition, "message": message})
 
-    def answer(self, now: int) -> tuple[str, ServerAnswer] | None:
+    def pop_response(self, now: int) -> tuple[str, ServerAnswer] | None:
         """The purpose and the answer of the last request, returned once. A failure starts a backoff."""
         if self._asked is None or not self._asked[1].done():
             return None
         (purpose, future), self._asked = self._asked, None
         answer = future.result()
-        if purpose in ERRORS_LAST_US and answer.ok:
+        if purpose in ERROR_SPAN_US and answer.ok:
             self._server_errors.clear()
-        elif purpose in ERRORS_LAST_US and answer.code == HTTPStatus.INTERNAL_SERVER_ERROR:
+        elif purpose in ERROR_SPAN_US and answer.code == HTTPStatus.INTERNAL_SERVER_ERROR:
             self._server_errors.append(now)
         if answer.ok and answer.body.get("kind") == "Pod":
-            self._see(answer)
+            self._update_from_pod(answer)
         elif purpose == "read" and answer.code == HTTPStatus.NOT_FOUND:
             self.is_leaving = True
         elif not answer.ok or purpose == "read":
-            self._failed(purpose, answer, now)
+            self._start_backoff(purpose, answer, now)
         return purpose, answer
 
-    def refuses(self, purpose: str, answer: ServerAnswer) -> bool:
+    def is_final_refusal(self, purpose: str, answer: ServerAnswer) -> bool:
         """Whether it is no use to repeat the dry run or the binding that got `answer`."""
         times = self._server_errors
-        has_lasted = len(times) >= SERVER_ERRORS and times[-1] - times[0] >= ERRORS_LAST_US[purpose]
+        has_lasted = len(times) >= MAX_SERVER_ERRORS and times[-1] - times[0] >= ERROR_SPAN_US[purpose]
         return answer.is_refusal or has_lasted
 
     def await_watch(self, now: int) -> None:
         """Send nothing for WATCH_PATIENCE_US, so that the watch can show the result."""
-        self.version, self._not_before = "", now + WATCH_PATIENCE_US
+        self.version, self._not_before = "", now + WATCH_TIMEOUT_US
 
     def cancel(self) -> None:
         """Cancel the open request, if it has not been sent yet."""
         if self._asked is not None and self._asked[1].cancel():
             self._asked = None
 
-    def _see(self, answer: ServerAnswer) -> None:
+    def _update_from_pod(self, answer: ServerAnswer) -> None:
         metadata = answer.body["metadata"]
         is_same = metadata.get("uid") == self.uid
         self.is_leaving = not is_same or bool(metadata.get("deletionTimestamp"))
         self.node = answer.body["spec"].get("nodeName") if is_same else None
-        self.version = answer.version or ""
+        self.version = answer.resource_version or ""
 
-    def _failed(self, purpose: str, answer: ServerAnswer, now: int) -> None:
+    def _start_backoff(self, purpose: str, answer: ServerAnswer, now: int) -> None:
         # A patch with another uid is refused as invalid.
         if answer.code in (HTTPStatus.CONFLICT, HTTPStatus.NOT_FOUND, HTTPStatus.UNPROCESSABLE_ENTITY):
             self.version = ""
         if self.failures or answer.code != HTTPStatus.CONFLICT:
-            self._not_before = now + min(FIRST_PAUSE_US << min(self.failures, 10), LONGEST_PAUSE_US)
+            self._not_before = now + min(INITIAL_BACKOFF_US << min(self.failures, 10), MAX_BACKOFF_US)
         self.failures += 1
         if self.failures == 5:
             log.warning("cannot %s Pod %s: %s; the scheduler keeps trying", purpose, self.key, answer.message)

@@ -9,14 +9,14 @@ from typing import Final, NamedTuple
 import msgspec
 
 from ganger.domain.workloads.needed_kinds import OWN
-from ganger.record.obstacles import Obstacle, Reason
-from ganger.record.reflectors import collections_of
-from ganger.schedule.figures import SchedulerFigures
-from ganger.schedule.requests import ServerAnswer, WriteRequest, pod_path
+from ganger.record.obstacles import Obstacle, ObstacleReason
+from ganger.record.reflectors import discover_collections
+from ganger.schedule.api_requests import ServerAnswer, WriteRequest, pod_path
+from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import RequestRefused
 
-REVIEWS: Final = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
+ACCESS_REVIEWS_PATH: Final = "/apis/authorization.k8s.io/v1/selfsubjectaccessreviews"
 
 log = logging.getLogger("ganger.recorder")
 
@@ -32,7 +32,7 @@ class NeededRight(NamedTuple):
         return f"`{self.verb}` on `{self.resource}`" + (f' in API group "{self.group}"' if self.group else "")
 
 
-_WRITES: Final = (
+_WRITE_RIGHTS: Final = (
     NeededRight("create", "pods/binding"),
     NeededRight("get", "pods"),
     NeededRight("delete", "pods"),
@@ -51,12 +51,14 @@ class _OwnReview(msgspec.Struct):
     status: _Permission
 
 
-def check_rights(client: ApiClient) -> None:
+def check_rbac_permissions(client: ApiClient) -> None:
     """Raise RequestRefused with all rights that are missing. An unread kind would count as empty."""
-    kinds = [each.kind for each in collections_of(client, ()) if (each.kind.group, each.kind.name) in OWN]
+    kinds = [
+        each.kind for each in discover_collections(client, ()) if (each.kind.group, each.kind.name) in OWN
+    ]
     reads = [NeededRight(verb, kind.plural, kind.group) for kind in kinds for verb in ("list", "watch")]
     try:
-        missing = [right for right in (*_WRITES, *reads) if not _is_allowed(client, right)]
+        missing = [right for right in (*_WRITE_RIGHTS, *reads) if not _is_allowed(client, right)]
     except RequestRefused as error:
         log.warning("cannot tell whether a right is missing: %s", error)
         return
@@ -69,10 +71,12 @@ def check_rights(client: ApiClient) -> None:
 
 
 def _is_allowed(client: ApiClient, right: NeededRight) -> bool:
-    return client.review(REVIEWS, msgspec.json.encode(review_of(right)), _OwnReview).status.allowed
+    return client.post_review(
+        ACCESS_REVIEWS_PATH, msgspec.json.encode(build_access_review(right)), _OwnReview
+    ).status.allowed
 
 
-def review_of(right: NeededRight) -> dict[str, object]:
+def build_access_review(right: NeededRight) -> dict[str, object]:
     """The SelfSubjectAccessReview that asks whether its sender has `right`."""
     resource, _, part = right.resource.partition("/")
     asked = {"verb": right.verb, "group": right.group, "resource": resource, "subresource": part}
@@ -84,18 +88,23 @@ def review_of(right: NeededRight) -> dict[str, object]:
 
 
 class Probe(NamedTuple):
-    """`obstacle` reads the answer to `request`. Unless `is_certain`, real requests may pass."""
+    """A request, and `obstacle`, which reads its answer. Unless `is_certain`, real requests may pass."""
 
     request: WriteRequest
     obstacle: Callable[[ServerAnswer], Obstacle | None]
     is_certain: bool = True
 
 
-def _right_probe(reason: Reason, right: NeededRight) -> Probe:
-    return Probe(WriteRequest("POST", REVIEWS, review_of(right)), partial(_missing, reason, right))
+def _permission_probe(reason: ObstacleReason, right: NeededRight) -> Probe:
+    return Probe(
+        WriteRequest("POST", ACCESS_REVIEWS_PATH, build_access_review(right)),
+        partial(_access_review_obstacle, reason, right),
+    )
 
 
-def _missing(reason: Reason, right: NeededRight, answer: ServerAnswer) -> Obstacle | None:
+def _access_review_obstacle(
+    reason: ObstacleReason, right: NeededRight, answer: ServerAnswer
+) -> Obstacle | None:
     if answer.ok and not (answer.body.get("status") or {}).get("allowed"):
         return Obstacle(reason, f"the API server does not allow {right}; deploy/scheduler/ has the roles")
     if answer.code in (0, HTTPStatus.UNAUTHORIZED):
@@ -103,7 +112,7 @@ def _missing(reason: Reason, right: NeededRight, answer: ServerAnswer) -> Obstac
     return None  # a server that fails reviews may still take bindings
 
 
-def binding_probe(figures: SchedulerFigures) -> Probe:
+def binding_probe(figures: SchedulerMetrics) -> Probe:
     """A dry run for a Pod that does not exist. Admission comes before the Pod is looked up.
 
     A policy may refuse this Pod alone. So the probe runs only while `figures.doubts_bindings` is set.
@@ -121,9 +130,9 @@ def binding_probe(figures: SchedulerFigures) -> Probe:
     return Probe(WriteRequest("POST", path, binding), obstacle, is_certain=False)
 
 
-MAY_BIND: Final = _right_probe("binding", NeededRight("create", "pods/binding"))
-MAY_READ: Final = tuple(
-    _right_probe("cluster", NeededRight(verb, resource, group))
+BIND_RIGHT_PROBE: Final = _permission_probe("binding", NeededRight("create", "pods/binding"))
+READ_RIGHT_PROBES: Final = tuple(
+    _permission_probe("cluster", NeededRight(verb, resource, group))
     for resource, group in (("nodes", ""), ("pods", ""), ("jobs", "batch"))
     for verb in ("list", "watch")
 )

@@ -31,7 +31,7 @@ class _ScheduledPod(msgspec.Struct):
     spec: _PodScheduler = msgspec.field(default_factory=_PodScheduler)
 
 
-class Reconciling:
+class BatchReconciler:
     """Reconciles one batch, which will follow `state`. Call it with the observed facts, in order."""
 
     def __init__(self, state: State) -> None:
@@ -57,24 +57,24 @@ class Reconciling:
                 case ev.PodDeleted():
                     self._bound_or_deleted.add(fact.key)
                 case ev.PodPlaced() if self._is_assumed(fact.pod):
-                    yield from self._binding_outcome(fact.pod, fact.node)
+                    yield from self._binding_outcome_events(fact.pod, fact.node)
                     continue
                 case ev.PodUpdated() if fact.node is not None and self._is_assumed(fact.key):
-                    yield from self._binding_outcome(fact.key, fact.node)
+                    yield from self._binding_outcome_events(fact.key, fact.node)
                 case ev.ObjectObserved(kind=POD_STATUS.name):
                     yield fact
-                    yield from self._rejection(fact)
+                    yield from self._kubelet_rejection_events(fact)
                     continue
-                case ev.PodNominated() if self._is_ours(fact.pod):
+                case ev.PodNominated() if self._is_our_pod(fact.pod):
                     continue
-                case ev.VerdictObserved() if self._is_echo(fact):
+                case ev.VerdictObserved() if self._is_own_condition_echo(fact):
                     continue
             yield fact
 
-    def _rejection(self, seen: ev.ObjectObserved) -> Iterator[ev.NodeRefused]:
+    def _kubelet_rejection_events(self, seen: ev.ObjectObserved) -> Iterator[ev.NodeRefused]:
         """The fact for a Pod of ganger that its kubelet has just rejected, if the policy uses that."""
         pod, status = self._state.pods.get(seen.key), msgspec.json.decode(seen.object)["status"]
-        if self._state.policy is None or pod is None or pod.uid != seen.uid or not self._is_ours(pod.key):
+        if self._state.policy is None or pod is None or pod.uid != seen.uid or not self._is_our_pod(pod.key):
             return
         is_new = pod.node is not None and not pod.terminal and pod.key not in self._rejected
         if is_new and status.get("phase") == "Failed" and is_pod_rejected(status):
@@ -85,7 +85,7 @@ class Reconciling:
     def _is_assumed(self, key: str) -> bool:
         return key in self._state.assumed and key not in self._bound_or_deleted
 
-    def _binding_outcome(self, key: str, node: str) -> Iterator[ev.Payload]:
+    def _binding_outcome_events(self, key: str, node: str) -> Iterator[ev.Payload]:
         """The facts for the assumed Pod `key`, which the API server shows as bound to `node`."""
         pod = self._state.pods[key]
         self._bound_or_deleted.add(key)
@@ -96,13 +96,13 @@ class Reconciling:
         yield ev.BindingFailed(pod=key, uid=pod.uid, group=pod.group, node=str(pod.node), message=message)
         yield ev.PodPlaced(pod=key, uid=pod.uid, group=pod.group, node=node)
 
-    def _is_ours(self, key: str) -> bool:
+    def _is_our_pod(self, key: str) -> bool:
         if key in self._added:
             return self._added[key]
         pod = self._state.pods.get(key)
         return pod is not None and pod.spec.scheduler in self._scheduler_names
 
-    def _is_echo(self, verdict: ev.VerdictObserved) -> bool:
+    def _is_own_condition_echo(self, verdict: ev.VerdictObserved) -> bool:
         """Whether `verdict` only repeats a condition that ganger writes itself.
 
         Other controllers set DisruptionTarget too, so it is an echo only if the State has the same status and
@@ -116,13 +116,13 @@ class Reconciling:
         if verdict.condition == ADMITTED:
             return False
         if kind == POD.name:
-            return self._is_ours(key)
+            return self._is_our_pod(key)
         return any(map(self._is_our_group, state.leaves_of(kind, key)))
 
     def _is_our_group(self, key: str) -> bool:
         members = self._state.members_of(key)
         first = next(iter(members.pending or members.bound), None)
-        return key in self._joined_groups or (first is not None and self._is_ours(first))
+        return key in self._joined_groups or (first is not None and self._is_our_pod(first))
 
 
 class _VersionedName(msgspec.Struct, rename="camel"):
@@ -136,12 +136,12 @@ class _VersionedObject(msgspec.Struct):
 
 
 class ResourceVersions:
-    """The resourceVersion with which each object was last seen, which the log does not keep."""
+    """The resourceVersion with which each object was last seen, which the log does not store."""
 
     def __init__(self) -> None:
         self._versions: dict[str, dict[str, str]] = {}
 
-    def of(self, kind: str, key: str) -> str:
+    def version_of(self, kind: str, key: str) -> str:
         """The resourceVersion; empty if the object is gone, unseen in this term, or of no built-in kind."""
         return self._versions.get(kind, {}).get(key, "")
 
@@ -154,16 +154,16 @@ class ResourceVersions:
             if isinstance(arrival, ListBegan):
                 versions.clear()
             elif isinstance(arrival, ListPart):
-                versions.update(map(_version_in, arrival.seen))
+                versions.update(map(_key_and_version, arrival.seen))
             elif isinstance(arrival, Changed) and (seen := arrival.seen) is not None:
-                key = _version_in(seen)[0] if seen.pod is None else seen.pod.metadata.key
+                key = _key_and_version(seen)[0] if seen.pod is None else seen.pod.metadata.key
                 if seen.change == "DELETED":
                     versions.pop(key, None)
                 else:
                     versions[key] = arrival.version
 
 
-def _version_in(seen: Observation) -> tuple[str, str]:
+def _key_and_version(seen: Observation) -> tuple[str, str]:
     """The object's key and resourceVersion; both empty if it is unreadable, which the observer reports."""
     try:
         metadata = decode_as(seen.object, _VersionedObject).metadata

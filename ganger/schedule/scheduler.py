@@ -1,4 +1,4 @@
-"""A replica of the scheduler: a standby until it is the leader. Its loop as the leader is a `Term`."""
+"""A replica of the scheduler: a standby until it is the leader. Its loop as the leader is a `LeaderTerm`."""
 
 import logging
 import math
@@ -27,27 +27,33 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_kind import JobKind
 from ganger.record.arrivals import Arrival
 from ganger.record.clock_check import ClockCheck
-from ganger.record.handover import LOOK_S, SchedulerRole
-from ganger.record.obstacles import STARTING, Obstacle, obstacle_of
+from ganger.record.handover import LEASE_POLL_S, SchedulerRole
+from ganger.record.obstacles import STARTING, Obstacle, obstacle_from_error
 from ganger.record.progress import RecorderProgress
 from ganger.record.recorder import OUTAGES, Recorder
-from ganger.record.starting_over import has_gone_back
+from ganger.record.restarting_recorder import has_store_gone_back
 from ganger.record.writer import Reconciler, check_same_record
 from ganger.schedule.actuator import Actuator, TurnContext
+from ganger.schedule.api_requests import RequestPool, RequestSender
 from ganger.schedule.binder import Binder
 from ganger.schedule.claims.claim_actuator import ClaimActuator
 from ganger.schedule.evictor import Evictor
-from ganger.schedule.figures import SchedulerFigures
-from ganger.schedule.leading import Candidate, Lead
+from ganger.schedule.leading import LeaderCandidate, Leadership
 from ganger.schedule.name_lease import NameLease, lease_probe
-from ganger.schedule.probes import MAY_BIND, MAY_READ, Probe, binding_probe, check_rights
-from ganger.schedule.reconcile import Reconciling, ResourceVersions
-from ganger.schedule.requests import RequestPool, Requests
-from ganger.schedule.status_reporter import Because, StatusReporter
+from ganger.schedule.probes import (
+    BIND_RIGHT_PROBE,
+    READ_RIGHT_PROBES,
+    Probe,
+    binding_probe,
+    check_rbac_permissions,
+)
+from ganger.schedule.reconcile import BatchReconciler, ResourceVersions
+from ganger.schedule.scheduler_metrics import SchedulerMetrics
+from ganger.schedule.status_reporter import CauseFinder, StatusReporter
 from ganger.schedule.watchdog import TRY_EVERY_S, Watchdog
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import ClusterError
-from ganger.sources.api_server.identity import uid_of_cluster
+from ganger.sources.api_server.identity import fetch_cluster_uid
 from ganger.store.errors import ClockWrong, StaleEpoch, StoreWentBack
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import SERVER_LIMITS, Decider
@@ -55,10 +61,10 @@ from ganger.worker.peers import new_process_name
 
 # A replica puts its own configuration into the log once, and never over a change made since it started.
 #
-# So replicas with different configuration files do not keep overwriting each other.
+# So replicas with different configuration files do not overwrite each other again and again.
 
 
-class Configuring:
+class ConfigApplier:
     """Applies `wanted` for a process that starts now. With None, the log's configuration stays."""
 
     def __init__(self, cluster: Cluster, wanted: SchedulerConfigured | None) -> None:
@@ -68,16 +74,16 @@ class Configuring:
         self._has_changed = False
         cluster.listen(self._on_events)
 
-    def due(self) -> list[SchedulerConfigured]:
-        """What a leader must commit before it decides."""
-        wanted, found = self._wanted, self._cluster.state.config
-        if wanted is None or _effect(wanted) == _effect(found):
+    def config_to_commit(self) -> list[SchedulerConfigured]:
+        """Return the configuration that a leader must commit before it decides, if any."""
+        wanted, logged = self._wanted, self._cluster.state.config
+        if wanted is None or _effective_config(wanted) == _effective_config(logged):
             self._wanted = None
-        elif self._has_changed or found != self._at_start:  # pruning can hide a change's event
+        elif self._has_changed or logged != self._at_start:  # pruning can hide a change's event
             log.warning(
                 "the configuration has changed since this replica started, so it keeps that of the log, "
                 "with the policy %s; restart it to apply its own",
-                found.policy,
+                logged.policy,
             )
             self._wanted = None
         return [] if self._wanted is None else [self._wanted]
@@ -87,8 +93,8 @@ class Configuring:
             self._has_changed = True
 
 
-def _effect(config: SchedulerConfigured) -> object:
-    """Equal for configurations that decide alike. In a real cluster, only `--name` chooses the Pods."""
+def _effective_config(config: SchedulerConfigured) -> object:
+    """Return a key that is equal for configurations that decide alike. Only `--name` chooses the Pods."""
     profiles = {name: config.profile_of(name) for name in config.scheduler_names}
     own = {name: profile for name, profile in profiles.items() if profile != DEFAULT_PROFILE}
     return replace(config, scheduler_names=(), profiles=()), own
@@ -114,19 +120,19 @@ class Replica:
         keep: Keep = "scheduling",
         declarations: Sequence[JobKind] | None = None,
         config: SchedulerConfigured | None = None,
-        because: Because | None = None,
+        because: CauseFinder | None = None,
         steady: Callable[[], float] = time.monotonic,
     ) -> None:
         if cluster.position:
-            check_same_record(cluster, uid_of_cluster(client), keep)
-        check_rights(client)
+            check_same_record(cluster, fetch_cluster_uid(client), keep)
+        check_rbac_permissions(client)
         self._clock_check = ClockCheck(cluster, client.server_time)
         self.progress = RecorderProgress()
-        self.figures = SchedulerFigures(cluster)
+        self.figures = SchedulerMetrics(cluster)
         self._reporter = StatusReporter(self.figures, because)
         self._declarations = declarations
         self._config = config and config.for_scheduler(role.name)
-        self._configuring = Configuring(cluster, self._config)
+        self._configuring = ConfigApplier(cluster, self._config)
         cluster.is_recording = True
         self._cluster = cluster
         self._client = client
@@ -134,24 +140,24 @@ class Replica:
         self._keep: Keep = keep
         self._steady = steady
         self._name = new_process_name()
-        self._candidate = Candidate(cluster.log.store, cluster.log.stream, self._name, steady)
-        self._watchdog = Watchdog(self.progress, self._probes)
+        self._candidate = LeaderCandidate(cluster.log.store, cluster.log.stream, self._name, steady)
+        self._watchdog = Watchdog(self.progress, self._next_probes)
         self.figures.obstacle = self._watchdog.obstacle
         self._stopped = Flag()
         self._recorder: Recorder | None = None
 
     def run(self) -> None:
         """Lead or wait until `stop`. Raises as `Recorder.run`, and NameTaken."""
-        with self._watchdog.watching(self._client.access):
+        with self._watchdog.run_in_background(self._client.access):
             while (lead := self._wait_for_lead()) is not None:
                 try:
-                    self._serve_term(lead)
+                    self._run_as_leader(lead)
                 except StaleEpoch as error:
                     log.warning("%s", error)
                 except StoreWentBack:
                     continue  # it was logged when it was found
                 except ClockWrong as error:
-                    self.progress.obstacle = obstacle_of(error)
+                    self.progress.obstacle = obstacle_from_error(error)
                 except ClusterError as error:  # a term begins with requests to the API server
                     self.progress.obstacle = Obstacle("cluster", str(error))
                     self._stopped.wait(TRY_EVERY_S)
@@ -162,24 +168,26 @@ class Replica:
         if (recorder := self._recorder) is not None:
             recorder.stop()
 
-    def _wait_for_lead(self) -> Lead | None:
+    def _wait_for_lead(self) -> Leadership | None:
         """Wait for the lease; None after `stop`. The State follows the log, so that a takeover is quick."""
         self._watchdog.lead = None
         while not self._stopped.is_set():
             try:
                 self._follow_log()
-                self._clock_check.require()
-                if (lead := self._candidate.lead(is_fit=self._watchdog.is_fit())) is not None:
+                self._clock_check.require_correct_clock()
+                if (
+                    lead := self._candidate.try_acquire_lease(is_fit=self._watchdog.is_fit_to_lead())
+                ) is not None:
                     return lead
                 self.progress.obstacle = None
             except OUTAGES as error:
-                self.progress.obstacle = obstacle_of(error)
+                self.progress.obstacle = obstacle_from_error(error)
             except StoreWentBack as error:
-                has_gone_back(self._cluster, error)
-                self.progress.obstacle = obstacle_of(error)
-            with self.progress.changing() as figures:
-                figures.stand_by()
-            self._stopped.wait(LOOK_S)
+                has_store_gone_back(self._cluster, error)
+                self.progress.obstacle = obstacle_from_error(error)
+            with self.progress.locked_figures() as figures:
+                figures.reset_for_standby()
+            self._stopped.wait(LEASE_POLL_S)
         return None
 
     def _follow_log(self) -> None:
@@ -187,42 +195,42 @@ class Replica:
         cluster = self._cluster
         if cluster.log.seen.loss is not None:
             cluster.start_over()
-            self._configuring = Configuring(cluster, self._config)
+            self._configuring = ConfigApplier(cluster, self._config)
         if cluster.refresh():
             cluster.lost_head = None  # another replica leads, and its watches continue this log
 
     @contextmanager
-    def _draining_if_store_goes_back(self, requests: RequestPool) -> Iterator[None]:
+    def _drain_if_store_goes_back(self, requests: RequestPool) -> Iterator[None]:
         """If the store went back, wait for the requests in flight: the next list must show their effect."""
         try:
             yield
         except GangerError as error:
-            if not has_gone_back(self._cluster, error):
+            if not has_store_gone_back(self._cluster, error):
                 raise
             self.progress.obstacle = STARTING
-            while not requests.settle(LOOK_S) and not self._stopped.is_set():
+            while not requests.drain(LEASE_POLL_S) and not self._stopped.is_set():
                 pass
             raise StoreWentBack(self._cluster.log.seen.loss) from error
 
-    def _serve_term(self, lead: Lead) -> None:
+    def _run_as_leader(self, lead: Leadership) -> None:
         """Record and schedule as the leader, until `stop` or an error. The store's lease is released last."""
         self.progress.obstacle, self._watchdog.lead = STARTING, lead
-        lead.is_useless = lambda: not self._watchdog.is_fit()
+        lead.is_useless = lambda: not self._watchdog.is_fit_to_lead()
         with ExitStack() as stack:
             stack.enter_context(lead)
-            client = stack.enter_context(closing(self._client.another()))  # the recorder aborts this client
+            client = stack.enter_context(closing(self._client.clone()))  # the recorder aborts this client
             requests = stack.enter_context(
-                closing(RequestPool(client.access, leads=lead.holds, wake=self._wake))
+                closing(RequestPool(client.access, leads=lead.is_leading, wake=self._wake_recorder))
             )
             name = NameLease(self._role.name, lead, requests, self._steady)
             stack.callback(name.release)
-            stack.enter_context(self._draining_if_store_goes_back(requests))
-            term = Term(
+            stack.enter_context(self._drain_if_store_goes_back(requests))
+            term = LeaderTerm(
                 self._cluster, self._role, lead, requests, name, self._reporter, configuring=self._configuring
             )
             stack.callback(term.close)
-            self.figures.leads = lead.holds
-            with self.progress.changing() as figures:
+            self.figures.leads = lead.is_leading
+            with self.progress.locked_figures() as figures:
                 figures.stands_by = False
             self._recorder = Recorder(
                 self._cluster,
@@ -237,14 +245,18 @@ class Replica:
                 log.warning("this replica leads")
                 self._recorder.run()
 
-    def _probes(self) -> list[Probe]:
+    def _next_probes(self) -> list[Probe]:
         """The probes for the watchdog's next round. A standby also probes reading and the name's Lease."""
         found = self._watchdog.obstacle()
         if self._watchdog.lead is None or (found and found.reason == "name" and not found.is_usual):
-            return [MAY_BIND, *MAY_READ, lease_probe(self._role.name, self._name)]
-        return [MAY_BIND, binding_probe(self.figures)] if self.figures.doubts_bindings else [MAY_BIND]
+            return [BIND_RIGHT_PROBE, *READ_RIGHT_PROBES, lease_probe(self._role.name, self._name)]
+        return (
+            [BIND_RIGHT_PROBE, binding_probe(self.figures)]
+            if self.figures.doubts_bindings
+            else [BIND_RIGHT_PROBE]
+        )
 
-    def _wake(self) -> None:
+    def _wake_recorder(self) -> None:
         if (recorder := self._recorder) is not None:
             recorder.wake()
 
@@ -252,10 +264,10 @@ class Replica:
 # One term of a leader: in each turn of the recorder's loop, it makes decisions and runs the actuators.
 
 
-_SOONEST_US: Final = SECOND // 200
+_MIN_DELAY_US: Final = SECOND // 200
 
 
-def actuators(reporter: StatusReporter) -> list[Actuator]:
+def create_actuators(reporter: StatusReporter) -> list[Actuator]:
     """New actuators, in the order of their turns."""
     claims = ClaimActuator()
     return [
@@ -267,33 +279,35 @@ def actuators(reporter: StatusReporter) -> list[Actuator]:
     ]
 
 
-class Term:
+class LeaderTerm:
     """The SchedulerHook of a replica, with its decider and actuators, for as long as it has `lead`."""
 
     def __init__(
         self,
         cluster: Cluster,
         role: SchedulerRole,
-        lead: Lead,
-        requests: Requests,
+        lead: Leadership,
+        requests: RequestSender,
         name: NameLease,
         reporter: StatusReporter,
         *,
-        configuring: Configuring,
+        configuring: ConfigApplier,
     ) -> None:
         self.role = role
         self.epoch = lead.lease.epoch
-        self.reconciler: Reconciler = Reconciling
+        self.reconciler: Reconciler = BatchReconciler
         self._cluster = cluster
         self._lead = lead
         self._requests = requests
         self._name_lease = name
         self._configuring = configuring
         self._figures = reporter.figures
-        self._decider = Decider(cluster, epoch=self.epoch, limits=SERVER_LIMITS, timed=reporter.figures.timed)
+        self._decider = Decider(
+            cluster, epoch=self.epoch, limits=SERVER_LIMITS, timed=reporter.figures.record_attempt_duration
+        )
         self._versions = ResourceVersions()
         self._stuck_pods = StuckPods()
-        self._actuators = actuators(reporter)
+        self._actuators = create_actuators(reporter)
         self._unseen_events: dict[int, list[Event]] = {}
         """By index of the actuator: the events since its last turn; no entry before its first turn."""
         cluster.listen(self._on_events)
@@ -305,27 +319,27 @@ class Term:
             actuator.close()
 
     def note(self, arrivals: Sequence[Arrival]) -> None:
-        """Keep the resourceVersions of `arrivals`, and renew the Lease. Raises StaleEpoch and NameTaken."""
-        self._lead.check()
+        """Store the resourceVersions of `arrivals`; renew the Lease. Raises StaleEpoch and NameTaken."""
+        self._lead.raise_if_lost()
         self._versions.note(arrivals)
-        if self._lead.holds():
-            self._name_lease.keep(self._cluster.state.config)
+        if self._lead.is_leading():
+            self._name_lease.acquire_or_renew(self._cluster.state.config)
 
     def turn(self, commit: Callable[[Sequence[Payload]], None]) -> float | Obstacle:
         """Make the decisions that are due, and give each actuator a turn.
 
-        Returns the seconds until the next decision is due, or the Obstacle that keeps this replica from
+        Returns the seconds until the next decision is due, or the Obstacle that stops this replica from
         acting.
         """
         if obstacle := self._lead.obstacle() or self._name_lease.obstacle():
             return obstacle
         cluster = self._cluster
         with cluster.lock:
-            configured = self._configuring.due()
+            configured = self._configuring.config_to_commit()
         if configured:
             commit(configured)
         with cluster.lock:
-            stuck = self._stuck_pods.due(cluster.state, cluster.clock.now())
+            stuck = self._stuck_pods.newly_stuck_events(cluster.state, cluster.clock.now())
         if stuck:
             commit(stuck)
         with cluster.lock:
@@ -339,7 +353,7 @@ class Term:
                 events, is_first = self._unseen_events.get(index, []), index not in self._unseen_events
                 now = cluster.clock.now()
                 facts = actuator.turn(
-                    TurnContext(cluster, now, events, is_first, self._versions.of, self._requests)
+                    TurnContext(cluster, now, events, is_first, self._versions.version_of, self._requests)
                 )
                 self._unseen_events[index] = []
             if facts:
@@ -347,7 +361,7 @@ class Term:
         if cluster.position != position_before:  # the new events may cause more work
             return 0
         due, now = self._decider.next_decision_time(), cluster.clock.now()
-        return math.inf if due is None else max(due - now, _SOONEST_US) / SECOND
+        return math.inf if due is None else max(due - now, _MIN_DELAY_US) / SECOND
 
     def _on_events(self, _: State, events: Sequence[Event]) -> None:
         for unseen in self._unseen_events.values():
@@ -357,7 +371,7 @@ class Term:
                 self._figures.doubts_bindings = isinstance(event.payload, BindingFailed)
 
 
-# Keeps the last moment of a terminating Pod from counting as stuck.
+# Prevents the last moment of a terminating Pod from counting as stuck.
 #
 # A kubelet removes a Pod that has stopped by a second delete, with a grace period of 0. The watch can show
 # that grace period just before the removal. A Pod that has used much of its first grace period then looks
@@ -372,13 +386,13 @@ class StuckPods:
         self._since_us: dict[str, int] = {}
         """By uid: since when a Pod has looked stuck."""
 
-    def due(self, state: State, now: int) -> list[PodStuck]:
+    def newly_stuck_events(self, state: State, now: int) -> list[PodStuck]:
         """`new_stuck_events`, but a Pod without a grace period gets a moment for its removal."""
         stuck = new_stuck_events(state, now)
         self._since_us = {each.uid: self._since_us.get(each.uid, now) for each in stuck}
-        return [each for each in stuck if not self._may_be_removed(state, each, now)]
+        return [each for each in stuck if not self._is_about_to_be_removed(state, each, now)]
 
-    def _may_be_removed(self, state: State, stuck: PodStuck, now: int) -> bool:
+    def _is_about_to_be_removed(self, state: State, stuck: PodStuck, now: int) -> bool:
         deletion = state.pods[stuck.pod].deletion
         has_no_grace = deletion is not None and deletion.grace == 0
         return has_no_grace and not stuck.unreachable and now < self._since_us[stuck.uid] + REMOVED_WITHIN_US

@@ -14,17 +14,17 @@ from typing import Any, Final, Protocol
 
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.state.objects import StatusCondition
-from ganger.schedule.requests import Requests, ServerAnswer, WriteRequest
+from ganger.schedule.api_requests import RequestSender, ServerAnswer, WriteRequest
 
-MOST_IN_FLIGHT: Final = 8
+MAX_IN_FLIGHT: Final = 8
 """Half of the connections, so that a binding finds a free one."""
-FIRST_PAUSE_US: Final = SECOND // 4
-LONGEST_PAUSE_US: Final = 60 * SECOND
+INITIAL_BACKOFF_US: Final = SECOND // 4
+MAX_BACKOFF_US: Final = 60 * SECOND
 
 log = logging.getLogger("ganger.recorder")
 
 
-class WantedStatus(Protocol):
+class DesiredStatus(Protocol):
     """The desired status of one object. Equal values stand for the same status."""
 
     @property
@@ -34,13 +34,13 @@ class WantedStatus(Protocol):
     def paths(self) -> Sequence[str]:
         """The path of the object, in each version in which it may be served."""
 
-    def changes(self, found: Mapping[str, Any]) -> dict[str, Any]:
-        """The fields of the status to patch in the object `found`; empty if there are none."""
+    def status_patch(self, found: Mapping[str, Any]) -> dict[str, Any]:
+        """Return the fields of the status to patch in the object `found`; empty if there are none."""
 
 
 @dataclass
 class _StatusWrite:
-    wanted: WantedStatus
+    wanted: DesiredStatus
     path: int = 0
     """Which of the paths is tried."""
     failures: int = 0
@@ -55,12 +55,12 @@ class StatusPatches:
     def __init__(self, what: str) -> None:
         self.failures = 0
         self._what = what
-        self._wanted: dict[str, WantedStatus] = {}
+        self._wanted: dict[str, DesiredStatus] = {}
         self._waiting: dict[str, _StatusWrite] = {}
         self._in_flight: dict[str, _StatusWrite] = {}
         self._problems: set[int] = set()
 
-    def want(self, key: str, wanted: WantedStatus) -> None:
+    def set_desired(self, key: str, wanted: DesiredStatus) -> None:
         """Write `wanted`, unless that is done or under way."""
         if self._wanted.get(key) != wanted:
             self._wanted[key] = wanted
@@ -69,27 +69,26 @@ class StatusPatches:
             elif not write.is_patch:
                 write.wanted = wanted
 
-    def forget(self, key: str) -> None:
-        """Send nothing more about `key`."""
+    def cancel_write(self, key: str) -> None:
         self._wanted.pop(key, None)
         self._waiting.pop(key, None)
         if (write := self._in_flight.pop(key, None)) is not None and write.future is not None:
             write.future.cancel()
 
     def clear(self) -> None:
-        """`forget` all."""
+        """Cancel all writes."""
         for key in list(self._wanted):
-            self.forget(key)
+            self.cancel_write(key)
 
-    def advance(self, requests: Requests, now: int) -> None:
+    def advance(self, requests: RequestSender, now: int) -> None:
         """Read the answers, and send what is next."""
         for key, write in list(self._in_flight.items()):
             if write.future is not None and write.future.done():
                 del self._in_flight[key]
-                self._answered(key, write, write.future.result(), requests, now)
+                self._on_response(key, write, write.future.result(), requests, now)
         due: list[str] = []
         for key, write in self._waiting.items():
-            if len(self._in_flight) + len(due) >= MOST_IN_FLIGHT:
+            if len(self._in_flight) + len(due) >= MAX_IN_FLIGHT:
                 break
             if write.due_us <= now:
                 due.append(key)
@@ -97,8 +96,8 @@ class StatusPatches:
             write = self._in_flight[key] = self._waiting.pop(key)
             write.future = requests.send(WriteRequest("GET", write.wanted.paths[write.path], lane=self._what))
 
-    def _answered(
-        self, key: str, write: _StatusWrite, answer: ServerAnswer, requests: Requests, now: int
+    def _on_response(
+        self, key: str, write: _StatusWrite, answer: ServerAnswer, requests: RequestSender, now: int
     ) -> None:
         """Take the next step of `write`: try the next API version, retry, compare again, or patch."""
         sent, was_patch = write.wanted, write.is_patch
@@ -108,22 +107,25 @@ class StatusPatches:
                 write.path += 1
                 self._waiting[key] = write
         elif not answer.ok:
-            self._failed(answer)
-            write.due_us = now + pause_after(write.failures)
+            self._count_and_log_failure(answer)
+            write.due_us = now + backoff_after(write.failures)
             write.failures += 1
             self._waiting[key] = write
         elif was_patch:
             self._problems.clear()
             if write.wanted != sent:
                 self._waiting[key] = write
-        elif answer.body["metadata"].get("uid") == sent.uid and (status := sent.changes(answer.body)):
-            patch = {"metadata": {"uid": sent.uid, "resourceVersion": answer.version}, "status": status}
+        elif answer.body["metadata"].get("uid") == sent.uid and (status := sent.status_patch(answer.body)):
+            patch = {
+                "metadata": {"uid": sent.uid, "resourceVersion": answer.resource_version},
+                "status": status,
+            }
             path = f"{sent.paths[write.path]}/status"
             write.future = requests.send(WriteRequest("PATCH", path, patch, lane=self._what))
             write.is_patch = True
             self._in_flight[key] = write
 
-    def _failed(self, answer: ServerAnswer) -> None:
+    def _count_and_log_failure(self, answer: ServerAnswer) -> None:
         if answer.code == HTTPStatus.CONFLICT:  # the object has changed, which is no fault
             return
         self.failures += 1
@@ -132,33 +134,33 @@ class StatusPatches:
             log.warning("cannot write the status of %s: %s; ganger keeps trying", self._what, answer.message)
 
 
-def pause_after(failures: int) -> int:
+def backoff_after(failures: int) -> int:
     """The backoff, in microseconds, for a request that has already failed `failures` times before."""
-    return min(FIRST_PAUSE_US << min(failures, 16), LONGEST_PAUSE_US)
+    return min(INITIAL_BACKOFF_US << min(failures, 16), MAX_BACKOFF_US)
 
 
 def changed_conditions(
-    found: Mapping[str, Any], wanted: Mapping[str, StatusCondition]
+    manifest: Mapping[str, Any], wanted: Mapping[str, StatusCondition]
 ) -> list[dict[str, Any]]:
-    """The conditions of `wanted`, which is by type, that the object `found` lacks or has with other values.
+    """Return the conditions of `wanted`, which is by type, that `manifest` lacks or has with other values.
 
     As in kube-scheduler, lastTransitionTime changes only with the status.
     """
     changed = []
     for kind, condition in wanted.items():
-        before = condition_in(found, kind)
+        before = condition_in(manifest, kind)
         words = {"status": condition.status, "reason": condition.reason, "message": condition.message}
         if any(before.get(field, "") != value for field, value in words.items()):
             since = before.get("lastTransitionTime") if before.get("status") == condition.status else None
             whole: dict[str, Any] = {"type": kind, **words}
             whole["lastTransitionTime"] = since or rfc3339(condition.since)
-            if generation := found["metadata"].get("generation"):
+            if generation := manifest["metadata"].get("generation"):
                 whole["observedGeneration"] = generation
             changed.append(whole)
     return changed
 
 
-def condition_in(found: Mapping[str, Any], kind: str) -> Mapping[str, Any]:
-    """The condition of the object `found` with the type `kind`; empty if it has none."""
-    conditions = (found.get("status") or {}).get("conditions") or ()
+def condition_in(manifest: Mapping[str, Any], kind: str) -> Mapping[str, Any]:
+    """Return the condition of `manifest` with the type `kind`; empty if it has none."""
+    conditions = (manifest.get("status") or {}).get("conditions") or ()
     return next((each for each in conditions if each.get("type") == kind), {})

@@ -42,34 +42,34 @@ from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.state import State
 from ganger.schedule.actuator import TurnContext
-from ganger.schedule.desired_status import ignored_topology, wanted_of, wanted_of_group
-from ganger.schedule.figures import SchedulerFigures
+from ganger.schedule.desired_status import desired_group_status, desired_pod_status, ignored_topology_message
 from ganger.schedule.kube_events import EventWriter
-from ganger.schedule.outdated_statuses import MOST_A_TURN, OutdatedStatuses
+from ganger.schedule.outdated_statuses import MAX_PER_TURN, OutdatedStatuses
+from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.schedule.status_patches import StatusPatches
 from ganger.worker.cluster import Cluster
 
-SHORT: Final = EventType("GangShort", "Warning", "Binding")
-IGNORED: Final = EventType("TopologyIgnored", "Warning", "Scheduling")
+GANG_SHORT: Final = EventType("GangShort", "Warning", "Binding")
+TOPOLOGY_IGNORED: Final = EventType("TopologyIgnored", "Warning", "Scheduling")
 _SETBACKS: Final = {
     ev.PodStuck: EventType("PodStuck", "Warning", "Scheduling"),
     ev.NodeRefused: EventType("NodeAvoided", "Warning", "Scheduling"),
     ev.PreemptionPaused: EventType("PreemptionPaused", "Warning", "Preempting"),
     ev.HoldPaused: EventType("HoldPaused", "Normal", "Scheduling"),
 }
-SETTLE_US: Final = 2 * SECOND
-"""How long a gang is gated before its Pods report it. Mostly, the missing members are just being created."""
+GATED_DELAY_US: Final = 2 * SECOND
+"""The delay before the Pods of a gated gang report it. Mostly, the missing members are just being created."""
 REMIND_EVERY_US: Final = 30 * 60 * SECOND
-"""How often FailedScheduling is repeated without a new attempt. The API server drops Events after an hour."""
+"""The interval at which FailedScheduling is repeated. The API server drops Events after an hour."""
 EXPLAINING_SHARE: Final = 10
 """After a search for a cause, the next search waits, so that searches get about 1/10 of the loop's time."""
 EXPLAINING_S: Final = 0.02
 """For so long, further searches follow the first one of a turn."""
-CAUSE_WITHIN_US: Final = 60 * SECOND
+CAUSE_TIMEOUT_US: Final = 60 * SECOND
 """An Event that has waited so long for a search is written without its cause."""
 
-Because: TypeAlias = Callable[[Cluster, str, int], str]
-"""Why an entity waits, given its name and a time in microseconds, for its namespace; empty if unknown."""
+CauseFinder: TypeAlias = Callable[[Cluster, str, int], str]
+"""Returns why an entity waits, by name and time in microseconds, for its namespace; empty if unknown."""
 
 log = logging.getLogger("ganger.recorder")
 
@@ -77,7 +77,7 @@ log = logging.getLogger("ganger.recorder")
 class StatusReporter:
     """The Actuator that writes statuses and Kubernetes Events. It never returns facts for the log."""
 
-    def __init__(self, figures: SchedulerFigures, because: Because | None) -> None:
+    def __init__(self, figures: SchedulerMetrics, because: CauseFinder | None) -> None:
         self.figures, self._because = figures, because
         self._pods, self._groups = StatusPatches("Pods"), StatusPatches("groups")
         self._events = EventWriter()
@@ -102,22 +102,22 @@ class StatusReporter:
         groups = self._reset(state) if turn_context.is_first else {}
         for event in turn_context.events:
             groups.update(dict.fromkeys(self._handle_event(state, event.payload, now)))
-        self._report_groups(state, groups, now)
+        self._queue_group_statuses(state, groups, now)
         self._report_victims(state, now)
         # 2. Find the entities whose status may have changed. A reminder treats all entities as changed.
         if turn_context.is_first or now >= self._next_reminder_us:
             self._next_reminder_us = now + REMIND_EVERY_US
-            self._outdated.doubt_all()
+            self._outdated.invalidate_all()
             self._refused |= {name: None for name, each in state.queue.entities.items() if each.last_attempt}
-        self._find_changes(state, now)
-        for name in self._short_gangs.changes(state, now):
+        self._plan_status_updates(state, now)
+        for name in self._short_gangs.find_changed_gangs(state, now):
             self._report_short_gang(state, name, now)
         # 3. Queue the Pod statuses that are due, and the Events about refusals and new reservations.
         for name in [name for name, due_us in self._due_us.items() if due_us <= now]:
             del self._due_us[name]
-            self._report_pods(state, state.queue.entities[name], now)
-        self._report_refusals(turn_context)
-        for pod, what, note in self._new_reservations.notes(state, now):
+            self._queue_pod_statuses(state, state.queue.entities[name], now)
+        self._report_unschedulable(turn_context)
+        for pod, what, note in self._new_reservations.new_events(state, now):
             self._events.add(pod, what, note, now)
         # 4. Read the API server's answers, and send the next queued writes.
         for writer in (self._pods, self._groups, self._events):
@@ -146,44 +146,44 @@ class StatusReporter:
                     self._refused[name] = None
                 return state.leaves_of(*name.split("/", 1)) if payload.groups else ()
             case ev.PodGroupAdded() | ev.PodGroupUpdated() | ev.PodGroupDeleted():
-                self._groups.forget(f"PodGroup/{payload.key}")
+                self._groups.cancel_write(f"PodGroup/{payload.key}")
                 return (payload.key,)
             case ev.CompositePodGroupDeleted():
-                self._groups.forget(f"CompositePodGroup/{payload.key}")
+                self._groups.cancel_write(f"CompositePodGroup/{payload.key}")
                 return ()
             case ev.PodAdded(key=key) | ev.PodUpdated(key=key) | ev.PodDeleted(key=key):
                 pod = state.pods.get(key)
                 if isinstance(payload, ev.PodDeleted):
-                    self._events.forget(payload.uid)
+                    self._events.drop_events_of_pod(payload.uid)
             case ev.PodAssumed() | ev.PodBound() | ev.PodPlaced() | ev.BindingFailed() | ev.PodEvicted():
                 key = payload.pod
-                self._pods.forget(key)
+                self._pods.cancel_write(key)
                 if (pod := state.pods.get(key)) is not None and pod.uid == payload.uid:
-                    self._add_event(state, pod, payload, now)
+                    self._queue_pod_event(state, pod, payload, now)
             case ev.PodStuck() | ev.NodeRefused():
                 if (pod := state.pods.get(payload.pod)) and pod.uid == payload.uid and state.may_evict(pod):
-                    self._add_setback([pod], "This Pod", payload, now)
+                    self._queue_setback_events([pod], "This Pod", payload, now)
                 return () if payload.group is None else (payload.group,)
             case ev.PreemptionPaused() | ev.HoldPaused():
                 if (entity := state.queue.entities.get(payload.entity)) is not None:
-                    self._add_setback(state.pending_of(entity), "This job", payload, now)
+                    self._queue_setback_events(state.pending_of(entity), "This job", payload, now)
                 return ()
             case _:
                 return ()
         if pod is None or pod.deletion is not None or state.entity_of(pod) is None:
-            self._pods.forget(key)
+            self._pods.cancel_write(key)
         return () if payload.group is None else (payload.group,)
 
-    def _add_setback(self, pods: Iterable[Pod], who: str, setback: ev.Setback, now: int) -> None:
+    def _queue_setback_events(self, pods: Iterable[Pod], who: str, setback: ev.Setback, now: int) -> None:
         for pod in pods:
             self._events.add(pod, _SETBACKS[type(setback)], f"{who} {describe_setback(setback)}.", now)
 
-    def _add_event(self, state: State, pod: Pod, payload: ev.Payload, now: int) -> None:
+    def _queue_pod_event(self, state: State, pod: Pod, payload: ev.Payload, now: int) -> None:
         match payload:
             case ev.BindingCompleted(node=node):
                 self._events.add(pod, SCHEDULED, pod_assigned_text(pod.key, node), now)
-                if note := ignored_topology(state, pod):
-                    self._events.add(pod, IGNORED, note, now)
+                if note := ignored_topology_message(state, pod):
+                    self._events.add(pod, TOPOLOGY_IGNORED, note, now)
             case ev.BindingFailed(message=message) if pod.node is None:
                 self._events.add(pod, FAILED, message, now)
             case ev.PodEvicted(released=True):
@@ -206,27 +206,27 @@ class StatusReporter:
                 continue
             del self._victims[uid]
 
-    def _report_groups(self, state: State, keys: Iterable[str], now: int) -> None:
+    def _queue_group_statuses(self, state: State, keys: Iterable[str], now: int) -> None:
         """Queue the status of the PodGroups `keys`, and of the CompositePodGroups above them."""
         groups: dict[str, Group] = {}
         for key in keys:
-            self._short_gangs.suspect(state, key, now)
+            self._short_gangs.schedule_check(state, key, now)
             members = state.members_of(key)
-            if members.pending or any(_is_ours(state, state.pods[pod]) for pod in members.bound):
+            if members.pending or any(_is_our_pod(state, state.pods[pod]) for pod in members.bound):
                 groups |= {group.subject: group for group in state.chain_to_root(key).groups}
         for subject, group in groups.items():
-            if (wanted := wanted_of_group(state, group)) is not None:
-                self._groups.want(subject, wanted)
+            if (wanted := desired_group_status(state, group)) is not None:
+                self._groups.set_desired(subject, wanted)
 
-    def _find_changes(self, state: State, now: int) -> None:
+    def _plan_status_updates(self, state: State, now: int) -> None:
         """Plan a status update for each entity that has changed, and forget those that left the queue."""
-        outdated, gone = self._outdated.find(state, now)
+        outdated, gone = self._outdated.find_outdated(state, now)
         for name in gone:
             for by_entity in (self._due_us, self._refused, self._unexplained, self._causes):
                 by_entity.pop(name, None)
         for entity in outdated:
             name = entity.name
-            self._due_us[name] = now if entity.gate is None else self._due_us.get(name, now + SETTLE_US)
+            self._due_us[name] = now if entity.gate is None else self._due_us.get(name, now + GATED_DELAY_US)
 
     def _report_short_gang(self, state: State, name: str, now: int) -> None:
         """Report that the gang `name` has fewer bound members than its minimum, or that this has ended."""
@@ -236,57 +236,57 @@ class StatusReporter:
             log.warning("%s: %s", name, sentence)
             kind, _, key = name.partition("/")
             for pod in state.bound_below(kind, key):
-                if _is_ours(state, pod):
-                    self._events.add(pod, SHORT, sentence, now)
+                if _is_our_pod(state, pod):
+                    self._events.add(pod, GANG_SHORT, sentence, now)
 
-    def _report_pods(self, state: State, entity: Entity, now: int) -> None:
+    def _queue_pod_statuses(self, state: State, entity: Entity, now: int) -> None:
         """Queue the status of the pending Pods of `entity`. If it is gated, they also get an Event."""
         short = self._short_gangs.sentences.get(entity.name, "")
-        left_out = self._outdated.left_out(entity.name)
-        held = HELD_ROOM_MESSAGE if left_out.reserved else ""
+        left_out = self._outdated.cached_nodes_left_out(entity.name)
+        reserved = HELD_ROOM_MESSAGE if left_out.reserved else ""
         if left_out.avoided:
-            held = f"{held} {AVOIDED_NODES_MESSAGE}"
+            reserved = f"{reserved} {AVOIDED_NODES_MESSAGE}"
         for pod in state.pending_of(entity):
-            wanted = wanted_of(state, entity, pod, short, held)
+            wanted = desired_pod_status(state, entity, pod, short, reserved)
             if wanted is not None:
-                self._pods.want(pod.key, wanted)
+                self._pods.set_desired(pod.key, wanted)
                 if entity.gate is not None and wanted.condition is not None:
                     self._events.add(pod, FAILED, wanted.condition.message, now)
 
-    def _report_refusals(self, turn_context: TurnContext) -> None:
+    def _report_unschedulable(self, turn_context: TurnContext) -> None:
         """Queue FailedScheduling, with the cause, for the Pods that the last attempt could not place."""
         state, now = turn_context.cluster.state, turn_context.now
-        for name in list(islice(self._refused, MOST_A_TURN)):
+        for name in list(islice(self._refused, MAX_PER_TURN)):
             del self._refused[name]
             entity = state.queue.entities[name]
-            if (cause := self._known_cause(entity)) is None:
+            if (cause := self._cached_cause(entity)) is None:
                 self._unexplained.setdefault(name, now)
             else:
                 self._unexplained.pop(name, None)
-                self._add_refusal(state, entity, cause, now)
+                self._queue_failed_scheduling(state, entity, cause, now)
         # After a decision, more decisions or a binding may be due. A search would delay them.
         has_decided = any(isinstance(each.payload, ev.GroupAttempted) for each in turn_context.events)
         if self._unexplained and not has_decided and time.monotonic() >= self._explains_from_s:
-            self._explain_some(turn_context.cluster, now)
-        for name, since_us in list(islice(self._unexplained.items(), MOST_A_TURN)):
-            if now < since_us + CAUSE_WITHIN_US:
+            self._search_some_causes(turn_context.cluster, now)
+        for name, since_us in list(islice(self._unexplained.items(), MAX_PER_TURN)):
+            if now < since_us + CAUSE_TIMEOUT_US:
                 break
             del self._unexplained[name]
-            self._add_refusal(state, state.queue.entities[name], "", now)
+            self._queue_failed_scheduling(state, state.queue.entities[name], "", now)
 
-    def _explain_some(self, cluster: Cluster, now: int) -> None:
+    def _search_some_causes(self, cluster: Cluster, now: int) -> None:
         """Search for some causes. The first search in a State builds indexes that make the others fast."""
         began, until_s = time.monotonic(), math.inf
         while self._unexplained and time.monotonic() < until_s:
             entity = cluster.state.queue.entities[next(iter(self._unexplained))]
             del self._unexplained[entity.name]
-            if (cause := self._known_cause(entity)) is None:
+            if (cause := self._cached_cause(entity)) is None:
                 cause = self._search_cause(cluster, entity, now)
-            self._add_refusal(cluster.state, entity, cause, now)
+            self._queue_failed_scheduling(cluster.state, entity, cause, now)
             until_s = min(until_s, time.monotonic() + EXPLAINING_S)
         self._explains_from_s = began + min(time.monotonic() - began, 1) * EXPLAINING_SHARE
 
-    def _known_cause(self, entity: Entity) -> str | None:
+    def _cached_cause(self, entity: Entity) -> str | None:
         """The cause of the last refusal of a gang; None if that takes a search."""
         if self._because is None or entity.is_pod or not entity.rejected or entity.gate is not None:
             return ""
@@ -303,13 +303,13 @@ class StatusReporter:
         self._causes[entity.name] = entity.findings, cause
         return cause
 
-    def _add_refusal(self, state: State, entity: Entity, cause: str, now: int) -> None:
+    def _queue_failed_scheduling(self, state: State, entity: Entity, cause: str, now: int) -> None:
         for pod in state.pending_of(entity) if entity.gate is None else ():
             if pod.condition is not None and pod.deletion is None and pod.arrival <= entity.snapshot:
-                self._events.add(pod, FAILED, with_cause(pod.condition.message, cause), now)
+                self._events.add(pod, FAILED, note_with_cause(pod.condition.message, cause), now)
 
 
-def with_cause(message: str, cause: str) -> str:
+def note_with_cause(message: str, cause: str) -> str:
     """The note of an Event: `message`, then `cause`. If they are too long, each may use half of the note."""
     if not cause:
         return message
@@ -318,7 +318,7 @@ def with_cause(message: str, cause: str) -> str:
     return truncate_note(message, NOTE_BYTES - len(because.encode())) + because
 
 
-def _is_ours(state: State, pod: Pod) -> bool:
+def _is_our_pod(state: State, pod: Pod) -> bool:
     return pod.spec.scheduler in state.schedules
 
 
@@ -332,29 +332,29 @@ _HELD, _KEPT = EventType("NodesHeld", "Normal", "Scheduling"), EventType("RoomKe
 
 
 class NewReservations:
-    """A reservation is not new if it moves, nor if it comes back for the same wait."""
+    """Finds the reservations that have begun. One that moves, or returns for the same wait, is not new."""
 
     def __init__(self) -> None:
         self._last: Sequence[Reservation] = ()
         self._since_us: dict[tuple[str, ReservationPurpose], int] = {}
 
-    def notes(self, state: State, now: int) -> Iterator[tuple[Pod, EventType, str]]:
+    def new_events(self, state: State, now: int) -> Iterator[tuple[Pod, EventType, str]]:
         """The Events for the reservations that have begun since the last call."""
-        found = active_reservations(state, now)
-        if found is self._last:
+        current = active_reservations(state, now)
+        if current is self._last:
             return
         lasting, before = {(each.entity, each.purpose) for each in self._last}, self._since_us
-        self._last = found
+        self._last = current
         self._since_us = {name: since for name, since in before.items() if name[0] in state.queue.entities}
-        for each in found:
+        for each in current:
             name = each.entity, each.purpose
             self._since_us[name] = each.since_us
             if each.shares and name not in lasting and before.get(name) != each.since_us:
-                what, note = _event_for(state, each)
-                yield from ((pod, what, note) for pod in _pods_of(state, each.entity))
+                what, note = _reservation_event(state, each)
+                yield from ((pod, what, note) for pod in _pods_to_notify(state, each.entity))
 
 
-def _event_for(state: State, reservation: Reservation) -> tuple[EventType, str]:
+def _reservation_event(state: State, reservation: Reservation) -> tuple[EventType, str]:
     count = len(reservation.nodes)
     nodes = "1 node" if count == 1 else f"{count} nodes"
     if reservation.purpose is ReservationPurpose.LONG_WAIT:
@@ -374,7 +374,7 @@ def _event_for(state: State, reservation: Reservation) -> tuple[EventType, str]:
     return _KEPT, f"Reserving capacity on {nodes} for {whom}{until}."
 
 
-def _pods_of(state: State, name: str) -> list[Pod]:
+def _pods_to_notify(state: State, name: str) -> list[Pod]:
     if (
         name in state.gpu.lost_replicas
     ):  # one Pod is enough: a rollout would repeat the Event for each replica
@@ -395,12 +395,12 @@ def _pods_of(state: State, name: str) -> list[Pod]:
 # evaluated while other members are being bound or deleted, or while capacity is reserved for followers.
 
 
-LOOK_AFTER_US: Final = SECOND
+CHECK_DELAY_US: Final = SECOND
 """Changes are collected for this long, since counting the Pods that have succeeded looks at all Pods."""
 
 
 class ShortGangs:
-    """`sentences` has a message for each short gang, by the subject of its root group."""
+    """The gangs below their minimum. `sentences` has a message for each, by the subject of its root group."""
 
     def __init__(self) -> None:
         self.sentences: dict[str, str] = {}
@@ -409,13 +409,13 @@ class ShortGangs:
         self._suspects: dict[str, None] = {}
         self._due_us = 0
 
-    def suspect(self, state: State, group: str, now: int) -> None:
+    def schedule_check(self, state: State, group: str, now: int) -> None:
         """Plan a check of the gang of the PodGroup `group`, since the group or a member has changed."""
         if not self._suspects:
-            self._due_us = now + LOOK_AFTER_US
+            self._due_us = now + CHECK_DELAY_US
         self._suspects[state.forest.entity_name(group)] = None
 
-    def changes(self, state: State, now: int) -> list[str]:
+    def find_changed_gangs(self, state: State, now: int) -> list[str]:
         """The gangs whose sentence is new or gone."""
         if not self._suspects or now < self._due_us:
             return []
@@ -431,7 +431,7 @@ class ShortGangs:
         changed = []
         for name in names:
             if name in awaiting_followers:  # the reservation can expire without an event, so check again
-                self._suspects[name], self._due_us = None, now + LOOK_AFTER_US
+                self._suspects[name], self._due_us = None, now + CHECK_DELAY_US
                 continue
             root, sentence = state.group_of(name), ""
             pods = [] if root is None or root.parent else state.bound_below(root.kind, root.key)
@@ -440,9 +440,9 @@ class ShortGangs:
                 continue
             if root is not None and any(pod.spec.scheduler in state.schedules for pod in pods):
                 tree = state.forest.tree(root)
-                count = _count(state, tree, Counter())
+                count = _count_toward_minimum(state, tree, Counter())
                 if count < root.min_count and name not in state.queue.entities:  # it may be finishing
-                    count = _count(state, tree, succeeded())
+                    count = _count_toward_minimum(state, tree, succeeded())
                 if count < root.min_count:
                     parts = "Pods" if root.kind == POD_GROUP else "groups"
                     sentence = f"the gang is below its minimum: {count} of {root.min_count} {parts} are bound"
@@ -454,7 +454,7 @@ class ShortGangs:
         return changed
 
 
-def _count(state: State, tree: Tree, succeeded: Counter[str | None]) -> int:
+def _count_toward_minimum(state: State, tree: Tree, succeeded: Counter[str | None]) -> int:
     stuck = count_stuck_members(state)
     return tree.count_toward_minimum(
         lambda leaf: len(state.members_of(leaf).bound) + succeeded[leaf] - stuck[leaf]

@@ -2,7 +2,7 @@
 
 The loop reports most obstacles itself. It cannot see that it hangs, or that the API server would refuse a
 request which it is not sending. So a thread watches the loop and sends probes: requests that change
-nothing. A replica whose probes fail does not take or keep the lease.
+nothing. A replica whose probes fail does not take or renew the lease.
 """
 
 import logging
@@ -13,19 +13,19 @@ from contextlib import closing, contextmanager
 from threading import Event, Thread
 from typing import Final
 
-from ganger.record.obstacles import Obstacle, Reason
+from ganger.record.obstacles import Obstacle, ObstacleReason
 from ganger.record.progress import RecorderProgress
-from ganger.schedule.leading import Lead
+from ganger.schedule.api_requests import RequestPool, RequestSender, ServerAnswer
+from ganger.schedule.leading import Leadership
 from ganger.schedule.probes import Probe
-from ganger.schedule.requests import RequestPool, Requests, ServerAnswer
-from ganger.sources.api_server.kubeconfig import Access
+from ganger.sources.api_server.kubeconfig import ClusterAccess
 
-LOOK_S: Final = 0.25
+POLL_INTERVAL_S: Final = 0.25
 TRY_EVERY_S: Final = 5
-HUNG_S: Final = 30
+HUNG_TIMEOUT_S: Final = 30
 FAULT_TOLD_S: Final = 1
 USUAL_TOLD_S: Final = 30
-"""How long an obstacle lasts before it is logged: a fault, and an obstacle that is usual during a start."""
+"""The delays before an obstacle is logged: a fault, and an obstacle that is usual during a start."""
 
 log = logging.getLogger("ganger.recorder")
 
@@ -34,7 +34,7 @@ class Watchdog:
     """Watches the loop that has `progress`. `probes` returns the probes for the next round."""
 
     def __init__(self, progress: RecorderProgress, probes: Callable[[], list[Probe]]) -> None:
-        self.lead: Lead | None = None
+        self.lead: Leadership | None = None
         """The Lead of the current term; None for a standby."""
         self._progress = progress
         self._probes = probes
@@ -43,34 +43,34 @@ class Watchdog:
         self._refused: Obstacle | None = None
         self._has_failed = False
         """Whether the last round ended at a failed probe that `is_certain`."""
-        self._first_seen_s: dict[tuple[Reason, bool], float] = {}
-        self._logged_reasons: set[Reason] = set()
+        self._first_seen_s: dict[tuple[ObstacleReason, bool], float] = {}
+        self._logged_reasons: set[ObstacleReason] = set()
 
     def obstacle(self) -> Obstacle | None:
-        """Why the leader cannot bind, or a standby could not take over. For any thread; it never waits."""
-        if (idle_s := self._progress.idle_s()) > HUNG_S:
+        """Return why the leader cannot bind, or a standby could not take over. Any thread; never blocks."""
+        if (idle_s := self._progress.idle_s()) > HUNG_TIMEOUT_S:
             return Obstacle("hung", f"the loop has been in one step for {idle_s:.0f}s")
         of_lead = None if (lead := self.lead) is None else lead.obstacle()
         found = [each for each in (self._progress.obstacle, of_lead, self._refused) if each is not None]
         return min(found, key=lambda each: each.is_usual, default=None)
 
-    def is_fit(self) -> bool:
-        """Whether this replica should have the lease, as far as it can tell by itself. For any thread.
+    def is_fit_to_lead(self) -> bool:
+        """Whether this replica should have the lease, by its own checks. For any thread.
 
         The store shows its faults in the heartbeat itself. Another holder of the name stops every replica.
         """
         found = self._progress.obstacle
         is_blind = found is not None and found.reason == "cluster"
-        return not (self._has_failed or is_blind or self._progress.idle_s() > HUNG_S)
+        return not (self._has_failed or is_blind or self._progress.idle_s() > HUNG_TIMEOUT_S)
 
     @contextmanager
-    def watching(self, access: Access) -> Iterator[None]:
-        """The thread runs in the context, and makes its probes with `access`."""
+    def run_in_background(self, access: ClusterAccess) -> Iterator[None]:
+        """Run the watchdog's thread in the context. It sends its probes with `access`."""
         ended = Event()
         with closing(RequestPool(access, leads=lambda: True, wake=lambda: None, connections=1)) as requests:
 
             def watch() -> None:
-                while not ended.wait(LOOK_S):
+                while not ended.wait(POLL_INTERVAL_S):
                     self._run_probes(requests, time.monotonic())
                     self.log_obstacle(time.monotonic())
 
@@ -92,12 +92,12 @@ class Watchdog:
             self._first_seen_s, self._logged_reasons = {}, set()
             return
         since_s = self._first_seen_s.setdefault((obstacle.reason, obstacle.is_usual), now_s)
-        patience_s = USUAL_TOLD_S if obstacle.is_usual else FAULT_TOLD_S
-        if obstacle.reason not in self._logged_reasons and now_s - since_s >= patience_s:
+        delay_s = USUAL_TOLD_S if obstacle.is_usual else FAULT_TOLD_S
+        if obstacle.reason not in self._logged_reasons and now_s - since_s >= delay_s:
             self._logged_reasons.add(obstacle.reason)
             log.warning("this replica cannot %s (%s): %s", task, obstacle.reason, obstacle.message)
 
-    def _run_probes(self, requests: Requests, now_s: float) -> None:
+    def _run_probes(self, requests: RequestSender, now_s: float) -> None:
         if not self._asked and now_s >= self._due_s:
             self._asked = [(probe, requests.send(probe.request)) for probe in self._probes()]
             self._due_s = now_s + TRY_EVERY_S

@@ -8,7 +8,7 @@ from ganger.domain.observing.observer import Observation
 from ganger.domain.state.state import State
 from ganger.record.advising import PAUSE_AFTER_ERROR_US, RecorderAdvice
 from ganger.record.arrivals import Arrival, ListEnded, ListPart, Scope, WatchBroke
-from ganger.record.gaps import Gaps
+from ganger.record.gaps import GapTracker
 from ganger.store.engine import Store
 from support.objects.build import node, pod
 from support.running.advising import Advising, refused
@@ -41,36 +41,36 @@ def record(sqlite_store: Store) -> Advising:
     ],
 )
 def test_when_there_is_advice(record: Advising, arrivals: Sequence[Arrival], expected: int) -> None:
-    gaps = Gaps()
+    gaps = GapTracker()
     advice = RecorderAdvice(record.cluster, gaps, [NODES, GROUPS, EVENTS])
     for arrival in arrivals:
         advice.note(arrival)
         if isinstance(arrival, WatchBroke):
-            gaps.broke(arrival)
-    assert len(advice.due()) == expected
+            gaps.on_watch_broken(arrival)
+    assert len(advice.due_advice()) == expected
 
 
 def test_an_error_is_said_and_advice_comes_later(record: Advising, caplog: pytest.LogCaptureFixture) -> None:
-    advice = RecorderAdvice(record.cluster, Gaps(), ())
+    advice = RecorderAdvice(record.cluster, GapTracker(), ())
     with pytest.MonkeyPatch.context() as patch:
         patch.delattr(State, "pending_of")
-        assert advice.due() == []
+        assert advice.due_advice() == []
     assert "pending_of" in caplog.text
-    assert advice.due() == []
+    assert advice.due_advice() == []
     record.clock.advance_to(record.clock.now() + PAUSE_AFTER_ERROR_US)
-    assert len(advice.due()) == 1
+    assert len(advice.due_advice()) == 1
 
 
 def test_nothing_is_bound_while_jobs_cannot_be_read(record: Advising) -> None:
     """A kind that was never listed has no gap."""
-    gaps, jobs = Gaps(), Scope("jobs.batch", "Job")
+    gaps, jobs = GapTracker(), Scope("jobs.batch", "Job")
     advice = RecorderAdvice(record.cluster, gaps, [jobs])
     advice.note(broke := WatchBroke(jobs, 1, "unreachable", "internal error"))
-    assert (advice.obstacle() is None, len(advice.due())) == (False, 1)
+    assert (advice.staleness_obstacle() is None, len(advice.due_advice())) == (False, 1)
     advice.note(ListEnded(jobs, "1"))
-    assert advice.obstacle() is None
+    assert advice.staleness_obstacle() is None
     advice.note(broke)
-    gaps.broke(broke)
-    assert advice.obstacle() is not None
-    gaps.watched(jobs, 2)
-    assert advice.obstacle() is None
+    gaps.on_watch_broken(broke)
+    assert advice.staleness_obstacle() is not None
+    gaps.on_watch_resumed(jobs, 2)
+    assert advice.staleness_obstacle() is None

@@ -9,8 +9,8 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.findings.phrase import Ref
-from ganger.sources.reading.files import Tally, opened_source
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.why.story.excerpt import Excerpt
 from support.pages.html_pages import Page
 from support.running.api_world import BOOK
@@ -30,8 +30,8 @@ def _objects(case, moment="after"):
 def _watch(api, tmp_path, changes):
     file = tmp_path / "cluster.jsonl"
     file.write_text("\n".join(map(json.dumps, changes)))
-    with opened_source(file, file.name, Tally()) as source:
-        assert follow(api.served.cluster, api.clock, [source]) == []
+    with open_file_source(file, file.name, ReadTally()) as source:
+        assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
 
 
 def _gpus(answer):

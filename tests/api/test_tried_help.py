@@ -8,8 +8,8 @@ import pytest
 from ganger.api.pages.links import object_path
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.sources.reading.files import Tally, opened_source
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.whatif import tried_help
 from ganger.why.help_cache import MAX_CACHED, SearchResultCache
 from ganger.why.remedies import job_search
@@ -91,8 +91,8 @@ def test_a_rival_takes_the_room_in_the_comparison(api: Api, at: int) -> None:
 @pytest.mark.parametrize("past", [False, True], ids=["now", "past"])
 def test_changes_of_an_observed_cluster_can_be_tried(api: Api, name: str, past: bool) -> None:
     cluster = api.served.cluster
-    with opened_source(CLUSTERS / f"{name}.json", name, Tally()) as source:
-        follow(cluster, api.clock, [source])
+    with open_file_source(CLUSTERS / f"{name}.json", name, ReadTally()) as source:
+        write_sources_to_log(cluster, api.clock, [source])
     pages: list[str] = []
     for entity in cluster.state.queue.entities.values():
         path = object_path(kind_named(entity.kind), entity.key)

@@ -6,7 +6,7 @@ from failing_cluster.jobs import Job, JobController
 from failing_cluster.kubelets import Fault, Kubelets
 from failing_cluster.objects import HOUR, MINUTE, Objects
 from failing_cluster.safety import SafetyJudge, Violation
-from ganger.schedule.requests import WriteRequest, pod_path
+from ganger.schedule.api_requests import WriteRequest, pod_path
 from support.api_servers.unreliable_api_server import UnreliableApiServer
 
 

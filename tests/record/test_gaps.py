@@ -5,7 +5,7 @@ import pytest
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import GapCause, NotWatched
 from ganger.record.arrivals import Scope, WatchBroke
-from ganger.record.gaps import Gaps
+from ganger.record.gaps import GapTracker
 
 PODS = Scope("pods", "Pod")
 
@@ -14,36 +14,39 @@ def gap(cause: GapCause, since: int, until: int | None = None, *, lost: bool = F
     return NotWatched(cause=cause, kinds=("pods",), lost=lost, since=since, until=until)
 
 
-def broken(cause: GapCause, *scopes: Scope) -> Gaps:
-    gaps = Gaps()
+def broken(cause: GapCause, *scopes: Scope) -> GapTracker:
+    gaps = GapTracker()
     for scope in scopes or [PODS]:
-        gaps.broke(WatchBroke(scope, 1, cause))
+        gaps.on_watch_broken(WatchBroke(scope, 1, cause))
     return gaps
 
 
 def test_the_moment_between_two_watches_is_no_gap() -> None:
     gaps = broken("unreachable")
-    assert (gaps.due(5), gaps.since("pods")) == ([], None)
-    gaps.watched(PODS, 9)
-    assert gaps.due(9 * SECOND) == []
+    assert (gaps.take_due_events(5), gaps.unwatched_since("pods")) == ([], None)
+    gaps.on_watch_resumed(PODS, 9)
+    assert gaps.take_due_events(9 * SECOND) == []
 
 
 def test_a_gap_is_written_once_while_it_lasts_and_once_with_its_end() -> None:
     gaps = broken("silent")
-    assert [gaps.due(3 * SECOND), gaps.due(4 * SECOND)] == [[gap("silent", 1)], []]
-    gaps.watched(PODS, 5 * SECOND)
-    assert [gaps.due(6 * SECOND), gaps.due(7 * SECOND)] == [[gap("silent", 1, 5 * SECOND)], []]
+    assert [gaps.take_due_events(3 * SECOND), gaps.take_due_events(4 * SECOND)] == [[gap("silent", 1)], []]
+    gaps.on_watch_resumed(PODS, 5 * SECOND)
+    assert [gaps.take_due_events(6 * SECOND), gaps.take_due_events(7 * SECOND)] == [
+        [gap("silent", 1, 5 * SECOND)],
+        [],
+    ]
 
 
 def test_a_watch_that_is_accepted_and_then_expires_does_not_end_the_gap() -> None:
-    gaps = Gaps()
+    gaps = GapTracker()
     gaps.resume(["pods"], [gap("stopped", 1)], stopped_at=2)
-    gaps.watched(PODS, 10)
-    assert gaps.due(11) == []
-    gaps.broke(WatchBroke(PODS, 12, "expired"))
-    gaps.listed(PODS, 30)
-    gaps.watched(PODS, 20)
-    assert gaps.due(9 * SECOND) == [gap("stopped", 1, 30, lost=True)]
+    gaps.on_watch_resumed(PODS, 10)
+    assert gaps.take_due_events(11) == []
+    gaps.on_watch_broken(WatchBroke(PODS, 12, "expired"))
+    gaps.on_list_ended(PODS, 30)
+    gaps.on_watch_resumed(PODS, 20)
+    assert gaps.take_due_events(9 * SECOND) == [gap("stopped", 1, 30, lost=True)]
 
 
 @pytest.mark.parametrize(
@@ -56,27 +59,27 @@ def test_a_watch_that_is_accepted_and_then_expires_does_not_end_the_gap() -> Non
 )
 def test_a_short_list(scope: Scope, cause: GapCause, expected: list[NotWatched]) -> None:
     gaps = broken(cause, scope)
-    gaps.listed(scope, 2)
-    gaps.watched(scope, 3)
-    assert gaps.due(9 * SECOND) == expected
+    gaps.on_list_ended(scope, 2)
+    gaps.on_watch_resumed(scope, 3)
+    assert gaps.take_due_events(9 * SECOND) == expected
 
 
 def test_a_kind_is_watched_when_it_is_in_all_namespaces() -> None:
     first, second = (PODS._replace(namespace=name) for name in "ab")
     gaps = broken("forbidden", first, second)
-    gaps.watched(first, 2)
-    assert gaps.due(9 * SECOND) == [gap("forbidden", 1)]
+    gaps.on_watch_resumed(first, 2)
+    assert gaps.take_due_events(9 * SECOND) == [gap("forbidden", 1)]
 
 
 def test_a_right_that_is_missing_after_a_restart_becomes_the_cause() -> None:
-    gaps = Gaps()
+    gaps = GapTracker()
     gaps.resume(["pods"], [], stopped_at=2)
-    assert gaps.due(3) == [gap("stopped", 2)]
-    gaps.broke(WatchBroke(PODS, 4, "forbidden"))
-    assert gaps.due(5) == [gap("forbidden", 2)]
+    assert gaps.take_due_events(3) == [gap("stopped", 2)]
+    gaps.on_watch_broken(WatchBroke(PODS, 4, "forbidden"))
+    assert gaps.take_due_events(5) == [gap("forbidden", 2)]
 
 
 def test_the_gap_of_a_kind_that_is_not_served_any_more_ends() -> None:
-    gaps = Gaps()
+    gaps = GapTracker()
     gaps.resume([], [gap("forbidden", 1)], stopped_at=2)
-    assert gaps.due(9 * SECOND) == [gap("forbidden", 1, 2)]
+    assert gaps.take_due_events(9 * SECOND) == [gap("forbidden", 1, 2)]

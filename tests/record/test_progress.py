@@ -2,16 +2,16 @@
 
 from ganger.domain.kube.kinds import POD
 from ganger.record.arrivals import ListBegan, ListEnded, Scope, WatchBroke
-from ganger.record.progress import Figures
+from ganger.record.progress import RecorderStats
 from ganger.sources.api_server.lists import Collection
 
 PODS = Scope.of(Collection(POD))
 
 
 def test_the_moment_between_a_list_and_its_watch_is_no_failure() -> None:
-    figures = Figures()
+    figures = RecorderStats()
     for arrival in (WatchBroke(PODS, 0, "listing"), ListBegan(PODS), ListEnded(PODS, "7")):
-        figures.count(arrival)
-        assert figures.line(Figures(), 1, 0).endswith("; listing: pods")
-    figures.count(WatchBroke(PODS, 0, "forbidden", "no rule"))
-    assert figures.line(Figures(), 1, 0).endswith("; not watched: all")
+        figures.count_arrival(arrival)
+        assert figures.format_status_line(RecorderStats(), 1, 0).endswith("; listing: pods")
+    figures.count_arrival(WatchBroke(PODS, 0, "forbidden", "no rule"))
+    assert figures.format_status_line(RecorderStats(), 1, 0).endswith("; not watched: all")

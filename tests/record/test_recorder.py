@@ -28,12 +28,12 @@ from ganger.history.gaps import gaps_between
 from ganger.history.history import history
 from ganger.record.arrivals import Scope
 from ganger.record.recorder import OtherNamespaces, Recorder
-from ganger.record.starting_over import LastingRecorder
+from ganger.record.restarting_recorder import RestartingRecorder
 from ganger.record.writer import RecordWriter
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import RequestRefused
 from ganger.sources.api_server.opening import find_access, open_cluster
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.engine import Store
 from ganger.store.errors import ConnectionLost, StoreFull
 from ganger.store.snapshots import Snapshots
@@ -78,10 +78,10 @@ class Recording:
                 self._task.result()
 
     @contextmanager
-    def lasting(self) -> Iterator[LastingRecorder]:
+    def lasting(self) -> Iterator[RestartingRecorder]:
         """The recorder of `ganger record`."""
         with closing(ApiClient(self._access)) as client, ThreadPoolExecutor(1) as threads:
-            recorder = LastingRecorder(self.cluster, client)
+            recorder = RestartingRecorder(self.cluster, client)
             self._task = threads.submit(recorder.run)
             try:
                 yield recorder
@@ -307,8 +307,8 @@ def test_whatif_warns_of_unread_namespaces(recording: Recording, namespaces: tup
 
 def test_a_list_has_one_snapshot_at_its_end(recording: Recording, monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("ganger.worker.folded_log.SNAPSHOT_EVERY", 1)
-    monkeypatch.setattr("ganger.record.reflector.PAGE", 1)
-    monkeypatch.setattr("ganger.record.sorter.MOST_BYTES", 1)
+    monkeypatch.setattr("ganger.record.reflector.PAGE_SIZE", 1)
+    monkeypatch.setattr("ganger.record.sorter.MAX_BUFFER_BYTES", 1)
     saved: set[int] = set()
     monkeypatch.setattr(Snapshots, "save", lambda *given: saved.add(len(decode_state(given[-1]).pods)))
     recording.server.kinds = [NAMESPACE, POD]
@@ -332,7 +332,7 @@ def test_a_claim_does_not_exist_if_its_kind_was_listed_without_it(
     server.put(POD, gpu_user("gpu", "typo"))
     if how == "list":
         with open_cluster(kubeconfig=write_kubeconfig(tmp_path, server.url)) as source:
-            follow(cluster, VirtualClock(0), [source])
+            write_sources_to_log(cluster, VirtualClock(0), [source])
     else:
         with recording.running(*(["default"] if "namespace" in how else [])):
             recording.until_pods("a", "disk", "gpu")
@@ -351,7 +351,7 @@ def test_a_kind_is_listed_in_the_commit_of_its_first_version(
 
     def noting(writer: RecordWriter, *given: Any, **options: Any) -> list[Event]:
         events = write(writer, *given, **options)
-        for scope in map(Scope.named, writer.versions()):
+        for scope in map(Scope.from_name, writer.versions()):
             is_listed.setdefault(scope.kind, (scope.kind, "") in recording.cluster.state.listed)
         return events
 

@@ -10,9 +10,9 @@ import pytest
 
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.record.arrivals import Arrival, Changed, ListEnded, ListPart, WatchBegan, WatchBroke
-from ganger.record.reflector import LONGEST_PAUSE_S, SILENCE_US, ClusterReplaced, Reflector
+from ganger.record.reflector import MAX_BACKOFF_S, SILENCE_US, ClusterReplaced, Reflector
 from ganger.sources.api_server.client import ApiClient
-from ganger.sources.api_server.lists import PAGE, Collection
+from ganger.sources.api_server.lists import PAGE_SIZE, Collection
 from ganger.sources.api_server.opening import find_access
 from support.api_servers.scripted_api_server import (
     Reply,
@@ -138,9 +138,9 @@ def test_a_kind_that_cannot_catch_up_is_listed_and_still_awaited(
 def test_a_large_watch_list_is_passed_on_in_parts(following: Following) -> None:
     added = lines_of("watch/watch-list")[0] + b"\n"
 
-    following.step(made(added * (PAGE + 1) + recorded_body("watch/watch-list-empty")))
+    following.step(made(added * (PAGE_SIZE + 1) + recorded_body("watch/watch-list-empty")))
 
-    assert following.parts() == [PAGE, 1]
+    assert following.parts() == [PAGE_SIZE, 1]
 
 
 @pytest.mark.parametrize(
@@ -242,7 +242,7 @@ def test_pauses_grow_until_a_watch_works(following: Following, name: str) -> Non
     pauses = [following.step(AT_999, name, version="1") for _ in range(14)]
 
     assert pauses[0] < 0.1
-    assert LONGEST_PAUSE_S / 2 <= pauses[-1] <= LONGEST_PAUSE_S
+    assert MAX_BACKOFF_S / 2 <= pauses[-1] <= MAX_BACKOFF_S
     assert following.step(AT_999, "watch/version-1-replayed") == 0
 
 

@@ -8,7 +8,7 @@ from ganger.domain.log.envelope import canonical_json
 from ganger.domain.observing.observer import Observation
 from ganger.domain.workloads.trimming.trimmed_objects import decode_whole
 from ganger.record.writer import Keep, RecordWriter
-from ganger.sources.api_server.watches import pod_in
+from ganger.sources.api_server.watches import parse_pod_watch_line
 from ganger.store.engine import Store
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
@@ -31,7 +31,7 @@ def _resized(where: str, desired: int, allocated: int, actual: int, reason: str 
         status = {f"{where}Statuses": [{"name": "c", **status}]}
     manifest["spec"] |= spec
     manifest["status"] = status | {"conditions": [{"type": "PodResizePending", "reason": reason}]}
-    found = pod_in(b'{"type":"MODIFIED","object":%b}\n' % canonical_json(manifest))
+    found = parse_pod_watch_line(b'{"type":"MODIFIED","object":%b}\n' % canonical_json(manifest))
     assert found is not None
     return found[1]
 

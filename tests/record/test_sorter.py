@@ -9,8 +9,8 @@ from hypothesis import strategies as st
 
 from ganger.domain.observing.observer import Observation
 from ganger.record.arrivals import Arrival, Changed, ListBegan, ListPart, Scope, WatchBegan
-from ganger.record.sorter import HOLD_S, JOBS, MOST_BYTES, SHORT_HOLD_S, TICK_S, Sorter
-from ganger.sources.api_server.watches import pod_in
+from ganger.record.sorter import EARLY_POD_DELAY_S, JOBS, MAX_BUFFER_BYTES, REORDER_DELAY_S, TICK_S, Sorter
+from ganger.sources.api_server.watches import parse_pod_watch_line
 from ganger.testing.manifests import pod
 from real_cluster.cluster import gang_labels
 
@@ -50,7 +50,7 @@ def of_pod(version, change="ADDED", metadata=None, status=None, **fields) -> Cha
     made = pod("p", **fields) | {"status": status or {}}
     made["metadata"] |= {"resourceVersion": str(version), **(metadata or {})}
     line = json.dumps({"type": change, "object": made}, separators=(",", ":"))
-    return Changed(PODS, *pod_in(f"{line}\n".encode()))
+    return Changed(PODS, *parse_pod_watch_line(f"{line}\n".encode()))
 
 
 def of_other(scope: Scope, version, **metadata) -> Changed:
@@ -68,7 +68,7 @@ def after_the_short_hold(*arrivals: Arrival, hurries_pods: bool = True) -> list[
     sorter = Sorter(lambda: times[-1], hurries_pods=hurries_pods)
     before = after(sorter, WatchBegan(NODES, 0), WatchBegan(JOBS, 0), *arrivals)
     assert not any(isinstance(each, Changed) for each in before)
-    times.append(SHORT_HOLD_S)
+    times.append(EARLY_POD_DELAY_S)
     return [int(each.version) for each in after(sorter) if isinstance(each, Changed)]
 
 
@@ -148,7 +148,7 @@ def test_nothing_is_lost_and_each_watch_keeps_its_order(batches: list[list[Arriv
     taken = []
     for batch in batches:
         taken += after(sorter, *batch)
-        times.append(times[-1] + HOLD_S / 2)
+        times.append(times[-1] + REORDER_DELAY_S / 2)
     sorter.close()
     taken += after(sorter)
 
@@ -157,7 +157,7 @@ def test_nothing_is_lost_and_each_watch_keeps_its_order(batches: list[list[Arriv
 
 
 def test_a_reader_waits_while_the_sorter_is_full() -> None:
-    sorter, part = Sorter(), ListPart(PODS, (), MOST_BYTES)
+    sorter, part = Sorter(), ListPart(PODS, (), MAX_BUFFER_BYTES)
     sorter.put(part)
     reader = Thread(target=sorter.put, args=(part,))
     reader.start()

@@ -108,14 +108,14 @@ def test_a_sleep_is_a_gap_once_the_api_server_confirms_it(server, sqlite_path, t
     monkeypatch.setattr(
         BaseHTTPRequestHandler, "date_time_string", lambda _: formatdate(time.time() + machine.off / SECOND)
     )
-    monkeypatch.setattr("ganger.record.clock_check.AGAIN_US", 0)
+    monkeypatch.setattr("ganger.record.clock_check.RECHECK_INTERVAL_US", 0)
 
     def away(*_, **__):
         raise Unreachable("the network is not up yet")
 
     with machine.running(sqlite_path, write_kubeconfig(tmp_path, server.url)):
         with monkeypatch.context() as patch:
-            patch.setattr(ApiClient, "_exchange", away)
+            patch.setattr(ApiClient, "_request_once", away)
             machine.off = 0
             wait_for(lambda: any("has jumped by" in line for line in about_clocks(caplog)))
             assert machine.cluster.clock.now() < wall_us() - HOUR / 2

@@ -4,9 +4,9 @@ import pytest
 from msgspec.structs import replace
 
 from ganger.domain.log.events import BindingCompleted, BindingFailed, PodAssumed, PodEvicted
+from ganger.schedule.api_requests import no_answer
 from ganger.schedule.binder import POSITION_ANNOTATION
-from ganger.schedule.claims.readiness import ClaimsAwaited, ClaimsRefused
-from ganger.schedule.requests import no_answer
+from ganger.schedule.claims.readiness import ClaimsAwaited, ClaimsFailed
 from ganger.store.log import EventLog
 from support.api_servers.unreliable_api_server import conditions_of, refusal, with_conditions
 from support.running.binding_world import BindingWorld
@@ -86,7 +86,7 @@ def test_a_gang_waits_for_the_claims_of_each_member(world):
     world.add_gang("g", 2)
     world.run()
     assert (world.server.nodes_of_pods(), len(world.state.assumed)) == ({}, 2)
-    world.readiness["ns/g-1"] = ClaimsRefused("no volume")
+    world.readiness["ns/g-1"] = ClaimsFailed("no volume")
     world.turn()
     assert [each.message for each in world.facts(BindingFailed)] == ["no volume"] * 2
 

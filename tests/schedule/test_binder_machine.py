@@ -9,7 +9,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 
 from ganger.domain.log.events import NotUnderstood, PodEvicted
 from ganger.replay.replay import StoredLog, replay
-from ganger.schedule.requests import no_answer
+from ganger.schedule.api_requests import no_answer
 from ganger.store.log import EventLog
 from support.api_servers.unreliable_api_server import conditions_of, refusal, with_conditions
 from support.running.binding_world import BindingWorld

@@ -19,10 +19,10 @@ from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.volumes.facts import SELECTED_NODE
 from ganger.record.writer import RecordWriter
 from ganger.schedule.actuator import TurnContext
+from ganger.schedule.api_requests import MERGE_PATCH, RequestPool, no_answer
 from ganger.schedule.binder import Binder
 from ganger.schedule.claims.claim_actuator import ClaimActuator
-from ganger.schedule.requests import MERGE_PATCH, RequestPool, no_answer
-from ganger.sources.api_server.kubeconfig import access_by
+from ganger.sources.api_server.kubeconfig import load_context
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.api_servers.real_api_server import needs_assets, wait_until
@@ -209,7 +209,7 @@ WITH_GPU = {"resourceClaims": [{"name": "gpu", "resourceClaimName": "gpu"}]}
 @pytest.fixture
 def bench(real, sqlite_store, tmp_path):
     kubeconfig = write_kubeconfig(tmp_path, real.url, cluster=real.cluster, user={"token": "reader"})
-    pool = RequestPool(access_by([kubeconfig]), leads=lambda: True, wake=lambda: None, connections=2)
+    pool = RequestPool(load_context([kubeconfig]), leads=lambda: True, wake=lambda: None, connections=2)
     yield Bench(real, sqlite_store, pool)
     pool.close()
 

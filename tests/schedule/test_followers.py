@@ -18,7 +18,7 @@ from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.gating import BELOW_MINIMUM
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
-from ganger.schedule.actuator import missing_members
+from ganger.schedule.actuator import below_minimum_message
 from ganger.schedule.status_reporter import ShortGangs
 from ganger.store.files.importing import import_log
 from ganger.testing import manifests
@@ -225,18 +225,18 @@ def test_without_the_store_no_pod_of_a_gang_that_lacks_members_is_said_to_fit():
 def test_a_scheduler_that_takes_over_binds_the_assumed_leaders():
     world, unit = Racks(), job_of_set("train", 3)
     world.see(unit.job, unit.leader)
-    assert missing_members(world.state, [world.pod("train-w-0-0")])
+    assert below_minimum_message(world.state, [world.pod("train-w-0-0")])
     world.run()
-    assert missing_members(world.state, [world.pod("train-w-0-0")]) is None
+    assert below_minimum_message(world.state, [world.pod("train-w-0-0")]) is None
 
 
 def test_a_gang_is_short_only_when_its_followers_are_overdue():
     world, unit, short = Racks(), job_of_set("train", 3), ShortGangs()
     world.see(unit.job)
     world.bind(unit.leader)
-    short.suspect(world.state, "default/train", world.now)
-    assert short.changes(world.state, world.now + 5 * SECOND) == []
-    assert short.changes(world.state, world.now + 121 * SECOND) == ["PodGroup/default/train"]
+    short.schedule_check(world.state, "default/train", world.now)
+    assert short.find_changed_gangs(world.state, world.now + 5 * SECOND) == []
+    assert short.find_changed_gangs(world.state, world.now + 121 * SECOND) == ["PodGroup/default/train"]
 
 
 def test_room_is_kept_for_a_member_that_leaves_its_gang_before_it_has_ended():

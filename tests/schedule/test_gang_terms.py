@@ -9,7 +9,7 @@ from ganger.domain.observing.observer import Observer
 from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
-from ganger.schedule.desired_status import wanted_of
+from ganger.schedule.desired_status import desired_pod_status
 from ganger.store.files.importing import import_log
 from ganger.testing import manifests
 from ganger.worker.cluster import Cluster
@@ -81,7 +81,9 @@ class Gang(Scheduled):
         return sorted(self.pod(name).node for name in self.run())
 
     def condition(self, name):
-        return wanted_of(self.state, self.state.entity_of(self.pod(name)), self.pod(name)).condition.message
+        return desired_pod_status(
+            self.state, self.state.entity_of(self.pod(name)), self.pod(name)
+        ).condition.message
 
 
 @each_way

@@ -22,8 +22,8 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs import makers
 from ganger.domain.workloads.queues.kueue import reading
 from ganger.schedule import status_reporter
-from ganger.schedule.figures import SchedulerFigures
-from ganger.schedule.requests import ServerAnswer
+from ganger.schedule.api_requests import ServerAnswer
+from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.store.log import EventLog
 from ganger.why.checks.runner import headline_text_for
 from support.running.binding_world import BindingWorld
@@ -101,7 +101,7 @@ def test_nothing_stays_of_a_job_that_is_gone(sqlite_store, monkeypatch, request,
     world.server.edit("Node", "n", "status", allocatable={"cpu": "2", "memory": "1Gi", "pods": "9"})
     world.commit([SchedulerConfigured(gpu=policy, scheduler_names=("ganger",))])
     world._actuators.append(
-        status_reporter.StatusReporter(SchedulerFigures(world.cluster), headline_text_for)
+        status_reporter.StatusReporter(SchedulerMetrics(world.cluster), headline_text_for)
     )
     answer = world.server._answer
     world.server._answer = lambda asked: ServerAnswer(201, {}) if asked.lane == "Events" else answer(asked)

@@ -10,7 +10,7 @@ from ganger.domain.log.events import BINDING_REFUSED, NodeRefused
 from ganger.domain.state.gpu.node_closures import DEVICE_ERROR
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.schedule import outdated_statuses
-from ganger.schedule.outdated_statuses import REVIEW_EVERY_US, OutdatedStatuses, nodes_left_out
+from ganger.schedule.outdated_statuses import REVIEW_INTERVAL_US, OutdatedStatuses, find_nodes_left_out
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 
 
@@ -21,25 +21,25 @@ class Follower:
         self.cluster, self.finder, self.reported = cluster, OutdatedStatuses(), {}
 
     def turn(self):
-        outdated, gone = self.finder.find(self.cluster.state, self.cluster.now)
+        outdated, gone = self.finder.find_outdated(self.cluster.state, self.cluster.now)
         for name in gone:
             del self.reported[name]
         for each in outdated:
-            self.reported[each.name] = own_values(each), self.finder.left_out(each.name)
+            self.reported[each.name] = own_values(each), self.finder.cached_nodes_left_out(each.name)
         return [each.name for each in outdated]
 
     def settle(self):
         """Two reviews, and a turn for what they find. Returns the names of the outdated entities."""
         found = self.turn()
         for _ in range(3):
-            self.cluster.now += REVIEW_EVERY_US
+            self.cluster.now += REVIEW_INTERVAL_US
             found += self.turn()
         return found
 
     def full_scan(self):
         state, now = self.cluster.state, self.cluster.now
         entities = state.queue.entities.items()
-        return {name: (own_values(each), nodes_left_out(state, each, now)) for name, each in entities}
+        return {name: (own_values(each), find_nodes_left_out(state, each, now)) for name, each in entities}
 
 
 def own_values(entity):
@@ -124,7 +124,9 @@ def test_a_change_is_followed_without_a_look_at_each_waiting_job(monkeypatch):
     follower, asked = Follower(cluster := with_a_hold(40)), []
     follower.settle()
     monkeypatch.setattr(
-        outdated_statuses, "nodes_left_out", lambda *about: asked.append(about) or nodes_left_out(*about)
+        outdated_statuses,
+        "find_nodes_left_out",
+        lambda *about: asked.append(about) or find_nodes_left_out(*about),
     )
     cluster.apply(nodes(1, prefix="c"))  # two jobs start
     cluster.submit(job("new", 4))
@@ -137,7 +139,7 @@ def test_a_short_break_between_two_holds_outdates_no_other_job():
     follower.settle()
     holds, cluster.state.gpu.holds = cluster.state.gpu.holds, {}
     cluster.state.position += 1
-    cluster.now += REVIEW_EVERY_US
+    cluster.now += REVIEW_INTERVAL_US
     assert follower.turn() == []
     cluster.state.gpu.holds = holds
     cluster.state.position += 1
@@ -145,8 +147,8 @@ def test_a_short_break_between_two_holds_outdates_no_other_job():
 
 
 def test_a_reminder_is_spread_over_turns(monkeypatch):
-    monkeypatch.setattr(outdated_statuses, "MOST_A_TURN", 3)
+    monkeypatch.setattr(outdated_statuses, "MAX_PER_TURN", 3)
     follower = Follower(with_a_hold(6))
     follower.settle()
-    follower.finder.doubt_all()
+    follower.finder.invalidate_all()
     assert [len(follower.turn()) for _ in range(4)] == [3, 3, 1, 0]

@@ -9,7 +9,7 @@ from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.state.stored_manifests import KAI_PREFERRED, KAI_TOPOLOGY_NAME, PREFERRED_TOPOLOGY
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
-from ganger.schedule.desired_status import ignored_topology
+from ganger.schedule.desired_status import ignored_topology_message
 from ganger.store.files.importing import import_log
 from ganger.worker.cluster import Cluster
 from tests.schedule.test_gang_terms import KAI, RACK, Gang
@@ -55,7 +55,7 @@ def test_annotations_and_a_redacted_log(sqlite_store, annotations, on_job):
     job["metadata"] |= {"uid": "uid-job", "annotations": annotations if on_job else {}}
     world.see(*world.pods("p", annotations={} if on_job else annotations), job)
     assert world.nodes_after_a_run() == ["bc", "bc", "bd", "bd"]
-    assert ignored_topology(world.state, world.pod("p0")) == ""
+    assert ignored_topology_message(world.state, world.pod("p0")) == ""
     cluster, file = stored(world, sqlite_store), BytesIO()
     redact_log(cluster.log, file, codes={}, spool=BytesIO)
     assert b"rack" not in file.getvalue()

@@ -78,7 +78,7 @@ def test_each_fault_of_a_leader_is_told_once_and_so_is_its_end(world, sqlite_pat
 def test_a_loop_that_hangs_leaves_no_old_metrics(world, sqlite_path, monkeypatch):
     with world.running(sqlite_path) as leader, port_of(leader) as port:
         until(port, 200, True)
-        monkeypatch.setattr("ganger.schedule.watchdog.HUNG_S", 1)
+        monkeypatch.setattr("ganger.schedule.watchdog.HUNG_TIMEOUT_S", 1)
         with leader.cluster.lock:
             until(port, 503, False, "hung")
 
@@ -119,7 +119,7 @@ def test_the_lease_goes_to_a_replica_that_can_use_it(world, sqlite_store, sqlite
 def test_a_term_that_cannot_begin_is_tried_again(world, sqlite_path, monkeypatch):
     monkeypatch.setattr("ganger.schedule.scheduler.TRY_EVERY_S", 0.5)
     with monkeypatch.context() as patch:
-        patch.setattr("ganger.record.recorder.uid_of_cluster", raising(Unreachable("cut off")))
+        patch.setattr("ganger.record.recorder.fetch_cluster_uid", raising(Unreachable("cut off")))
         with world.running(sqlite_path) as replica:
             until(port_of(replica), 503, False, "cluster")
             patch.undo()

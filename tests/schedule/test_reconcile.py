@@ -2,9 +2,9 @@
 
 import pytest
 
-from ganger.record.handover import SchedulerRole, handed_over
+from ganger.record.handover import SchedulerRole, role_change_events
 from ganger.record.writer import RecordWriter
-from ganger.schedule.reconcile import Reconciling
+from ganger.schedule.reconcile import BatchReconciler
 from ganger.store.log import EventLog
 from ganger.worker.cycle_worker import Decider
 from support.objects.build import node, pod
@@ -24,8 +24,8 @@ def shown(on=None, *, scheduler="ganger", status=None, uid="u1", change="MODIFIE
 class Record:
     def __init__(self, store):
         self.cluster = cluster_of(EventLog(store, "default"))
-        self.writer = RecordWriter(self.cluster, "uid", reconciler=Reconciling)
-        self.writer.write((), {}, handed_over(self.cluster.state, SchedulerRole("ganger")))
+        self.writer = RecordWriter(self.cluster, "uid", reconciler=BatchReconciler)
+        self.writer.write((), {}, role_change_events(self.cluster.state, SchedulerRole("ganger")))
         body = node("n1")
         body["metadata"]["uid"] = "n1"
         self.told(seen(body))

@@ -11,7 +11,7 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log.events import KindListed, SchedulerConfigured
 from ganger.record.writer import RecordWriter
-from ganger.schedule.leading import TRUSTED_S, Candidate
+from ganger.schedule.leading import RENEW_DEADLINE_S, LeaderCandidate
 from ganger.schedule.name_lease import NameTaken
 from ganger.store.errors import StaleEpoch, StoreUnavailable
 from ganger.store.leases import UNSETTLED, acquire, release, streams_with_pending_work
@@ -129,17 +129,17 @@ def test_the_lease_fences_the_pages_of_a_recorder(store):
 
 def test_a_paused_leader_sends_nothing_before_it_has_asked_the_store(sqlite_store):
     now = [0.0]
-    old, new = (Candidate(sqlite_store, "default", name, lambda: now[0]) for name in ("old", "new"))
-    lead = old.lead()
-    assert (lead.holds(), new.lead()) == (True, None)
-    now[0] = TRUSTED_S
-    assert (lead.holds(), new.lead()) == (False, None)
+    old, new = (LeaderCandidate(sqlite_store, "default", name, lambda: now[0]) for name in ("old", "new"))
+    lead = old.try_acquire_lease()
+    assert (lead.is_leading(), new.try_acquire_lease()) == (True, None)
+    now[0] = RENEW_DEADLINE_S
+    assert (lead.is_leading(), new.try_acquire_lease()) == (False, None)
     now[0] = TTL_S
-    assert new.lead().after == "old"
+    assert new.try_acquire_lease().after == "old"
     lead.renew()
-    assert not lead.holds()
+    assert not lead.is_leading()
     with pytest.raises(StaleEpoch):
-        lead.check()
+        lead.raise_if_lost()
 
 
 def test_without_the_store_nothing_is_bound(world, sqlite_path, monkeypatch):
@@ -167,7 +167,7 @@ def test_a_scheduler_of_the_same_name_with_another_store_ends(world, sqlite_path
         first.until(lambda state: state.assumed)
 
         def has_ended():
-            second.ahead_s += TRUSTED_S * (not second.ahead_s and second.cluster.position > 0)
+            second.ahead_s += RENEW_DEADLINE_S * (not second.ahead_s and second.cluster.position > 0)
             return second.task.done()
 
         with pytest.raises(NameTaken, match="another store"), world.running(tmp_path / "other.db") as second:

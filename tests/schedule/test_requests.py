@@ -7,8 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
-from ganger.schedule.requests import STRATEGIC_PATCH, RequestPool, WriteRequest
-from ganger.sources.api_server.kubeconfig import Access, ClusterEntry
+from ganger.schedule.api_requests import STRATEGIC_PATCH, RequestPool, WriteRequest
+from ganger.sources.api_server.kubeconfig import ClusterAccess, ClusterEntry
 
 PATIENCE_S = 60
 
@@ -36,7 +36,9 @@ def way():
 
     with ThreadingHTTPServer(("127.0.0.1", 0), Handler) as server:
         Thread(target=server.serve_forever, args=[0.01], daemon=True).start()
-        access = Access(name="test", cluster=ClusterEntry(server=f"http://127.0.0.1:{server.server_port}"))
+        access = ClusterAccess(
+            name="test", cluster=ClusterEntry(server=f"http://127.0.0.1:{server.server_port}")
+        )
         way.pool = RequestPool(
             access, leads=lambda: way.leads, wake=way.woken.release, connections=1, environment={}
         )
@@ -87,7 +89,7 @@ def test_settling_waits_for_a_request_in_flight_and_sends_no_other(way):
     held = way.send("/held")
     assert way.holds.wait(PATIENCE_S)
     queued = way.send("/queued")
-    assert not way.pool.settle(0)
+    assert not way.pool.drain(0)
     way.release.set()
-    assert way.pool.settle(PATIENCE_S)
+    assert way.pool.drain(PATIENCE_S)
     assert (held.result(0).code, queued.result(0).code, way.got) == (409, 0, ["/held"])

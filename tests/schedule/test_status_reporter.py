@@ -29,14 +29,14 @@ from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.record.progress import RecorderProgress
 from ganger.record.writer import RecordWriter
 from ganger.schedule.actuator import TurnContext
-from ganger.schedule.figures import SchedulerFigures
+from ganger.schedule.api_requests import ServerAnswer, no_answer
 from ganger.schedule.kube_events import BURST, EventWriter
-from ganger.schedule.requests import ServerAnswer, no_answer
+from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.schedule.status_reporter import (
-    CAUSE_WITHIN_US,
+    CAUSE_TIMEOUT_US,
     REMIND_EVERY_US,
     StatusReporter,
-    with_cause,
+    note_with_cause,
 )
 from ganger.why.checks.runner import headline_text_for
 from ganger.worker.clocks import VirtualClock
@@ -90,7 +90,7 @@ class _World:
         self.server, self.cluster = _Server(), Cluster.open(store, "prod", clock=VirtualClock(NOW))
         self.writer = RecordWriter(self.cluster, "uid-a")
         self.commit(self.cluster.state.observed.scheduler_change_events(("ganger",)))
-        self.figures, self.asked, self.events = SchedulerFigures(self.cluster, leads=lambda: True), [], []
+        self.figures, self.asked, self.events = SchedulerMetrics(self.cluster, leads=lambda: True), [], []
         self.now = self.cluster.clock.now()
         self.cluster.listen(lambda _, events: self.events.extend(events))
         self.restart()
@@ -179,7 +179,7 @@ def test_an_event_waits_for_its_cause_only_for_a_while(world):
     world.put(*_gang(3, 3))
     world.decide()
     world.reporter._explains_from_s = math.inf  # other gangs have used the time for searches
-    for wait_us, events in ((0, 0), (CAUSE_WITHIN_US - 1, 0), (1, 1)):
+    for wait_us, events in ((0, 0), (CAUSE_TIMEOUT_US - 1, 0), (1, 1)):
         world.now += wait_us
         world.turn()
         world.server.serve_all()
@@ -416,7 +416,7 @@ def test_of_a_pod_that_is_gone_only_the_reason_for_that_is_written(world):
     writer, pod = EventWriter(), world.cluster.state.pods["ml/p"]
     for what in (SCHEDULED, PREEMPTED):
         writer.add(pod, what, "note", world.now)
-    writer.forget(pod.uid)
+    writer.drop_events_of_pod(pod.uid)
     writer.advance(world.server, world.now)
     world.server.serve_all()
     assert [each["reason"] for each in world.server.events.values()] == ["Preempted"]
@@ -424,11 +424,11 @@ def test_of_a_pod_that_is_gone_only_the_reason_for_that_is_written(world):
 
 @pytest.mark.parametrize("message", ["2 scheduled, 1 remaining", "2 scheduled, 1 remaining."])
 def test_the_cause_follows_a_full_stop(message):
-    assert with_cause(message, "it needs 9 cpu") == "2 scheduled, 1 remaining. Because: it needs 9 cpu"
+    assert note_with_cause(message, "it needs 9 cpu") == "2 scheduled, 1 remaining. Because: it needs 9 cpu"
 
 
 def test_a_long_message_leaves_room_for_the_cause():
-    note = with_cause("ä" * 2000, "it needs 9 cpu")
+    note = note_with_cause("ä" * 2000, "it needs 9 cpu")
     assert len(note.encode()) <= NOTE_BYTES
     assert note.endswith(" ... Because: it needs 9 cpu")
 

@@ -29,10 +29,12 @@ def test_a_pod_whose_grace_period_drops_to_0_is_stuck_only_if_it_stays():
     assert new_stuck_events(world_with(600).state, VIRTUAL_START_US) == []
     state, stuck = world_with(600, 0).state, StuckPods()
     assert new_stuck_events(state, VIRTUAL_START_US)
-    assert stuck.due(state, VIRTUAL_START_US) == []
-    assert stuck.due(state, VIRTUAL_START_US + REMOVED_WITHIN_US) == new_stuck_events(state, VIRTUAL_START_US)
+    assert stuck.newly_stuck_events(state, VIRTUAL_START_US) == []
+    assert stuck.newly_stuck_events(state, VIRTUAL_START_US + REMOVED_WITHIN_US) == new_stuck_events(
+        state, VIRTUAL_START_US
+    )
 
 
 def test_a_pod_that_outlasts_its_grace_period_is_stuck_at_once():
-    (stuck,) = StuckPods().due(world_with(30).state, VIRTUAL_START_US)
+    (stuck,) = StuckPods().newly_stuck_events(world_with(30).state, VIRTUAL_START_US)
     assert stuck.pod == "default/victim"

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 import yaml
 
-from ganger.sources.reading.dumping import write_dump
-from ganger.sources.reading.files import Tally, opened_source
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.dump_writer import write_dump
+from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.api_servers.real_api_server import needs_assets
@@ -46,7 +46,7 @@ def save(folder: Path, objects: list[Manifest]) -> tuple[Path, Path]:
     whole.write_text(
         json.dumps({"apiVersion": "v1", "kind": "List", "items": objects, "ganger": {"time": NOW}})
     )
-    with opened_source(whole, whole.name, Tally()) as source, dump.open("wb") as file:
+    with open_file_source(whole, whole.name, ReadTally()) as source, dump.open("wb") as file:
         write_dump(source, file)
     return whole, dump
 
@@ -56,8 +56,8 @@ def log_of(file: Path) -> list[Any]:
     clock = VirtualClock(0)
     with closing(open_new_store(file.with_suffix(".db"))) as store:
         cluster = Cluster.open(store, "observed", clock=clock)
-        with opened_source(file, file.name, Tally()) as source:
-            follow(cluster, clock, [source])
+        with open_file_source(file, file.name, ReadTally()) as source:
+            write_sources_to_log(cluster, clock, [source])
         return [json.loads(each.line) for each in cluster.log.read(0)]
 
 

@@ -13,10 +13,10 @@ from hypothesis import strategies as st
 from ganger.domain.admission.documents import read_documents
 from ganger.domain.errors import GangerError
 from ganger.domain.workloads.trimming.trimmed_objects import decode_whole, to_plain_json
-from ganger.sources.reading.files import Tally, opened_source
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.sources.saved import limits
-from ganger.sources.saved.yaml_objects import read_quickly
+from ganger.sources.saved.yaml_objects import try_fast_yaml_parse
 from ganger.store.engine import open_store
 from ganger.store.errors import TooLarge
 from ganger.testing.manifests import group, node, pod
@@ -36,7 +36,7 @@ WORDS = """y n Y yes on Off true null ~ 0 7 -0 +1 09 0644 0o644 0x1F 0b1 1_000 1
 def read(path):
     """The objects in a file, or its error."""
     try:
-        with opened_source(path, "f", Tally()) as source:
+        with open_file_source(path, "f", ReadTally()) as source:
             return [(each.place, each.seen.kind, decode_whole(each.seen.object)) for each in source.moments]
     except GangerError as error:
         return str(error)
@@ -91,7 +91,7 @@ def test_only_a_dump_in_json_may_be_larger_than_other_text(tmp_path, map_all, mo
 def test_only_different_objects_allow_more_bytes(piece):
     objects = set(piece.split(b'"metadata"')[1:])
     with patch.object(limits, "_LARGE_OBJECT", 50):
-        assert limits._beyond_objects(piece) == max(len(piece) - 50 * len(objects), 0)
+        assert limits._bytes_beyond_objects(piece) == max(len(piece) - 50 * len(objects), 0)
 
 
 def test_a_file_beyond_the_limit_is_refused_unread(tmp_path):
@@ -99,12 +99,13 @@ def test_a_file_beyond_the_limit_is_refused_unread(tmp_path):
         file.write(LIST)
         file.truncate(5 << 30)
     advice = r"larger than 4 GiB.*--context.*-n"
-    with pytest.raises(TooLarge, match=advice), opened_source(tmp_path / "f", "f", Tally()):
+    with pytest.raises(TooLarge, match=advice), open_file_source(tmp_path / "f", "f", ReadTally()):
         pass
 
 
 def assert_same_values(text):
-    for quick in filter(None, map(read_quickly, [text] * 2)):  # variables are parsed apart the second time
+    # Variables are parsed apart the second time.
+    for quick in filter(None, map(try_fast_yaml_parse, [text] * 2)):
         (document,) = read_documents(text, "")
         assert repr(quick[0]) == repr(document.value)
         assert quick[1] is None or json.loads(quick[1]) == to_plain_json(document.value)
@@ -143,7 +144,7 @@ POD = f"  kind: Pod\n  spec:\n    containers:\n{ENV}      name: main\n"
     ],
 )
 def test_variables_that_are_parsed_apart_have_the_same_values(text):
-    assert read_quickly(text.encode()) is not None
+    assert try_fast_yaml_parse(text.encode()) is not None
     assert_same_values(text.encode())
 
 
@@ -156,15 +157,15 @@ def test_any_lines_among_variables(changes):
 
 
 def test_replicas_share_their_variables_and_duplicate_keys_are_seen():
-    _, one, other = (read_quickly(POD.replace("main", name).encode())[0] for name in "abc")
+    _, one, other = (try_fast_yaml_parse(POD.replace("main", name).encode())[0] for name in "abc")
     assert one["spec"]["containers"][0]["env"] is other["spec"]["containers"][0]["env"]
-    assert not any(map(read_quickly, [POD.replace("value", "name").encode()] * 2))
+    assert not any(map(try_fast_yaml_parse, [POD.replace("value", "name").encode()] * 2))
 
 
 def test_what_kubectl_prints_is_read_quickly_and_bombs_are_not():
-    assert all(read_quickly(yaml.safe_dump(json.loads(json.dumps(each))).encode()) for each in ITEMS)
+    assert all(try_fast_yaml_parse(yaml.safe_dump(json.loads(json.dumps(each))).encode()) for each in ITEMS)
     for bomb in (b"a: " + b"[" * 100_000, b"a:\n" + b"- " * 200 + b"b", b"a: &a [b]\nc: *a\n"):
-        assert read_quickly(bomb) is None
+        assert try_fast_yaml_parse(bomb) is None
 
 
 def test_a_log_in_memory_answers_like_a_stored_one(tmp_path):
@@ -173,8 +174,8 @@ def test_a_log_in_memory_answers_like_a_stored_one(tmp_path):
         stored = Cluster.open(store, "stored", clock=VirtualClock(0))
         listed = ListedCluster(lambda: store, "listed", clock=VirtualClock(0))
         for cluster in (stored, listed):
-            with opened_source(tmp_path / "f", "f", Tally()) as source:
-                follow(cluster, cluster.clock, [source])
+            with open_file_source(tmp_path / "f", "f", ReadTally()) as source:
+                write_sources_to_log(cluster, cluster.clock, [source])
 
         def answers(cluster):
             log, head = cluster.log, cluster.log.head()

@@ -26,7 +26,7 @@ READ = """
 import sys
 from pathlib import Path
 from ganger.sources.api_server.opening import open_cluster
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.engine import open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -36,7 +36,7 @@ clock = VirtualClock(0)
 store = open_store(str(folder / "ganger.db"), create=True, durable=False)
 cluster = Cluster.open(store, "default", clock=clock)
 with open_cluster(kubeconfig=folder / "kubeconfig") as source:
-    follow(cluster, clock, [source])
+    write_sources_to_log(cluster, clock, [source])
 (peak,) = (line for line in Path("/proc/self/status").read_text().splitlines() if line.startswith("VmHWM"))
 print(len(cluster.state.pods), int(peak.split()[1]) // 1024)
 """

@@ -53,11 +53,11 @@ def command(
     from ganger.cli.console import format_kind_counts
     from ganger.domain.workloads.read_scope import summarize_missing_rights
     from ganger.sources.api_server.opening import open_cluster
-    from ganger.sources.reading.dumping import write_dump
-    from ganger.sources.reading.files import Tally
+    from ganger.sources.reading.dump_writer import write_dump
+    from ganger.sources.reading.files import ReadTally
     from ganger.store.files.compression import open_archive
 
-    tally = Tally(declarations=settings.declarations or ())
+    tally = ReadTally(declarations=settings.declarations or ())
     with open_cluster(
         context,
         kubeconfig,

@@ -184,18 +184,18 @@ def _import_observed(settings: Settings, paths: Mapping[Path, Path]) -> LogHead:
     """Import what was observed of a cluster. `paths` maps each file to the path of its content."""
     from ganger.cli.archives import display_name_of
     from ganger.cli.observing import has_log_source, missing_data_notes, print_read_summary
-    from ganger.sources.reading.files import Tally, opened_source
-    from ganger.sources.reading.following import follow
+    from ganger.sources.reading.files import ReadTally, open_file_source
+    from ganger.sources.reading.write_observations import write_sources_to_log
     from ganger.worker.clocks import VirtualClock
 
     require_empty_stream(settings)
-    tally, clock = Tally(declarations=settings.declarations or ()), VirtualClock(0)
+    tally, clock = ReadTally(declarations=settings.declarations or ()), VirtualClock(0)
     with ExitStack() as opened_files, create_cluster_atomically(settings, clock) as cluster:
         sources = [
-            opened_files.enter_context(opened_source(path, display_name_of(file), tally))
+            opened_files.enter_context(open_file_source(path, display_name_of(file), tally))
             for file, path in paths.items()
         ]
-        unread = follow(cluster, clock, sources, declarations=tally.declarations)
+        unread = write_sources_to_log(cluster, clock, sources, declarations=tally.declarations)
         missing, head = missing_data_notes(cluster), cluster.log.head()
     print_read_summary(
         tally, unread, clock.now(), missing, log=has_log_source(sources), of=cluster.state.observed

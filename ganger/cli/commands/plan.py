@@ -386,9 +386,11 @@ def _read_live_cluster_load(observed: ObservedCluster, settings: Settings, opene
     from ganger.cli.observing import open_sources
     from ganger.domain.workloads.read_scope import summarize_missing_rights
     from ganger.plan.saved_load import load_of_listed
-    from ganger.sources.reading.files import Tally
+    from ganger.sources.reading.files import ReadTally
 
-    (source,) = open_sources(observed, (), opened, tally := Tally(declarations=settings.declarations or ()))
+    (source,) = open_sources(
+        observed, (), opened, tally := ReadTally(declarations=settings.declarations or ())
+    )
     load = load_of_listed(source, "the cluster", tally.declarations)
     for sentence in (*tally.notes, *summarize_missing_rights(source.lacks)):
         print_note(sentence)

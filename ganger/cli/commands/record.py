@@ -10,7 +10,7 @@ from ganger.cli.settings import Settings, pass_settings
 
 if TYPE_CHECKING:
     from ganger.domain.log.events import Keep
-    from ganger.record.starting_over import LastingRecorder
+    from ganger.record.restarting_recorder import RestartingRecorder
     from ganger.sources.api_server.client import ApiClient
     from ganger.worker.cluster import Cluster
 
@@ -28,10 +28,10 @@ def command(settings: Settings, /, namespaces: tuple[str, ...], **given: Any) ->
     it is started again. Meanwhile why, history, queue and whatif answer from the store.
     """
 
-    def create_recorder(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "LastingRecorder":
-        from ganger.record.starting_over import LastingRecorder
+    def create_recorder(cluster: "Cluster", client: "ApiClient", keep: "Keep") -> "RestartingRecorder":
+        from ganger.record.restarting_recorder import RestartingRecorder
 
-        return LastingRecorder(
+        return RestartingRecorder(
             cluster, client, namespaces=namespaces, keep=keep, declarations=settings.declarations
         )
 

@@ -81,7 +81,7 @@ def command(settings: Settings, namespaces: tuple[str, ...], port: int, no_brows
         ending = opened.enter_context(Shutdown(working=True))
         if recorder is not None:
             opened.enter_context(run_recorder_thread(recorder, ending, reports=False))
-            while not recorder.has_listed():  # or the page would say that nothing waits
+            while not recorder.has_listed_all_kinds():  # or the page would say that nothing waits
                 if ending.is_requested():
                     ending.wait()
                     return
@@ -121,11 +121,11 @@ def _prepare_live_recorder(
     from ganger.record.recorder import Recorder
     from ganger.sources.api_server.client import ApiClient
     from ganger.sources.api_server.opening import find_access
-    from ganger.sources.api_server.watch_rights import watch_rights
+    from ganger.sources.api_server.watch_rights import probe_watch_rights
 
     access = find_access(observed.context, observed.kubeconfig, overrides=observed.overrides)
     client = opened.enter_context(closing(ApiClient(access)))
-    if (rights := watch_rights(client, namespaces, access.namespace, declarations)) is None:
+    if (rights := probe_watch_rights(client, namespaces, access.namespace, declarations)) is None:
         return None
     store = Path(opened.enter_context(TemporaryDirectory(prefix="ganger-")), "followed.db")
     cluster = opened.enter_context(open_for_writing(Settings(str(store), DEFAULT_CLUSTER), durable=False))

@@ -30,8 +30,8 @@ from ganger.history.history import Entry, entries
 from ganger.history.timeline import Timeline
 from ganger.report.totals import Report
 from ganger.sources.api_server.proxies import proxy_for
-from ganger.sources.http_client.transport import NoAnswer, NoWay, Transport, body_of, pieces_of
-from ganger.sources.http_client.urls import is_this_machine, parse_url
+from ganger.sources.http_client.transport import NoAnswer, NoRoute, Transport, read_body, stream_body
+from ganger.sources.http_client.urls import is_loopback_host, parse_url
 from ganger.store.chain import StoredEvent
 from ganger.whatif.whatif import WhatIf
 from ganger.why.answer.explanation import Explanation
@@ -101,7 +101,7 @@ class Client:
             self._open_response(method, path, query, body, accept) as response,
             self._wrap_connection_errors(),
         ):
-            answer = body_of(response)
+            answer = read_body(response)
         try:
             return msgspec.json.decode(answer, type=kind)
         except msgspec.DecodeError as error:
@@ -129,7 +129,7 @@ class Client:
                         yield response
                     return
                 with self._wrap_connection_errors():
-                    content = body_of(response)
+                    content = read_body(response)
             retry_after = response.headers.get("Retry-After", "")
             if (
                 response.status != HTTPStatus.TOO_MANY_REQUESTS
@@ -144,7 +144,7 @@ class Client:
     def _wrap_connection_errors(self) -> Iterator[None]:
         try:
             yield
-        except NoWay as error:
+        except NoRoute as error:
             raise CannotDo(f"{self.who} {error}") from error
         except NoAnswer as error:
             raise CannotDo(f"{self.who} {_describe_connection_error(error.cause)}") from error
@@ -208,7 +208,7 @@ class Client:
         with self._open_response(
             "GET", f"{_API_PREFIX}/export", query, None, "application/x-ndjson"
         ) as response:
-            yield pieces_of(response)
+            yield stream_body(response)
 
     def last_position(self) -> int:
         """The position of the newest event. Raises FromServer."""
@@ -399,7 +399,7 @@ def _token_headers(server: SplitResult) -> list[tuple[str, str]]:
     token = os.environ.get(TOKEN_ENV, "").strip()
     if not (token.isascii() and token.isprintable()):
         raise CannotDo(f"{TOKEN_ENV}: must be one line of ASCII")
-    if token and server.scheme == "http" and not is_this_machine(server.hostname or ""):
+    if token and server.scheme == "http" and not is_loopback_host(server.hostname or ""):
         warn(
             f"{TOKEN_ENV} goes to {mask_secrets(server.geturl())} without TLS, so others can read it: use https://"
         )

@@ -1,6 +1,6 @@
 """Writes the volumes and devices that a decision has chosen, and undoes that if the gang is not bound.
 
-The State says what is left to do. An object that an assumed Pod needs is changed on the API server to match
+The State shows what is left to do. An object that an assumed Pod needs is changed on the API server to match
 the State. A choice that no assumed Pod needs is undone on the API server first, and only then withdrawn from
 the State. Each object has one sequence of writes at a time. A PersistentVolume that is already reserved on
 the API server stays reserved, as under kube-scheduler.
@@ -24,24 +24,24 @@ from ganger.domain.state.pre_bind import BIND_TIMEOUT_US, assumed_pods, binding_
 from ganger.domain.state.state import State
 from ganger.domain.volumes.facts import Json
 from ganger.schedule.actuator import TurnContext
-from ganger.schedule.claims import writes
+from ganger.schedule.api_requests import ServerAnswer
+from ganger.schedule.claims import claim_writes
 from ganger.schedule.claims.readiness import (
     ClaimsAwaited,
+    ClaimsFailed,
     ClaimsReady,
-    ClaimsRefused,
     Readiness,
     Target,
-    cannot_carry_out,
     contested_devices,
-    is_made_up,
-    targets_of,
+    is_synthetic_claim,
+    unwritable_claims_reason,
+    write_targets_of,
 )
-from ganger.schedule.pod_requests import LONGEST_PAUSE_US
-from ganger.schedule.requests import ServerAnswer
+from ganger.schedule.pod_requests import MAX_BACKOFF_US
 
-PAUSE_US: Final = SECOND // 2
-"""After a conflict or a lost answer. It doubles with each further failure."""
-TAKE_BACK_AGAIN_US: Final = 30 * SECOND
+INITIAL_BACKOFF_US: Final = SECOND // 2
+"""The backoff after a conflict or a lost answer. It doubles with each further failure."""
+RELEASE_RETRY_US: Final = 30 * SECOND
 
 _KINDS: Final = (PERSISTENT_VOLUME.name, PERSISTENT_VOLUME_CLAIM.name, RESOURCE_CLAIM.name)
 _log = logging.getLogger(__name__)
@@ -54,11 +54,11 @@ class _WriteSequence:
     serves: frozenset[tuple[str, int | None]]
     body: bytes
     """The object in the State when the writes began."""
-    steps: writes.Steps
+    steps: claim_writes.WriteSteps
     answer: Future[ServerAnswer] | None = None
     ended: int | None = None
-    failure: writes.WriteFailed | None = None
-    pause_us: int = PAUSE_US
+    failure: claim_writes.WriteFailed | None = None
+    pause_us: int = INITIAL_BACKOFF_US
 
     def advance(self, turn_context: TurnContext) -> None:
         try:
@@ -68,11 +68,11 @@ class _WriteSequence:
                 self.answer = turn_context.requests.send(self.steps.send(self.answer.result()))
         except StopIteration:
             self.ended = turn_context.now
-        except writes.WriteFailed as failure:
+        except claim_writes.WriteFailed as failure:
             self.ended, self.failure = turn_context.now, failure
 
     @property
-    def is_to_repeat(self) -> bool:
+    def should_retry(self) -> bool:
         return self.failure is not None and self.failure.may_pass
 
 
@@ -88,7 +88,7 @@ class ClaimActuator:
         self._contested: tuple[int, set[DeviceId]] = (-1, set())
 
     def prepare(self, turn_context: TurnContext, pod: Pod) -> Readiness:
-        """Whether the assumed `pod` can be bound now. It never waits."""
+        """Return whether the assumed `pod` can be bound now. It never blocks."""
         state = turn_context.cluster.state
         if (
             pod.spec.volumes is None
@@ -96,12 +96,12 @@ class ClaimActuator:
             and not state.requests_served_by_devices(pod.spec)
         ):
             return ClaimsReady()
-        if (reason := self._refusal(state, pod)) is not None:
-            return ClaimsRefused(reason)
-        found = binding_blocker(state, pod)
-        awaited = None if found is None else found.waits_for
-        for kind, key in targets_of(state, pod):
-            if not self._is_written(state, (kind, key), pod):
+        if (reason := self._refusal_reason(state, pod)) is not None:
+            return ClaimsFailed(reason)
+        unready = binding_blocker(state, pod)
+        awaited = None if unready is None else unready.waits_for
+        for kind, key in write_targets_of(state, pod):
+            if not self._is_choice_written(state, (kind, key), pod):
                 sequence = self._sequences.get((kind, key))
                 cause = f" ({sequence.failure})" if sequence and sequence.failure else ""
                 awaited = f"the API server to show what was chosen for {kind} {key}{cause}"
@@ -109,7 +109,7 @@ class ClaimActuator:
             return ClaimsReady()
         if turn_context.now < max(pod.assumed or 0, self._since or turn_context.now) + self._timeout_us:
             return ClaimsAwaited(awaited)
-        return ClaimsRefused(f"{'timed out' if found is None else found.error}: waited for {awaited}")
+        return ClaimsFailed(f"{'timed out' if unready is None else unready.error}: waited for {awaited}")
 
     def turn(self, turn_context: TurnContext) -> Sequence[ev.Payload]:
         state = turn_context.cluster.state
@@ -117,7 +117,7 @@ class ClaimActuator:
         if turn_context.is_first or not self._since:
             self._since = turn_context.now
             self._open.update((kind, key) for kind in _KINDS for key in state.other_objects.get(kind, ()))
-        self._open.update(filter(None, (_touched_by(event.payload) for event in turn_context.events)))
+        self._open.update(filter(None, (_target_changed_by(event.payload) for event in turn_context.events)))
         for sequence in self._sequences.values():
             if sequence.ended is None:
                 sequence.advance(turn_context)
@@ -125,10 +125,10 @@ class ClaimActuator:
         users: dict[Target, list[Pod]] = {}
         refused = set()
         for pod in assumed_pods(state) if state.claims.any_in_use or state.devices.claims else ():
-            if targets := set(targets_of(state, pod)):
+            if targets := set(write_targets_of(state, pod)):
                 for target in targets:
                     users.setdefault(target, []).append(pod)
-                if self._refusal(state, pod) is not None:
+                if self._refusal_reason(state, pod) is not None:
                     refused.add(state.entity_name(pod))
         self._open.update(users)
         unwanted = {
@@ -137,14 +137,14 @@ class ClaimActuator:
         # 3. For each object without writes in progress, write the choice, or undo it if no Pod needs it.
         facts: list[ev.Payload] = []
         for target in sorted(self._open):
-            if self._is_busy(target, turn_context.now):
+            if self._is_writing_or_in_backoff(target, turn_context.now):
                 continue
-            if (stored := _stored(state, target)) is None:
-                self._forget(target)
+            if (stored := _stored_object(state, target)) is None:
+                self._forget_target(target)
             elif target not in users:
-                facts += self._release(turn_context, target, stored, deallocate=target[1] in unwanted)
+                facts += self._undo_choice(turn_context, target, stored, deallocate=target[1] in unwanted)
             elif pods := [pod for pod in users[target] if state.entity_name(pod) not in refused]:
-                self._carry_out(turn_context, target, stored, pods)
+                self._write_choice(turn_context, target, stored, pods)
         return facts
 
     def close(self) -> None:
@@ -152,70 +152,81 @@ class ClaimActuator:
             if sequence.answer is not None:
                 sequence.answer.cancel()
 
-    def _refusal(self, state: State, pod: Pod) -> str | None:
+    def _refusal_reason(self, state: State, pod: Pod) -> str | None:
         if pod.spec.entries and self._contested[0] != state.position:
             self._contested = state.position, contested_devices(state)
-        if (reason := cannot_carry_out(state, pod, self._contested[1])) is not None:
+        if (reason := unwritable_claims_reason(state, pod, self._contested[1])) is not None:
             return reason
-        for target in targets_of(state, pod):
-            if (sequence := self._ended_for(target, pod)) and sequence.failure and not sequence.is_to_repeat:
+        for target in write_targets_of(state, pod):
+            if (
+                (sequence := self._finished_writes_for(target, pod))
+                and sequence.failure
+                and not sequence.should_retry
+            ):
                 return str(sequence.failure)
         found = binding_blocker(state, pod)
         return found.error if found is not None and found.waits_for is None else None
 
-    def _ended_for(self, target: Target, pod: Pod) -> _WriteSequence | None:
+    def _finished_writes_for(self, target: Target, pod: Pod) -> _WriteSequence | None:
         sequence = self._sequences.get(target)
         is_over = (
             sequence is not None and sequence.ended is not None and (pod.uid, pod.assumed) in sequence.serves
         )
         return sequence if is_over else None
 
-    def _is_written(self, state: State, target: Target, pod: Pod) -> bool:
+    def _is_choice_written(self, state: State, target: Target, pod: Pod) -> bool:
         """Whether the API server shows what was chosen for `target`.
 
         A ResourceClaim also needs a finished write sequence for `pod`, because the watch may lag behind an
         earlier release of the claim.
         """
-        stored = _stored(state, target)
+        stored = _stored_object(state, target)
         if stored is None or target[0] != RESOURCE_CLAIM.name:
             return stored is None or not stored.observed
-        if is_made_up(state.devices.claims[stored.key], stored.uid):
+        if is_synthetic_claim(state.devices.claims[stored.key], stored.uid):
             return True
-        sequence = self._ended_for(target, pod)
-        seen = resource_claim_facts(stored.key, _as_observed(stored)).reserved_for
+        sequence = self._finished_writes_for(target, pod)
+        seen = resource_claim_facts(stored.key, _observed_manifest(stored)).reserved_for
         return sequence is not None and sequence.failure is None and any(each.uid == pod.uid for each in seen)
 
-    def _is_busy(self, target: Target, now: int) -> bool:
+    def _is_writing_or_in_backoff(self, target: Target, now: int) -> bool:
         if (sequence := self._sequences.get(target)) is None:
             return False
-        return sequence.ended is None or (sequence.is_to_repeat and now < sequence.ended + sequence.pause_us)
+        return sequence.ended is None or (sequence.should_retry and now < sequence.ended + sequence.pause_us)
 
-    def _carry_out(
+    def _write_choice(
         self, turn_context: TurnContext, target: Target, stored: StoredObject, pods: Sequence[Pod]
     ) -> None:
         serves = frozenset((pod.uid, pod.assumed) for pod in pods)
         last = self._sequences.get(target)
-        is_due = last is None or last.is_to_repeat or not serves <= last.serves
-        if is_due and (steps := _steps_for(turn_context.cluster.state, target[0], stored, pods)) is not None:
-            self._begin(turn_context, target, _WriteSequence(serves, stored.body, steps))
+        is_due = last is None or last.should_retry or not serves <= last.serves
+        if (
+            is_due
+            and (steps := _write_steps_for(turn_context.cluster.state, target[0], stored, pods)) is not None
+        ):
+            self._start_writes(turn_context, target, _WriteSequence(serves, stored.body, steps))
 
-    def _release(
+    def _undo_choice(
         self, turn_context: TurnContext, target: Target, stored: StoredObject, *, deallocate: bool
     ) -> Iterator[ev.Payload]:
         """Undo a choice that no assumed Pod needs. With `deallocate`, a decision has freed the devices."""
         state, last = turn_context.cluster.state, self._sequences.get(target)
         if target[0] == RESOURCE_CLAIM.name:
-            if is_made_up(state.devices.claims[stored.key], stored.uid):
+            if is_synthetic_claim(state.devices.claims[stored.key], stored.uid):
                 yield ev.ResourceClaimDeleted(key=stored.key, uid=stored.uid)
                 return
             consumers = _consumers_to_remove(state, stored)
             is_taking_back = last is not None and not last.serves
-            if consumers or deallocate or (last and is_taking_back and last.is_to_repeat):
-                if last is None or not is_taking_back or _is_outdated(last, stored, turn_context.now):
-                    if last and is_taking_back and last.failure and not last.is_to_repeat:
+            if consumers or deallocate or (last and is_taking_back and last.should_retry):
+                if (
+                    last is None
+                    or not is_taking_back
+                    or _needs_another_release(last, stored, turn_context.now)
+                ):
+                    if last and is_taking_back and last.failure and not last.should_retry:
                         _log.warning("devices were not given back: %s", last.failure)
-                    steps = writes.take_back(stored.key, stored.uid, consumers)
-                    self._begin(turn_context, target, _WriteSequence(frozenset(), stored.body, steps))
+                    steps = claim_writes.unreserve_claim(stored.key, stored.uid, consumers)
+                    self._start_writes(turn_context, target, _WriteSequence(frozenset(), stored.body, steps))
                     return
                 if not stored.observed:
                     return  # the watch will show it
@@ -223,36 +234,36 @@ class ClaimActuator:
             fields: dict[str, Any] = {"key": stored.key, "object": msgspec.Raw(stored.observed)}
             yield ev.PAYLOADS[f"{target[0]}Updated"](**fields)
         else:
-            self._forget(target)
+            self._forget_target(target)
 
-    def _begin(self, turn_context: TurnContext, target: Target, sequence: _WriteSequence) -> None:
-        if (last := self._sequences.get(target)) is not None and last.is_to_repeat:
-            sequence.pause_us = min(2 * last.pause_us, LONGEST_PAUSE_US)
+    def _start_writes(self, turn_context: TurnContext, target: Target, sequence: _WriteSequence) -> None:
+        if (last := self._sequences.get(target)) is not None and last.should_retry:
+            sequence.pause_us = min(2 * last.pause_us, MAX_BACKOFF_US)
         self._sequences[target] = sequence
         sequence.advance(turn_context)
 
-    def _forget(self, target: Target) -> None:
+    def _forget_target(self, target: Target) -> None:
         self._open.discard(target)
         self._sequences.pop(target, None)
 
 
-def _stored(state: State, target: Target) -> StoredObject | None:
+def _stored_object(state: State, target: Target) -> StoredObject | None:
     return state.other_objects.get(target[0], {}).get(target[1])
 
 
-def _as_observed(stored: StoredObject) -> Json:
+def _observed_manifest(stored: StoredObject) -> Json:
     return msgspec.json.decode(stored.observed or stored.body, type=dict[str, Any])
 
 
-def _is_outdated(sequence: _WriteSequence, stored: StoredObject, now: int) -> bool:
+def _needs_another_release(sequence: _WriteSequence, stored: StoredObject, now: int) -> bool:
     return (
-        sequence.is_to_repeat
+        sequence.should_retry
         or sequence.body != stored.body
-        or now >= (sequence.ended or 0) + TAKE_BACK_AGAIN_US
+        or now >= (sequence.ended or 0) + RELEASE_RETRY_US
     )
 
 
-def _touched_by(payload: ev.Payload) -> Target | None:
+def _target_changed_by(payload: ev.Payload) -> Target | None:
     match payload:
         case ev.VolumeChosen(claim=claim, volume=volume):
             return (PERSISTENT_VOLUME.name, volume) if volume else (PERSISTENT_VOLUME_CLAIM.name, claim)
@@ -264,26 +275,32 @@ def _touched_by(payload: ev.Payload) -> Target | None:
             return None
 
 
-def _steps_for(state: State, kind: str, stored: StoredObject, pods: Sequence[Pod]) -> writes.Steps | None:
+def _write_steps_for(
+    state: State, kind: str, stored: StoredObject, pods: Sequence[Pod]
+) -> claim_writes.WriteSteps | None:
     if kind == RESOURCE_CLAIM.name:
         claim, uids = state.devices.claims[stored.key], {pod.uid for pod in pods}
         if not (users := [each for each in claim.reserved_for if each.uid in uids]):
             return None
-        is_new = resource_claim_facts(stored.key, _as_observed(stored)).allocation is None
-        return writes.reserve(claim, stored.uid, users, is_new=is_new)
+        is_new = resource_claim_facts(stored.key, _observed_manifest(stored)).allocation is None
+        return claim_writes.reserve_claim(claim, stored.uid, users, is_new=is_new)
     if not stored.observed:
         return None
     if kind == PERSISTENT_VOLUME.name:
         wanted = state.volumes.claims[str(state.volumes.volumes[stored.key].claim)]
-        return writes.set_volume_aside(stored.key, stored.uid, wanted)
-    return writes.select_node(stored.key, stored.uid, str(state.volumes.claims[stored.key].selected_node))
+        return claim_writes.prebind_volume(stored.key, stored.uid, wanted)
+    return claim_writes.annotate_selected_node(
+        stored.key, stored.uid, str(state.volumes.claims[stored.key].selected_node)
+    )
 
 
 def _consumers_to_remove(state: State, stored: StoredObject) -> set[str]:
     """The uids of a claim's consumers that are ganger's pending Pods, or that were never observed."""
     consumers, namespace = state.devices.claims[stored.key].reserved_for, stored.key.partition("/")[0]
     seen = (
-        resource_claim_facts(stored.key, _as_observed(stored)).reserved_for if stored.observed else consumers
+        resource_claim_facts(stored.key, _observed_manifest(stored)).reserved_for
+        if stored.observed
+        else consumers
     )
     uids = set()
     for each in consumers:

@@ -1,4 +1,4 @@
-"""What an assumed Pod needs of volumes and devices, and whether they allow its binding."""
+"""The volumes and devices that an assumed Pod needs, and whether they allow its binding."""
 
 from collections import Counter
 from collections.abc import Iterator
@@ -32,23 +32,23 @@ class ClaimsAwaited:
 
 
 @dataclass(frozen=True)
-class ClaimsRefused:
+class ClaimsFailed:
     """The binding has failed. `reason` is for the condition of the Pod."""
 
     reason: str
 
 
-Readiness: TypeAlias = ClaimsReady | ClaimsAwaited | ClaimsRefused
+Readiness: TypeAlias = ClaimsReady | ClaimsAwaited | ClaimsFailed
 
 
-# What the State says of the volumes and devices of an assumed Pod.
+# The volumes and devices of an assumed Pod, according to the State.
 
 
 Target: TypeAlias = tuple[str, str]
 """The kind and the key of an object."""
 
 
-def targets_of(state: State, pod: Pod) -> Iterator[Target]:
+def write_targets_of(state: State, pod: Pod) -> Iterator[Target]:
     """The objects that a decision for `pod` can have changed."""
     claimant = state.claimant(pod)
     for key in () if claimant.volumes is None else claimant.volumes.claim_keys(pod.key):
@@ -74,8 +74,8 @@ def contested_devices(state: State) -> set[DeviceId]:
     return {device for device, count in holders.items() if count > 1}
 
 
-def cannot_carry_out(state: State, pod: Pod, contested: set[DeviceId]) -> str | None:
-    """Why ganger cannot write the claims that were decided for `pod`; None if it can."""
+def unwritable_claims_reason(state: State, pod: Pod, contested: set[DeviceId]) -> str | None:
+    """Return why ganger cannot write the claims that were decided for `pod`; None if it can."""
     claimant = state.claimant(pod)
     if claimant.extended and any(
         each.reserved_for for each in existing_extended_claims(claimant, state.devices.claims)
@@ -84,11 +84,14 @@ def cannot_carry_out(state: State, pod: Pod, contested: set[DeviceId]) -> str | 
     if reason := unsupported_claim_message(state, pod):
         return reason
     return next(
-        filter(None, (_flaw(each, contested) for each in used_claims(claimant, state.devices.claims))), None
+        filter(
+            None, (_claim_problem(each, contested) for each in used_claims(claimant, state.devices.claims))
+        ),
+        None,
     )
 
 
-def _flaw(used: UsedClaim, contested: set[DeviceId]) -> str | None:
+def _claim_problem(used: UsedClaim, contested: set[DeviceId]) -> str | None:
     named = f"ResourceClaim {used.facts.key}"
     if not used.is_reserved:
         return f"{named} is not reserved for this Pod"
@@ -98,7 +101,7 @@ def _flaw(used: UsedClaim, contested: set[DeviceId]) -> str | None:
     return None
 
 
-def is_made_up(claim: ResourceClaimFacts, uid: str) -> bool:
+def is_synthetic_claim(claim: ResourceClaimFacts, uid: str) -> bool:
     """Whether a decision has made `claim` for extended resources, so that the API server does not have it."""
     if claim.owner is None or any(len(alternatives) > 1 for alternatives in claim.spec.requests):
         return False

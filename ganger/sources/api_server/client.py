@@ -1,8 +1,8 @@
 """Requests to an API server, which change nothing: each is a GET, a review or a dry run.
 
 An API server answers within 60 seconds, or closes the connection. When it has just started, it forbids for a
-moment what is allowed, and names no flow schema in the answer. When it has too much to do, it says when to
-come again. All of that is waited for here. What is raised is final, and says what to do about it.
+moment what is allowed, and names no flow schema in the answer. When it has too much to do, it sends a
+Retry-After. All of that is waited for here. What is raised is final, and has advice.
 """
 
 import io
@@ -30,23 +30,22 @@ from ganger.sources.api_server.errors import (
     ClusterError,
     CredentialsFailed,
     RequestRefused,
-    Silent,
+    StreamStalled,
     Unreachable,
-    problem_with,
+    describe_connection_error,
 )
-from ganger.sources.api_server.kubeconfig import Access
+from ganger.sources.api_server.kubeconfig import ClusterAccess
 from ganger.sources.api_server.proxies import proxy_for
 from ganger.sources.api_server.tls import tls_context
-from ganger.sources.http_client.transport import NoAnswer, NoWay, Transport, body_of, pieces_of
+from ganger.sources.http_client.transport import NoAnswer, NoRoute, Transport, read_body, stream_body
 from ganger.sources.http_client.urls import parse_url
 
 READ_TIMEOUT_S: Final = 75
 """Longer than the minute after which an API server gives up by itself."""
-TRIES: Final = 10
-CUT_TRIES: Final = 3
-"""How often an answer may end in its middle."""
-SOON_S: Final = 1.0
-TIME_PATIENCE_S: Final = 3
+MAX_TRIES: Final = 10
+MAX_INCOMPLETE_READS: Final = 3
+DEFAULT_RETRY_AFTER_S: Final = 1.0
+SERVER_TIME_TIMEOUT_S: Final = 3
 
 _JSON: Final = "application/json"
 _WARNING: Final = re.compile(r'299 \S+ "((?:[^"\\]|\\.)*)"')
@@ -56,15 +55,15 @@ Body = TypeVar("Body")
 
 
 class Reply(NamedTuple):
-    """What a server answered, and when by its own clock, in microseconds."""
+    """A server's response, and its time by the server's clock, in microseconds."""
 
     body: bytes
     at: int
     warnings: tuple[str, ...] = ()
 
 
-class _Sent(NamedTuple):
-    """What a request has that is no GET."""
+class _RequestBody(NamedTuple):
+    """The method and body of a request other than a GET."""
 
     method: str
     body: bytes
@@ -86,7 +85,7 @@ class ApiClient:
 
     def __init__(
         self,
-        access: Access,
+        access: ClusterAccess,
         *,
         environment: Mapping[str, str] = os.environ,
         pause: Callable[[float], None] = time.sleep,
@@ -98,7 +97,7 @@ class ApiClient:
             raise BadKubeconfig(f"context {access.name!r}: {server!r} is not the URL of a server")
         self.access = access
         self.who = f"the API server {server} (context {access.name!r})"
-        """What messages call it."""
+        """The name of the server in messages."""
         self._credentials = credentials or Credentials(access, secured=url.scheme == "https")
         self._alike = partial(ApiClient, access, environment=environment, pause=pause, patience_s=patience_s)
         self._patience_s = patience_s
@@ -106,18 +105,18 @@ class ApiClient:
         self._transport = Transport(
             url,
             proxy=proxy_for(url, access.cluster.proxy_url, environment),
-            tls=self._context,
+            tls=self._tls_context,
             server_name=access.cluster.tls_server_name or None,
         )
 
-    def _context(self) -> ssl.SSLContext:
+    def _tls_context(self) -> ssl.SSLContext:
         return tls_context(self.access.cluster, self._credentials.certificate())
 
     def close(self) -> None:
         """Close the connection."""
         self._transport.close()
 
-    def another(self) -> "ApiClient":
+    def clone(self) -> "ApiClient":
         """A client for another thread: the same credentials, and a connection of its own."""
         return self._alike(credentials=self._credentials)
 
@@ -125,11 +124,11 @@ class ApiClient:
         """Make the current request and all later ones fail. For any thread."""
         self._transport.abort()
 
-    def read(self, path: str, form: type[Body], query: Mapping[str, str | int] = _NO_QUERY) -> Body:
+    def get_as(self, path: str, form: type[Body], query: Mapping[str, str | int] = _NO_QUERY) -> Body:
         """The answer to a GET as `form`. Raises as `get`."""
-        return self.decoded(self.get(path, query).body, form, path)
+        return self.decode_body(self.get(path, query).body, form, path)
 
-    def decoded(self, body: bytes | msgspec.Raw, form: type[Body], path: str) -> Body:
+    def decode_body(self, body: bytes | msgspec.Raw, form: type[Body], path: str) -> Body:
         """`body`, which answered a request for `path`, as `form`. Raises RequestRefused."""
         try:
             return msgspec.json.decode(body, type=form)
@@ -143,33 +142,37 @@ class ApiClient:
 
     def get(self, path: str, query: Mapping[str, str | int] = _NO_QUERY, *, accept: str = _JSON) -> Reply:
         """The answer to a GET. Raises RequestRefused, CredentialsFailed or Unreachable."""
-        return _reply(*self._accepted(path, query, accept))
+        return _build_reply(*self._request_with_retries(path, query, accept))
 
     def dry_run(
         self, method: str, path: str, body: object, query: Mapping[str, str], media_type: str = _JSON
     ) -> Reply:
         """Send `body` as JSON, and return what the server would have stored. Raises as `get`."""
-        return _reply(
-            *self._accepted(path, query, _JSON, _Sent(method, msgspec.json.encode(body), media_type))
+        return _build_reply(
+            *self._request_with_retries(
+                path, query, _JSON, _RequestBody(method, msgspec.json.encode(body), media_type)
+            )
         )
 
-    def review(self, path: str, document: bytes, form: type[Body]) -> Body:
+    def post_review(self, path: str, document: bytes, form: type[Body]) -> Body:
         """The answer to the POST of a review. Raises as `get`, but does not wait for a busy server."""
-        _, body = self._accepted(path, _NO_QUERY, _JSON, _Sent("POST", document, is_review=True), tries=1)
-        return self.decoded(body, form, path)
+        _, body = self._request_with_retries(
+            path, _NO_QUERY, _JSON, _RequestBody("POST", document, is_review=True), tries=1
+        )
+        return self.decode_body(body, form, path)
 
     def server_time(self) -> int | None:
-        """The server's time in microseconds, which a refusal tells too; None if it tells none.
+        """Return the server's time in microseconds, which a refusal has too; None if it has none.
 
         Uses a new connection, since an old one is dead after the machine has slept. Raises as `get`.
         """
-        with closing(self._alike(credentials=self._credentials, patience_s=TIME_PATIENCE_S)) as client:
+        with closing(self._alike(credentials=self._credentials, patience_s=SERVER_TIME_TIMEOUT_S)) as client:
             try:
-                return _time_of(client._exchange("/version", _NO_QUERY, _JSON)[0])
+                return _parse_date_header(client._request_once("/version", _NO_QUERY, _JSON)[0])
             except IncompleteRead as error:
                 raise Unreachable(f"{self.who} closed the connection in the middle of an answer") from error
 
-    def stream(
+    def stream_lines(
         self,
         path: str,
         query: Mapping[str, str | int],
@@ -183,39 +186,41 @@ class ApiClient:
         `patience_s` replaces that of the client.
         Raises as `get`, then Unreachable or Silent. Call `close` after reading only some of the lines.
         """
-        response, _ = self._accepted(path, query, _JSON, silent_s=patience_s or self._patience_s)
-        return self._lines(response, in_bursts=in_bursts)
+        response, _ = self._request_with_retries(path, query, _JSON, silent_s=patience_s or self._patience_s)
+        return self._read_lines(response, in_bursts=in_bursts)
 
-    def _lines(self, response: BaseHTTPResponse, *, in_bursts: bool) -> Iterator[bytes]:
+    def _read_lines(self, response: BaseHTTPResponse, *, in_bursts: bool) -> Iterator[bytes]:
         rest = b""
         try:
-            for piece in pieces_of(response, in_bursts=in_bursts):
+            for piece in stream_body(response, in_bursts=in_bursts):
                 lines = io.BytesIO(rest + piece).readlines()  # five times as fast as `split`
                 rest = b"" if piece.endswith(b"\n") else lines.pop()
                 yield from filterfalse(bytes.isspace, lines)
         except NoAnswer as error:
             if isinstance(error.cause, TimeoutError):
-                raise Silent(f"{self.who} has stopped sending: check the proxies on the way") from error
+                raise StreamStalled(
+                    f"{self.who} has stopped sending: check the proxies on the way"
+                ) from error
             raise Unreachable(f"{self.who} closed the connection in the middle of a watch") from error
 
-    def _accepted(
+    def _request_with_retries(
         self,
         path: str,
         query: Mapping[str, str | int],
         accept: str,
-        sent: _Sent | None = None,
+        sent: _RequestBody | None = None,
         *,
         silent_s: float | None = None,
-        tries: int = TRIES,
+        tries: int = MAX_TRIES,
     ) -> tuple[BaseHTTPResponse, bytes]:
         """The first successful answer and its body, unless it is a stream, which may pause for `silent_s`."""
         cut, renewed = 0, False
         for tries_left in reversed(range(tries)):
             try:
-                response, body = self._exchange(path, query, accept, sent, silent_s=silent_s)
+                response, body = self._request_once(path, query, accept, sent, silent_s=silent_s)
             except IncompleteRead as error:
                 cut += 1
-                if cut < CUT_TRIES and tries_left:
+                if cut < MAX_INCOMPLETE_READS and tries_left:
                     continue
                 times = f" {cut} times" if cut > 1 else ""
                 raise Unreachable(
@@ -229,18 +234,18 @@ class ApiClient:
                 self.close()  # a client certificate belongs to the connection
                 if tries_left:
                     continue
-            again_in = seconds_to_wait(response)
+            again_in = retry_after_seconds(response)
             if again_in is None or not tries_left:
-                raise self._refusal(response, body, path)
+                raise self._error_for_response(response, body, path)
             self._pause(again_in)
         raise AssertionError("the last try returns or raises")
 
-    def _exchange(
+    def _request_once(
         self,
         path: str,
         query: Mapping[str, str | int],
         accept: str,
-        sent: _Sent | None = None,
+        sent: _RequestBody | None = None,
         *,
         silent_s: float | None = None,
     ) -> tuple[BaseHTTPResponse, bytes]:
@@ -262,15 +267,15 @@ class ApiClient:
             response = self._transport.request(
                 method, target, headers, document, patience_s=patience_s, repeatable=True
             )
-            return response, b"" if streams and response.status == HTTPStatus.OK else body_of(response)
-        except NoWay as error:
+            return response, b"" if streams and response.status == HTTPStatus.OK else read_body(response)
+        except NoRoute as error:
             raise Unreachable(f"{self.who} {error}") from error
         except NoAnswer as error:
             if response is not None and isinstance(error.cause, IncompleteRead | ConnectionError):
                 raise IncompleteRead(b"") from error
-            raise Unreachable(f"{self.who} {problem_with(error.cause)}") from error
+            raise Unreachable(f"{self.who} {describe_connection_error(error.cause)}") from error
 
-    def _refusal(self, response: BaseHTTPResponse, body: bytes, path: str) -> ClusterError:
+    def _error_for_response(self, response: BaseHTTPResponse, body: bytes, path: str) -> ClusterError:
         withheld = "credentials are sent over TLS only: give the server an https:// URL in the kubeconfig"
         if response.status == HTTPStatus.UNAUTHORIZED:
             if self._credentials.are_withheld:
@@ -298,22 +303,22 @@ class ApiClient:
         return RequestRefused(f"{refused}: {text}", code=response.status, words=text)
 
 
-def _reply(response: BaseHTTPResponse, body: bytes) -> Reply:
+def _build_reply(response: BaseHTTPResponse, body: bytes) -> Reply:
     quoted = _WARNING.findall(response.headers.get("Warning", "").encode("latin-1").decode(errors="replace"))
     warnings = tuple(re.sub(r"\\(.)", r"\1", each) for each in quoted)
-    return Reply(body, _time_of(response) or int(time.time()) * 1_000_000, warnings)
+    return Reply(body, _parse_date_header(response) or int(time.time()) * 1_000_000, warnings)
 
 
-def seconds_to_wait(response: BaseHTTPResponse) -> float | None:
-    """In how many seconds to ask again; None if the refusal is final."""
+def retry_after_seconds(response: BaseHTTPResponse) -> float | None:
+    """Return in how many seconds to retry; None if the refusal is final."""
     given = response.headers.get("Retry-After")
     if response.status == HTTPStatus.TOO_MANY_REQUESTS or (given and response.status >= 500):
-        return float(given) if given and given.isdecimal() else SOON_S
+        return float(given) if given and given.isdecimal() else DEFAULT_RETRY_AFTER_S
     has_just_started = response.headers.get("X-Kubernetes-Pf-Flowschema-Uid") == ""
-    return SOON_S if response.status == HTTPStatus.FORBIDDEN and has_just_started else None
+    return DEFAULT_RETRY_AFTER_S if response.status == HTTPStatus.FORBIDDEN and has_just_started else None
 
 
-def _time_of(response: BaseHTTPResponse) -> int | None:
+def _parse_date_header(response: BaseHTTPResponse) -> int | None:
     """The time that an answer shows, in microseconds, by the clock that the cluster's objects have."""
     try:
         moment = parsedate_to_datetime(response.headers.get("Date", ""))

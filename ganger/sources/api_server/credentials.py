@@ -1,4 +1,4 @@
-"""Who asks: what a kubeconfig says of its user, as HTTP headers and a client certificate."""
+"""The credentials of a kubeconfig's user, as HTTP headers and a client certificate."""
 
 import os
 import subprocess
@@ -15,13 +15,13 @@ import msgspec
 
 from ganger.sources.api_server.errors import BadKubeconfig, CredentialsFailed
 from ganger.sources.api_server.kubeconfig import (
-    Access,
     AuthProviderEntry,
+    ClusterAccess,
     ClusterEntry,
     ExecEntry,
     UserEntry,
-    content_of,
-    data_or_file,
+    read_credential_file,
+    read_data_or_file,
 )
 from ganger.sources.http_client.urls import basic_authorization
 
@@ -41,17 +41,17 @@ class Credentials:
     Source: client-go, `DirectClientConfig.ClientConfig` and `Authenticator.UpdateTransportConfig`.
     """
 
-    def __init__(self, access: Access, *, secured: bool) -> None:
-        given = access.user
+    def __init__(self, access: ClusterAccess, *, secured: bool) -> None:
+        configured = access.user
         impersonation = UserEntry(
-            as_groups=given.as_groups,
-            as_uid=given.as_uid,
-            as_user=given.as_user,
-            as_user_extra=given.as_user_extra,
+            as_groups=configured.as_groups,
+            as_uid=configured.as_uid,
+            as_user=configured.as_user,
+            as_user_extra=configured.as_user_extra,
         )
-        self.are_withheld = not secured and given != impersonation
+        self.are_withheld = not secured and configured != impersonation
         """Whether the kubeconfig has credentials that are not sent."""
-        self._user = user = given if secured else impersonation
+        self._user = user = configured if secured else impersonation
         self._name = access.user_name
         has_certificate = (user.client_certificate_data or user.client_certificate) and (
             user.client_key_data or user.client_key
@@ -60,13 +60,13 @@ class Credentials:
         self._plugin = None if user.exec is None or has_own else ExecPlugin(user.exec, access)
 
     def headers(self) -> list[tuple[str, str]]:
-        """The headers that say who asks; several can have one name. Raises CredentialsFailed."""
+        """Return the authorization and impersonation headers; names can repeat. Raises CredentialsFailed."""
         user = self._user
         taken_on = [("User", user.as_user), ("Uid", user.as_uid)]
         taken_on += [("Group", group) for group in user.as_groups or ()]
         for key, values in (user.as_user_extra or {}).items():
             taken_on += [(f"Extra-{quote(key, safe='')}", value) for value in values]
-        authorization = self._authorization()
+        authorization = self._authorization_header()
         if authorization and not authorization.isprintable():
             raise CredentialsFailed(f"the token of user {self._name!r} must be one line of text")
         return [
@@ -74,10 +74,10 @@ class Credentials:
             *((f"Impersonate-{name}", value) for name, value in taken_on if value),
         ]
 
-    def _authorization(self) -> str | None:
+    def _authorization_header(self) -> str | None:
         user = self._user
         if user.token_file:  # read each time, since a kubelet writes a new one every hour
-            return f"Bearer {content_of(user.token_file).decode(errors='replace').strip()}"
+            return f"Bearer {read_credential_file(user.token_file).decode(errors='replace').strip()}"
         if user.token:
             return f"Bearer {user.token.strip()}"
         if self._plugin is not None:
@@ -86,10 +86,10 @@ class Credentials:
         if user.username:
             return basic_authorization(user.username.encode(), (user.password or "").encode())
         if user.auth_provider is not None:
-            return f"Bearer {self._id_token(user.auth_provider)}"
+            return f"Bearer {self._oidc_id_token(user.auth_provider)}"
         return None
 
-    def _id_token(self, provider: AuthProviderEntry) -> str:
+    def _oidc_id_token(self, provider: AuthProviderEntry) -> str:
         """The token that kubectl has saved. ganger does not renew it: that would spend the refresh token."""
         if provider.name != "oidc":
             removed = provider.name in ("azure", "gcp", "openstack")
@@ -99,7 +99,7 @@ class Credentials:
                 "write the kubeconfig again with the current tool of your provider"
             )
         token = (provider.config or {}).get("id-token")
-        if not token or _has_expired(token):
+        if not token or _is_jwt_expired(token):
             raise CredentialsFailed(
                 f"the id-token of user {self._name!r} {'has expired' if token else 'is missing'}: "
                 "kubectl renews it, so run `kubectl version` with this context, then ask again"
@@ -109,8 +109,8 @@ class Credentials:
     def certificate(self) -> Certificate | None:
         """The client certificate, if the user has one. Raises CredentialsFailed."""
         user = self._user
-        chain = data_or_file(user.client_certificate_data, user.client_certificate)
-        key = data_or_file(user.client_key_data, user.client_key)
+        chain = read_data_or_file(user.client_certificate_data, user.client_certificate)
+        key = read_data_or_file(user.client_key_data, user.client_key)
         if chain and key:
             return Certificate(chain, key)
         if self._plugin is not None:
@@ -120,9 +120,9 @@ class Credentials:
         return None
 
     def renew(self) -> bool:
-        """Have new credentials for the next request; False if there are no others."""
+        """Get new credentials for the next request; return False if there are no others."""
         if self._plugin is not None:
-            self._plugin.forget()
+            self._plugin.clear_cache()
         return self._plugin is not None or self._user.token_file is not None
 
 
@@ -130,8 +130,7 @@ class _TokenClaims(msgspec.Struct, frozen=True):
     exp: float
 
 
-def _has_expired(token: str) -> bool:
-    """Whether a JSON Web Token says so itself."""
+def _is_jwt_expired(token: str) -> bool:
     try:
         claims = msgspec.json.decode(urlsafe_b64decode(token.split(".")[1] + "=="), type=_TokenClaims)
     except (IndexError, ValueError, msgspec.DecodeError):
@@ -144,16 +143,16 @@ def _has_expired(token: str) -> bool:
 # Source: client.authentication.k8s.io/v1 and v1beta1, ExecCredential.
 
 
-VERSIONS: Final = ("client.authentication.k8s.io/v1", "client.authentication.k8s.io/v1beta1")
-TIMEOUT_S: Final = 60
-"""How long a command may take that nobody sees the messages of."""
+EXEC_API_VERSIONS: Final = ("client.authentication.k8s.io/v1", "client.authentication.k8s.io/v1beta1")
+EXEC_TIMEOUT_S: Final = 60
+"""The timeout of a command whose messages nobody sees."""
 
-_SETTINGS: Final = "client.authentication.k8s.io/exec"
+_EXEC_EXTENSION: Final = "client.authentication.k8s.io/exec"
 """The extension of a cluster's entry that is meant for its plugin."""
 
 
 class Credential(msgspec.Struct, frozen=True, rename="camel"):
-    """What a command printed: a token, a client certificate with its key, or both, in PEM."""
+    """A command's output: a token, a client certificate with its key, or both, in PEM."""
 
     client_certificate_data: str | None = None
     client_key_data: str | None = None
@@ -161,7 +160,7 @@ class Credential(msgspec.Struct, frozen=True, rename="camel"):
     token: str | None = None
 
 
-class _Printed(msgspec.Struct, frozen=True, rename="camel"):
+class _ExecCredential(msgspec.Struct, frozen=True, rename="camel"):
     api_version: str
     status: Credential | None = None
 
@@ -173,11 +172,13 @@ def _now() -> datetime:
 class ExecPlugin:
     """The command that `access` names. It runs when credentials are needed, and again when they expire."""
 
-    def __init__(self, entry: ExecEntry, access: Access, *, now: Callable[[], datetime] = _now) -> None:
-        if entry.api_version not in VERSIONS:
+    def __init__(
+        self, entry: ExecEntry, access: ClusterAccess, *, now: Callable[[], datetime] = _now
+    ) -> None:
+        if entry.api_version not in EXEC_API_VERSIONS:
             raise BadKubeconfig(
                 f"user {access.user_name!r}: {entry.api_version or 'no apiVersion'} of its credential plugin "
-                f"is not supported, only {' and '.join(VERSIONS)}: update {entry.command!r}, "
+                f"is not supported, only {' and '.join(EXEC_API_VERSIONS)}: update {entry.command!r}, "
                 "and write the kubeconfig again"
             )
         self._entry = entry
@@ -187,28 +188,28 @@ class ExecPlugin:
         self._lock = Lock()  # threads share one run of the command, which may ask the user to log in
 
     def credential(self) -> Credential:
-        """What the command printed, if that has not expired. Raises CredentialsFailed."""
+        """Return the cached credential; run the command if it has expired. Raises CredentialsFailed."""
         with self._lock:
-            known = self._credential
-            if known is not None:
-                expires = known.expiration_timestamp
+            cached = self._credential
+            if cached is not None:
+                expires = cached.expiration_timestamp
                 if expires is None or expires > self._now():
-                    return known
-            known = self._credential = self._printed()
-            return known
+                    return cached
+            cached = self._credential = self._run_command()
+            return cached
 
-    def forget(self) -> None:
+    def clear_cache(self) -> None:
         """Run the command again for the next request: the API server does not accept what it printed."""
         self._credential = None
 
-    def _printed(self) -> Credential:
+    def _run_command(self) -> Credential:
         entry, command = self._entry, self._entry.command
         asks = entry.interactive_mode != "Never" and sys.stdin.isatty()
-        is_seen = sys.stderr.isatty()  # it may say there where to log in, and wait for that
+        is_seen = sys.stderr.isatty()  # it may print there where to log in, and wait for that
         if entry.interactive_mode == "Always" and not asks:
             raise CredentialsFailed(f"the credential plugin {command!r} asks for input: run it in a terminal")
         own = {variable.name: variable.value for variable in entry.env or ()}
-        info = {"KUBERNETES_EXEC_INFO": msgspec.json.encode(self._info(interactive=asks)).decode()}
+        info = {"KUBERNETES_EXEC_INFO": msgspec.json.encode(self._exec_info(interactive=asks)).decode()}
         try:
             done = subprocess.run(
                 [command, *(entry.args or ())],
@@ -217,7 +218,7 @@ class ExecPlugin:
                 stdin=None if asks else subprocess.DEVNULL,
                 stdout=subprocess.PIPE,
                 stderr=None if is_seen else subprocess.PIPE,
-                timeout=None if is_seen else TIMEOUT_S,
+                timeout=None if is_seen else EXEC_TIMEOUT_S,
             )
         except FileNotFoundError as error:
             hint = " ".join((entry.install_hint or "install it, or add its folder to PATH").split())
@@ -226,7 +227,7 @@ class ExecPlugin:
             raise CredentialsFailed(f"the credential plugin {command!r}: {error.strerror}") from error
         except subprocess.TimeoutExpired as error:
             raise CredentialsFailed(
-                f"the credential plugin {command!r} did not end within {TIMEOUT_S} seconds: "
+                f"the credential plugin {command!r} did not end within {EXEC_TIMEOUT_S} seconds: "
                 "run it in a terminal to see what it waits for"
             ) from error
         if done.returncode:
@@ -235,12 +236,12 @@ class ExecPlugin:
                 f"the credential plugin {command!r} failed with exit code {done.returncode}, "
                 f"you may have to log in again{f': {said[-1].strip()}' if said else ''}"
             )
-        return self._understood(done.stdout)
+        return self._parse_output(done.stdout)
 
-    def _understood(self, output: bytes) -> Credential:
+    def _parse_output(self, output: bytes) -> Credential:
         command = self._entry.command
         try:
-            printed = msgspec.json.decode(output, type=_Printed)
+            printed = msgspec.json.decode(output, type=_ExecCredential)
         except (msgspec.DecodeError, UnicodeDecodeError) as error:
             raise CredentialsFailed(
                 f"the credential plugin {command!r} did not print an ExecCredential: {error}"
@@ -255,18 +256,20 @@ class ExecPlugin:
             raise CredentialsFailed(f"the credential plugin {command!r} printed no token and no certificate")
         return credential
 
-    def _info(self, *, interactive: bool) -> dict[str, Any]:
-        """What the command is told in KUBERNETES_EXEC_INFO."""
+    def _exec_info(self, *, interactive: bool) -> dict[str, Any]:
+        """Return the value of KUBERNETES_EXEC_INFO for the command."""
         spec: dict[str, Any] = {"interactive": interactive}
         if self._entry.provide_cluster_info:
-            spec["cluster"] = _told(self._access.cluster)
+            spec["cluster"] = _exec_cluster_info(self._access.cluster)
         return {"apiVersion": self._entry.api_version, "kind": "ExecCredential", "spec": spec}
 
 
-def _told(cluster: ClusterEntry) -> dict[str, Any]:
-    settings = [each.get("extension") for each in cluster.extensions or () if each.get("name") == _SETTINGS]
-    authorities = data_or_file(cluster.certificate_authority_data, cluster.certificate_authority)
-    told = {
+def _exec_cluster_info(cluster: ClusterEntry) -> dict[str, Any]:
+    settings = [
+        each.get("extension") for each in cluster.extensions or () if each.get("name") == _EXEC_EXTENSION
+    ]
+    authorities = read_data_or_file(cluster.certificate_authority_data, cluster.certificate_authority)
+    info = {
         "certificate-authority-data": b64encode(authorities).decode() if authorities else None,
         "config": settings[0] if settings else None,
         "insecure-skip-tls-verify": cluster.insecure_skip_tls_verify or None,
@@ -274,4 +277,4 @@ def _told(cluster: ClusterEntry) -> dict[str, Any]:
         "server": cluster.server,
         "tls-server-name": cluster.tls_server_name,
     }
-    return {name: value for name, value in told.items() if value is not None}
+    return {name: value for name, value in info.items() if value is not None}

@@ -1,6 +1,6 @@
-"""Which kinds a cluster serves, and in which versions.
+"""Discovers the kinds that a cluster serves, and their versions.
 
-Servers since 1.26 tell all at once. Older ones, and some proxies, are asked for each group that counts.
+Servers since 1.26 return all at once. Older ones, and some proxies, are asked for each group that counts.
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence
@@ -50,26 +50,26 @@ class _Group(msgspec.Struct, frozen=True):
     versions: list[_Version] | None = None
 
 
-class _Old(msgspec.Struct, frozen=True):
+class _LegacyVersion(msgspec.Struct, frozen=True):
     """A version of a group in an APIGroupList."""
 
     version: str
 
 
-class _OldGroup(msgspec.Struct, frozen=True):
+class _LegacyGroup(msgspec.Struct, frozen=True):
     name: str
-    versions: list[_Old] | None = None
+    versions: list[_LegacyVersion] | None = None
 
 
 class _Root(msgspec.Struct, frozen=True):
     """An APIGroupDiscoveryList, which has items; an APIGroupList or APIVersions, which have not."""
 
-    groups: list[_OldGroup] | None = None
+    groups: list[_LegacyGroup] | None = None
     items: list[_Group] | None = None
     versions: list[str] | None = None
 
 
-class _OldResource(msgspec.Struct, frozen=True, rename="camel"):
+class _LegacyResource(msgspec.Struct, frozen=True, rename="camel"):
     kind: str
     name: str
     namespaced: bool = False
@@ -77,10 +77,10 @@ class _OldResource(msgspec.Struct, frozen=True, rename="camel"):
     verbs: list[str] | None = None
 
 
-class _OldResources(msgspec.Struct, frozen=True):
+class _LegacyResources(msgspec.Struct, frozen=True):
     """An APIResourceList."""
 
-    resources: list[_OldResource] | None = None
+    resources: list[_LegacyResource] | None = None
 
 
 def served_kinds(client: ApiClient, groups: Collection[str] | None) -> list[Kind]:
@@ -88,14 +88,14 @@ def served_kinds(client: ApiClient, groups: Collection[str] | None) -> list[Kind
 
     Raises as `ApiClient.get`.
     """
-    found: dict[tuple[str, str], Kind] = {}
+    kinds: dict[tuple[str, str], Kind] = {}
     for path in ("/api", "/apis"):
-        for group, version, resource in _resources(client, path, groups):
+        for group, version, resource in _discover_resources(client, path, groups):
             if "list" not in (resource.verbs or ()):
                 continue
             name = resource.response_kind.kind
-            known = found.get((group, name))
-            found[group, name] = Kind(
+            known = kinds.get((group, name))
+            kinds[group, name] = Kind(
                 name=name,
                 group=group,
                 versions=(*(known.versions if known else ()), version),
@@ -103,13 +103,13 @@ def served_kinds(client: ApiClient, groups: Collection[str] | None) -> list[Kind
                 short=tuple(resource.short_names or ()),
                 namespaced=resource.scope == "Namespaced",
             )
-    return list(found.values())
+    return list(kinds.values())
 
 
-def _resources(
+def _discover_resources(
     client: ApiClient, path: str, groups: Collection[str] | None
 ) -> Iterator[tuple[str, str, _Resource]]:
-    root = client.decoded(client.get(path, accept=_ACCEPT).body, _Root, path)
+    root = client.decode_body(client.get(path, accept=_ACCEPT).body, _Root, path)
     if root.items is not None:
         for group in root.items:
             if groups is None or group.metadata.name in groups:
@@ -121,14 +121,16 @@ def _resources(
     served += [(group.name, each.version) for group in root.groups or () for each in group.versions or ()]
     for name, version_name in served:
         if groups is None or name in groups:
-            for each in _old_resources(client, f"{path}/{name}/{version_name}".replace("//", "/")):
+            for each in _discover_legacy_resources(
+                client, f"{path}/{name}/{version_name}".replace("//", "/")
+            ):
                 yield name, version_name, each
 
 
-def _old_resources(client: ApiClient, path: str) -> Iterator[_Resource]:
-    """What is served of one version; nothing if the server behind it does not answer."""
+def _discover_legacy_resources(client: ApiClient, path: str) -> Iterator[_Resource]:
+    """Yield the resources of one version; nothing if the server behind it does not answer."""
     try:
-        listed = client.read(path, _OldResources).resources or []
+        listed = client.get_as(path, _LegacyResources).resources or []
     except RequestRefused as error:
         if error.code in (HTTPStatus.NOT_FOUND, HTTPStatus.SERVICE_UNAVAILABLE):
             return
@@ -139,7 +141,7 @@ def _old_resources(client: ApiClient, path: str) -> Iterator[_Resource]:
             yield _Resource(each.name, _ResponseKind(each.kind), scope, each.verbs, each.short_names)
 
 
-def unused_declarations(
+def unused_declaration_notes(
     client: ApiClient, declarations: Sequence[JobKind], read: Iterable[Kind]
 ) -> list[str]:
     """Return a sentence for each declaration that is of no kind in `read`, but is like a served one."""

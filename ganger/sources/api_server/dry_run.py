@@ -21,7 +21,7 @@ _QUERY: Final = {"fieldManager": "kubectl-client-side-apply", "fieldValidation":
 
 
 class DryRunAnswer(NamedTuple):
-    """The `manifest` to judge. With a `doubt`, which says why it is unchecked, it is the user's own."""
+    """The `manifest` to judge. With a `doubt`, the reason why it is unchecked, it is the user's own."""
 
     ref: Ref
     manifest: Manifest
@@ -58,25 +58,25 @@ class DryRunSender:
             for each in self._deleted
         )
         try:
-            reply, is_new = self._apply(path, manifest, is_replaced=is_replaced)
+            reply, is_new = self._create_or_patch(path, manifest, is_replaced=is_replaced)
         except RequestRefused as error:
             refusal = kubectl_apply.ServerRefusal(ref, error.code, error.words)
             return DryRunAnswer(
                 ref, written, doubt=refusal.doubt_clause(earlier, deletes=bool(self._deleted))
             )
-        returned = self._client.decoded(reply.body, dict[str, Any], path)
+        returned = self._client.decode_body(reply.body, dict[str, Any], path)
         judged, warnings = kubectl_apply.manifest_from_dry_run(manifest, returned, is_new=is_new)
         warnings += () if kubectl_apply.is_secret(ref) else reply.warnings
         return DryRunAnswer(replace(ref, name=judged["metadata"].get("name") or ref.name), judged, warnings)
 
-    def _apply(self, path: str, manifest: Manifest, *, is_replaced: bool) -> tuple[Reply, bool]:
-        """Create or patch. Return the answer, and whether the object is new. Raises RequestRefused."""
+    def _create_or_patch(self, path: str, manifest: Manifest, *, is_replaced: bool) -> tuple[Reply, bool]:
+        """Return the answer, and whether the object is new. Raises RequestRefused."""
         client, name = self._client, manifest["metadata"].get("name")
         if not name:  # `kubectl apply` refuses a generateName, so this is `kubectl create`
             return client.dry_run("POST", path, manifest, _QUERY), True
         own_path, unread = f"{path}/{quote(name)}", None
         try:
-            stored = None if is_replaced else client.read(own_path, dict[str, Any])
+            stored = None if is_replaced else client.get_as(own_path, dict[str, Any])
         except RequestRefused as error:
             if error.code not in (HTTPStatus.NOT_FOUND, HTTPStatus.FORBIDDEN):
                 raise
@@ -92,7 +92,7 @@ class DryRunSender:
                 raise unread if unread.code == HTTPStatus.FORBIDDEN else error from None
         # The server looks for the name last, so it accepts the manifest. It returns it under another name.
         reply = client.dry_run("POST", path, kubectl_apply.with_generate_name(manifest), _QUERY)
-        generated = json.encode(client.decoded(reply.body, dict[str, Any], path)["metadata"]["name"])
+        generated = json.encode(client.decode_body(reply.body, dict[str, Any], path)["metadata"]["name"])
         return reply._replace(body=reply.body.replace(generated, json.encode(name))), True
 
     def _patch(self, path: str, manifest: Manifest, stored: Manifest) -> Reply:

@@ -1,4 +1,4 @@
-"""Why a cluster cannot be read: one line each, with what to do about it."""
+"""The errors for a cluster that cannot be read: one line each, with what to do about it."""
 
 import socket
 import ssl
@@ -12,11 +12,11 @@ class ClusterError(GangerError):
 
 
 class BadKubeconfig(ClusterError):
-    """A kubeconfig is missing, cannot be read, or does not say how to reach the cluster."""
+    """A kubeconfig is missing, cannot be read, or does not specify how to reach the cluster."""
 
 
 class NoKubeconfig(BadKubeconfig):
-    """Nothing says which cluster is meant: there is no kubeconfig, and no service account of a Pod."""
+    """No cluster is configured: there is no kubeconfig, and no service account of a Pod."""
 
 
 class CredentialsFailed(ClusterError):
@@ -27,7 +27,7 @@ class Unreachable(ClusterError):
     """There is no connection to the API server, or no answer on it."""
 
 
-class Silent(Unreachable):
+class StreamStalled(Unreachable):
     """An answer has begun, and then nothing came for too long."""
 
 
@@ -42,11 +42,14 @@ class RequestRefused(ClusterError):
 # What can be wrong with a connection to an API server, and what to do about it.
 
 
-def problem_with(error: BaseException) -> str:
-    """What went wrong with a connection, and what to do; goes on after the name of the server."""
+def describe_connection_error(error: BaseException) -> str:
+    """Describe what went wrong and what to do, as a clause that follows the name of the server."""
     match error:
         case ssl.SSLCertVerificationError(verify_code=code):
-            return _CERTIFICATE.get(code) or f"has a certificate that is not valid: {error.verify_message}"
+            return (
+                _CERTIFICATE_ADVICE.get(code)
+                or f"has a certificate that is not valid: {error.verify_message}"
+            )
         case ssl.SSLError():
             return f"cannot be asked by TLS: {error.reason or error}: check the scheme and port of its URL"
         case socket.gaierror():
@@ -59,7 +62,7 @@ def problem_with(error: BaseException) -> str:
             return "closed the connection without an answer: it is overloaded, or its etcd does not answer"
 
 
-_CERTIFICATE: Final = {
+_CERTIFICATE_ADVICE: Final = {
     10: "has a certificate that has expired: renew it, or check the clock of this machine",
     18: "has a certificate that it signed itself, which the kubeconfig does not trust: get a new kubeconfig",
     19: "has a certificate of an authority that the kubeconfig does not trust: get a new kubeconfig",
@@ -67,4 +70,4 @@ _CERTIFICATE: Final = {
     62: "has a certificate for other names: set tls-server-name in the kubeconfig to one of them",
     64: "has a certificate for other addresses: set tls-server-name in the kubeconfig to a name that it has",
 }
-"""What to do about a certificate, by the error code of OpenSSL."""
+"""The problem with a certificate and its remedy, by the error code of OpenSSL."""

@@ -1,4 +1,4 @@
-"""By what clusters are told apart, and which version one has."""
+"""Reads the uid that identifies a cluster, and its version of Kubernetes."""
 
 from http import HTTPStatus
 
@@ -26,24 +26,26 @@ class _ServerVersion(msgspec.Struct, frozen=True, rename="camel"):
     git_version: str = ""
 
 
-def minor_of_cluster(client: ApiClient) -> int:
-    """The minor version of Kubernetes that the API server has, or emulates; 0 if it refuses to say."""
+def fetch_minor_version(client: ApiClient) -> int:
+    """Return the minor version of Kubernetes that the API server has, or emulates; 0 if it refuses."""
     try:
-        said = client.read("/version", _ServerVersion)
+        version = client.get_as("/version", _ServerVersion)
     except RequestRefused as error:
         if error.code not in (HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND):
             raise
         return 0
-    return parse_minor_version(f"1.{said.emulation_minor}") or parse_minor_version(said.git_version)
+    return parse_minor_version(f"1.{version.emulation_minor}") or parse_minor_version(version.git_version)
 
 
-def uid_of_cluster(client: ApiClient) -> str:
+def fetch_cluster_uid(client: ApiClient) -> str:
     """The uid of the namespace kube-system, which is made once; empty if it cannot be read.
 
     It is listed by its name, since the right to `get` it may be missing.
     """
     try:
-        found = client.read("/api/v1/namespaces", _Namespaces, {"fieldSelector": "metadata.name=kube-system"})
+        found = client.get_as(
+            "/api/v1/namespaces", _Namespaces, {"fieldSelector": "metadata.name=kube-system"}
+        )
     except RequestRefused as error:
         if error.code != HTTPStatus.FORBIDDEN:
             raise

@@ -1,4 +1,4 @@
-"""Reads kubeconfig files as kubectl does: where a cluster is, and who asks.
+"""Reads kubeconfig files as kubectl does: clusters, users and contexts.
 
 Several files are one: of each name the first entry counts. Relative paths start at the folder of their file.
 """
@@ -21,7 +21,7 @@ DEFAULT_NAMESPACE: Final = "default"
 
 
 class ClusterEntry(msgspec.Struct, frozen=True, rename="kebab"):
-    """Where an API server is, and how it proves that it is the right one."""
+    """A `cluster` of a kubeconfig: the API server's address, and how to verify it."""
 
     server: str = ""
     certificate_authority: str | None = None
@@ -32,9 +32,7 @@ class ClusterEntry(msgspec.Struct, frozen=True, rename="kebab"):
     tls_server_name: str | None = None
 
 
-class Variable(msgspec.Struct, frozen=True):
-    """An environment variable."""
-
+class EnvVariable(msgspec.Struct, frozen=True):
     name: str
     value: str = ""
 
@@ -45,7 +43,7 @@ class ExecEntry(msgspec.Struct, frozen=True, rename="camel", kw_only=True):
     api_version: str | None = None
     args: list[str] | None = None
     command: str
-    env: list[Variable] | None = None
+    env: list[EnvVariable] | None = None
     install_hint: str | None = None
     interactive_mode: str | None = None
     provide_cluster_info: bool = False
@@ -59,7 +57,7 @@ class AuthProviderEntry(msgspec.Struct, frozen=True):
 
 
 class UserEntry(msgspec.Struct, frozen=True, rename="kebab"):
-    """Who asks."""
+    """A `user` of a kubeconfig: credentials and impersonation."""
 
     as_groups: list[str] | None = None
     as_uid: str | None = None
@@ -85,8 +83,8 @@ class ContextEntry(msgspec.Struct, frozen=True):
     user: str = ""
 
 
-class Access(msgspec.Struct, frozen=True, kw_only=True):
-    """All that it takes to ask one API server. `name` is what messages call it; paths are absolute."""
+class ClusterAccess(msgspec.Struct, frozen=True, kw_only=True):
+    """The address and credentials for one API server. `name` is for messages; paths are absolute."""
 
     cluster: ClusterEntry
     name: str
@@ -131,31 +129,33 @@ def kubeconfig_files(given: Path | None, environment: Mapping[str, str]) -> list
     return [path for path in listed or [Path.home() / ".kube" / "config"] if path.exists()]
 
 
-def access_by(
+def load_context(
     files: Sequence[Path], context: str | None = None, overrides: Overrides = NO_OVERRIDES
-) -> Access:
-    """What `files` say of `context`, or of their current one. Raises BadKubeconfig, NoKubeconfig."""
+) -> ClusterAccess:
+    """Load `context` from `files`, or their current context. Raises BadKubeconfig, NoKubeconfig."""
     clusters: dict[str, ClusterEntry] = {}
     contexts: dict[str, ContextEntry] = {}
     users: dict[str, UserEntry] = {}
     current = context
     for path in files:
-        content = _read(path)
+        content = _parse_kubeconfig(path)
         for named_cluster in content.clusters or ():
-            clusters.setdefault(named_cluster.name, _at(path, named_cluster.cluster or ClusterEntry()))
+            clusters.setdefault(
+                named_cluster.name, _with_absolute_paths(path, named_cluster.cluster or ClusterEntry())
+            )
         for named_user in content.users or ():
-            users.setdefault(named_user.name, _at(path, named_user.user or UserEntry()))
+            users.setdefault(named_user.name, _with_absolute_paths(path, named_user.user or UserEntry()))
         for named_context in content.contexts or ():
             contexts.setdefault(named_context.name, named_context.context or ContextEntry())
         current = current or content.current_context
     where = ", ".join(map(str, files))
     if not current and not overrides.cluster:
         problem = f"{where} names no current context" if files else "there is no kubeconfig"
-        raise NoKubeconfig(_which(problem, contexts))
+        raise NoKubeconfig(_with_context_hint(problem, contexts))
     chosen = contexts.get(current) if current else ContextEntry()
     if chosen is None:
         problem = f"there is no context {current!r} in {where}" if files else "there is no kubeconfig"
-        raise BadKubeconfig(_which(problem, contexts))
+        raise BadKubeconfig(_with_context_hint(problem, contexts))
     if overrides.cluster and overrides.cluster not in clusters:
         raise BadKubeconfig(f"there is no cluster {overrides.cluster!r} in {where or 'a kubeconfig'}")
     chosen = ContextEntry(
@@ -166,7 +166,7 @@ def access_by(
         raise BadKubeconfig(f"context {current!r} in {where}: its cluster {chosen.cluster!r} has no server")
     if chosen.user and chosen.user not in users:
         raise BadKubeconfig(f"context {current!r} in {where}: there is no user {chosen.user!r}")
-    return Access(
+    return ClusterAccess(
         cluster=cluster,
         name=current or chosen.cluster,
         namespace=chosen.namespace or DEFAULT_NAMESPACE,
@@ -175,7 +175,7 @@ def access_by(
     )
 
 
-def overridden(access: Access, overrides: Overrides) -> Access:
+def apply_overrides(access: ClusterAccess, overrides: Overrides) -> ClusterAccess:
     """`access` with the fields that `overrides` replace. Raises BadKubeconfig."""
     replace = msgspec.structs.replace
     cluster, user = access.cluster, access.user
@@ -205,17 +205,17 @@ def overridden(access: Access, overrides: Overrides) -> Access:
     )
 
 
-def data_or_file(data: str | None, file: str | None) -> bytes | None:
-    """What stands in a kubeconfig as base64, or in the file that it names. Raises ClusterError."""
+def read_data_or_file(data: str | None, file: str | None) -> bytes | None:
+    """Decode the base64 `data` of a kubeconfig, or else read the `file`. Raises ClusterError."""
     if data:
         try:
             return b64decode(data)
         except ValueError as error:
             raise BadKubeconfig(f"a certificate or key in the kubeconfig is no base64: {error}") from error
-    return content_of(file) if file else None
+    return read_credential_file(file) if file else None
 
 
-def content_of(file: str) -> bytes:
+def read_credential_file(file: str) -> bytes:
     """The text in a file that a kubeconfig names, in UTF-8. Raises CredentialsFailed."""
     try:
         return as_utf8(Path(file).read_bytes())
@@ -223,14 +223,14 @@ def content_of(file: str) -> bytes:
         raise CredentialsFailed(f"{file}, which the kubeconfig names: {error.strerror}") from error
 
 
-def _which(problem: str, contexts: Mapping[str, ContextEntry]) -> str:
+def _with_context_hint(problem: str, contexts: Mapping[str, ContextEntry]) -> str:
     """`problem`, with the contexts that there are."""
     if not contexts:
         return f"{problem}: name a file that has one with --kubeconfig FILE or in KUBECONFIG"
     return f"{problem}: choose one with --context NAME ({', '.join(sorted(contexts))})"
 
 
-def _read(path: Path) -> _Kubeconfig:
+def _parse_kubeconfig(path: Path) -> _Kubeconfig:
     try:
         documents = read_documents(as_utf8(path.read_bytes()), str(path))
         return msgspec.convert(documents[0].value if documents else {}, _Kubeconfig)
@@ -241,15 +241,14 @@ def _read(path: Path) -> _Kubeconfig:
         raise BadKubeconfig(f"{path}: this kubeconfig cannot be read: {text}") from error
 
 
-Entry = TypeVar("Entry", ClusterEntry, UserEntry)
+EntryT = TypeVar("EntryT", ClusterEntry, UserEntry)
 
-_PATHS: Final = ("certificate_authority", "client_certificate", "client_key", "token_file")
+_PATH_FIELDS: Final = ("certificate_authority", "client_certificate", "client_key", "token_file")
 
 
-def _at(file: Path, entry: Entry) -> Entry:
-    """`entry` of `file` with absolute paths."""
+def _with_absolute_paths(file: Path, entry: EntryT) -> EntryT:
     folder = file.absolute().parent
-    paths = {name: str(folder / path) for name in _PATHS if (path := getattr(entry, name, None))}
+    paths = {name: str(folder / path) for name in _PATH_FIELDS if (path := getattr(entry, name, None))}
     command = getattr(entry, "exec", None)
     if command is not None and "/" in command.command:  # without a folder it is looked up in PATH
         paths["exec"] = msgspec.structs.replace(command, command=str(folder / command.command))

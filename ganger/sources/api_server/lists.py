@@ -1,7 +1,8 @@
 """Lists of one kind, page by page, so that a large cluster never is in memory as a whole.
 
 A list is of one moment, which the API server forgets after some minutes. Then the list is begun anew, and
-objects that have gone since are told as deleted. An observer tells differences only, so it bears the rest.
+objects that have gone since are reported as deleted. An observer reports only differences, so repeats do no
+harm.
 """
 
 from collections.abc import Iterator
@@ -15,12 +16,11 @@ from ganger.domain.observing.observer import Observation
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import RequestRefused
 
-PAGE: Final = 500
-BEGINNINGS: Final = 3
-"""How often a list is begun before it is given up."""
+PAGE_SIZE: Final = 500
+MAX_LIST_ATTEMPTS: Final = 3
 
-_ROUTINE: Final = "Created Killing Scheduled SuccessfulCreate SuccessfulDelete".split()
-"""The reasons of most Events. None of them is kept, so the server need not send them."""
+_ROUTINE_REASONS: Final = "Created Killing Scheduled SuccessfulCreate SuccessfulDelete".split()
+"""The reasons of most Events. None of them is stored, so the server need not send them."""
 
 
 class _ListMeta(msgspec.Struct, frozen=True, rename="camel"):
@@ -51,17 +51,17 @@ class Collection(NamedTuple):
 
     @property
     def path(self) -> str:
-        """Where they are listed."""
+        """Return the URL path at which the objects are listed."""
         root = f"/apis/{self.kind.api_version}" if self.kind.group else f"/api/{self.kind.api_version}"
         inside = "" if self.namespace is None else f"/namespaces/{self.namespace}"
         return f"{root}{inside}/{self.kind.plural}"
 
-    def selector(self, *, watch: bool = False) -> dict[str, str]:
+    def field_selector(self, *, watch: bool = False) -> dict[str, str]:
         """The part of a query that leaves out objects of no use.
 
-        The Event `Started` tells of a postStart hook. That is not worth a watch of every start.
+        The Event `Started` shows a postStart hook. That is not worth a watch of every start.
         """
-        unwanted = (*_ROUTINE, "Started") if watch else _ROUTINE
+        unwanted = (*_ROUTINE_REASONS, "Started") if watch else _ROUTINE_REASONS
         is_event = self.kind.resource == EVENT.resource
         return {"fieldSelector": ",".join(f"reason!={each}" for each in unwanted)} if is_event else {}
 
@@ -69,7 +69,7 @@ class Collection(NamedTuple):
 class Page(NamedTuple):
     """Part of a list: objects as JSON. `rest` gets the next part, and is empty in the last one.
 
-    `version` is that of the whole list, from which a watch can go on. `at` is when the server told it.
+    `version` is that of the whole list, from which a watch can go on. `at` is when the server sent it.
     """
 
     objects: list[msgspec.Raw]
@@ -78,7 +78,7 @@ class Page(NamedTuple):
     version: str
 
 
-class Listed(NamedTuple):
+class ListItem(NamedTuple):
     """An observation, when it was made, and what the object is called."""
 
     at: int
@@ -86,16 +86,16 @@ class Listed(NamedTuple):
     name: str
 
 
-def page_of(client: ApiClient, collection: Collection, rest: str = "") -> Page:
+def fetch_page(client: ApiClient, collection: Collection, rest: str = "") -> Page:
     """The first page, or the one that `rest` gets. Raises as `ApiClient.get`."""
     path = collection.path
-    query: dict[str, str | int] = {"limit": PAGE, **collection.selector()}
+    query: dict[str, str | int] = {"limit": PAGE_SIZE, **collection.field_selector()}
     answer = client.get(path, {**query, "continue": rest} if rest else query)
-    page = client.decoded(answer.body, _List, path)
+    page = client.decode_body(answer.body, _List, path)
     return Page(page.items or [], answer.at, page.metadata.continue_, page.metadata.resource_version)
 
 
-def objects_of(client: ApiClient, collection: Collection, first: Page) -> Iterator[Listed]:
+def list_all_objects(client: ApiClient, collection: Collection, first: Page) -> Iterator[ListItem]:
     """All objects of `collection`, of which `first` is the first page. Raises as `ApiClient.get`."""
     kind = collection.kind
     page, begun = first, 1
@@ -103,24 +103,24 @@ def objects_of(client: ApiClient, collection: Collection, first: Page) -> Iterat
     before: dict[str, _Object] = {}
     while True:
         for item in page.objects:
-            known = msgspec.json.decode(item, type=_Object)
-            name = kind.key_of(known.metadata.namespace, known.metadata.name)
-            listed[name] = known
-            yield Listed(
+            identity = msgspec.json.decode(item, type=_Object)
+            name = kind.key_of(identity.metadata.namespace, identity.metadata.name)
+            listed[name] = identity
+            yield ListItem(
                 page.at, Observation("ADDED", kind.group, kind.name, item, version=kind.version), name
             )
         if not page.rest:
             break
         try:
-            page = page_of(client, collection, page.rest)
+            page = fetch_page(client, collection, page.rest)
         except RequestRefused as error:
-            if error.code != HTTPStatus.GONE or begun == BEGINNINGS:
+            if error.code != HTTPStatus.GONE or begun == MAX_LIST_ATTEMPTS:
                 raise
             begun += 1
             before |= listed
             listed = {}
-            page = page_of(client, collection)
-    for name, known in before.items():
+            page = fetch_page(client, collection)
+    for name, identity in before.items():
         if name not in listed:
-            gone = msgspec.to_builtins(known)
-            yield Listed(page.at, Observation("DELETED", kind.group, kind.name, gone), name)
+            gone = msgspec.to_builtins(identity)
+            yield ListItem(page.at, Observation("DELETED", kind.group, kind.name, gone), name)

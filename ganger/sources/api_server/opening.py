@@ -37,21 +37,21 @@ from ganger.domain.workloads.read_kinds.field_selection import as_json
 from ganger.domain.workloads.read_kinds.published_policy import LEASE, LEASES, POLICY
 from ganger.domain.workloads.read_scope import ASK_A_SERVER, describe_forbidden_kinds
 from ganger.sources.api_server.client import ApiClient
-from ganger.sources.api_server.discovery import served_kinds, unused_declarations
+from ganger.sources.api_server.discovery import served_kinds, unused_declaration_notes
 from ganger.sources.api_server.errors import ClusterError, RequestRefused
-from ganger.sources.api_server.identity import minor_of_cluster, uid_of_cluster
+from ganger.sources.api_server.identity import fetch_cluster_uid, fetch_minor_version
 from ganger.sources.api_server.kubeconfig import (
     DEFAULT_NAMESPACE,
-    Access,
+    ClusterAccess,
     ClusterEntry,
     UserEntry,
-    access_by,
+    apply_overrides,
     kubeconfig_files,
-    overridden,
+    load_context,
 )
-from ganger.sources.api_server.lists import Collection, Page, objects_of, page_of
+from ganger.sources.api_server.lists import Collection, Page, fetch_page, list_all_objects
 from ganger.sources.api_server.overrides import NO_OVERRIDES, Overrides
-from ganger.sources.reading.files import Moment, Source, Tally
+from ganger.sources.reading.files import ObservationSource, ReadTally, TimedObservation
 
 SOURCE: Final = "api"
 """The kind of source in ClusterObserved."""
@@ -66,33 +66,33 @@ def find_access(
     environment: Mapping[str, str] = os.environ,
     *,
     overrides: Overrides = NO_OVERRIDES,
-) -> Access:
-    """Where the cluster is that is meant, and who asks, as kubectl finds it; nothing is asked yet.
+) -> ClusterAccess:
+    """Find the cluster's address and credentials as kubectl does. No request is sent yet.
 
     That is `context` of the kubeconfig, or its current one; within a cluster without a kubeconfig, the
     service account of this Pod. Raises BadKubeconfig, NoKubeconfig.
     """
     files = kubeconfig_files(kubeconfig, environment)
     if not files and context is None and not overrides.cluster and not overrides.user:
-        inside = service_account(environment)
+        inside = in_cluster_access(environment)
         if inside is not None:
-            return overridden(inside, overrides)
-    return overridden(access_by(files, context, overrides), overrides)
+            return apply_overrides(inside, overrides)
+    return apply_overrides(load_context(files, context, overrides), overrides)
 
 
-def kinds_to_read(access: Access, declarations: Sequence[JobKind] = ()) -> list[Kind]:
+def kinds_to_read(access: ClusterAccess, declarations: Sequence[JobKind] = ()) -> list[Kind]:
     """The kinds that an answer needs and that the cluster serves. Raises ClusterError."""
     with closing(ApiClient(access)) as client:
         return needed_kinds(served_kinds(client, needed_api_groups(declarations)), declarations)
 
 
-def is_unknown_word(asked: str) -> bool:
-    """Whether only the server can tell which kind a user's word means."""
-    return bool(asked) and find_kind(asked) is None and normalize_kind(asked) not in _WITH_READERS
+def needs_kind_discovery(word: str) -> bool:
+    """Whether only the server can determine which kind a user's word means."""
+    return bool(word) and find_kind(word) is None and normalize_kind(word) not in _WITH_READERS
 
 
-def spelt_out(access: Access, asked: str) -> str:
-    """`sweep.example.com` for a short name or an irregular plural of that kind; else `asked`.
+def expand_kind_name(access: ClusterAccess, asked: str) -> str:
+    """Return `sweep.example.com` for a short name or an irregular plural of that kind; else `asked`.
 
     Of several kinds, it is the server's first, as in kubectl. Raises ClusterError.
     """
@@ -112,12 +112,12 @@ def open_cluster(
     *,
     namespace: str | None = None,
     overrides: Overrides = NO_OVERRIDES,
-    tally: Tally | None = None,
+    tally: ReadTally | None = None,
     asked: str = "",
     with_owners: bool = False,
     also: Sequence[str] = (),
-) -> Iterator[Source]:
-    """All that an answer needs of a running cluster, for `following.follow`. The cluster is only read.
+) -> Iterator[ObservationSource]:
+    """Yield a Source with all that an answer needs of a running cluster. The cluster is only read.
 
     `context` and `kubeconfig` are as for kubectl. Everything is read in all namespaces; where that is not
     allowed, in `namespace` alone, or in that of the context. What could not be read, and which rule of RBAC
@@ -127,15 +127,15 @@ def open_cluster(
     so are all such kinds that own something. `with_owners` is for a dump: owners of any kind are read, and
     the kinds that the words in `also` mean.
 
-    Raises ClusterError, with one line that says what is wrong and what to do, also while the source is read.
+    Raises ClusterError, with one line on what is wrong and what to do, also while the source is read.
     """
     access = find_access(context, kubeconfig, overrides=overrides)
     with closing(ApiClient(access)) as client:
-        namespace, tally = namespace or access.namespace, tally or Tally()
+        namespace, tally = namespace or access.namespace, tally or ReadTally()
         groups = needed_api_groups(tally.declarations)
-        served = served_kinds(client, None if is_unknown_word(asked) or with_owners else groups)
+        served = served_kinds(client, None if needs_kind_discovery(asked) or with_owners else groups)
         needed = needed_kinds((kind for kind in served if kind.group in groups), tally.declarations)
-        tally.notes += unused_declarations(client, tally.declarations, needed)
+        tally.notes += unused_declaration_notes(client, tally.declarations, needed)
         known = {kind.resource for kind in needed}
         further = [kind for kind in served if not (kind.resource in known or is_confidential(kind.name))]
         others = [
@@ -146,23 +146,25 @@ def open_cluster(
         meant = [kind for kind in others if matches_kind_word(asked, kind.group, kind.name)]
         named = {kind for word in also for kind in _kinds_to_save(word, served)}
         meant += [kind for kind in further if kind in named]
-        begun, lacks = _begun(client, [*meant, *needed], namespace)
-        moments = _moments(client, begun, tally)
+        begun, lacks = _fetch_first_pages(client, [*meant, *needed], namespace)
+        moments = _list_observations(client, begun, tally)
         if meant or with_owners:
-            moments = _with_owners(client, moments, [kind for kind in others if kind not in meant], tally)
-        moments = with_scheduler_leases(client, moments, tally)
+            moments = _append_owner_objects(
+                client, moments, [kind for kind in others if kind not in meant], tally
+            )
+        moments = append_scheduler_leases(client, moments, tally)
         listed = [
             KindListed(kind=name, namespace=place or "")
             for (kind, place), _ in begun
             if (name := listed_kind_name(kind.group, kind.name)) and name != NODE.name
         ]
-        yield Source(
+        yield ObservationSource(
             SOURCE,
             moments,
             lacks,
-            cluster=uid_of_cluster(client),
+            cluster=fetch_cluster_uid(client),
             listed=listed,
-            minor=minor_of_cluster(client),
+            minor=fetch_minor_version(client),
         )
 
 
@@ -181,7 +183,7 @@ def _kinds_to_save(word: str, served: Sequence[Kind]) -> list[Kind]:
     return found
 
 
-def _begun(
+def _fetch_first_pages(
     client: ApiClient, kinds: Sequence[Kind], namespace: str
 ) -> tuple[list[tuple[Collection, Page]], list[str]]:
     """The first page of each kind, and sentences about what cannot be read.
@@ -194,7 +196,7 @@ def _begun(
     optional = optional_resources(kinds)
     for kind in kinds:
         try:
-            page = _allowed(client, Collection(kind))
+            page = _first_page_if_allowed(client, Collection(kind))
         except RequestRefused as error:
             if (
                 adapter_for_kind(kind.group, kind.name) is None
@@ -211,7 +213,7 @@ def _begun(
     for kind in forbidden:
         # A server that has just started may forbid what it allows a moment later: so they are asked again.
         for place in (None, namespace) if kind.namespaced else (None,):
-            page = _allowed(client, Collection(kind, place))
+            page = _first_page_if_allowed(client, Collection(kind, place))
             if page is not None:
                 begun.append((Collection(kind, place), page))
                 read_in |= {} if place is None else {kind: place}
@@ -226,19 +228,19 @@ def _begun(
     return begun, lacks
 
 
-def _allowed(client: ApiClient, collection: Collection) -> Page | None:
+def _first_page_if_allowed(client: ApiClient, collection: Collection) -> Page | None:
     """The first page of `collection`; None if it is forbidden."""
     try:
-        return page_of(client, collection)
+        return fetch_page(client, collection)
     except RequestRefused as error:
         if error.code != HTTPStatus.FORBIDDEN:
             raise
         return None
 
 
-def _with_owners(
-    client: ApiClient, moments: Iterator[Moment], others: Sequence[Kind], tally: Tally
-) -> Iterator[Moment]:
+def _append_owner_objects(
+    client: ApiClient, moments: Iterator[TimedObservation], others: Sequence[Kind], tally: ReadTally
+) -> Iterator[TimedObservation]:
     """`moments`, then the objects of those `others` that own something, in the namespaces where they do."""
     unread = {(kind.group, kind.name): kind for kind in others}
     done: set[Collection] = set()
@@ -254,34 +256,38 @@ def _with_owners(
         begun = []
         for collection in (each for each in wanted if each not in done):
             try:
-                begun.append((collection, page_of(client, collection)))
+                begun.append((collection, fetch_page(client, collection)))
             except RequestRefused as error:
                 where = f"{collection.kind.resource} in namespace {collection.namespace}"
                 tally.notes.append(f"{where} own parts of jobs, and could not be read: {error}")
         if not begun:
             return
         done.update(wanted)
-        moments = _moments(client, begun, tally)
+        moments = _list_observations(client, begun, tally)
 
 
-def _moments(client: ApiClient, begun: list[tuple[Collection, Page]], tally: Tally) -> Iterator[Moment]:
+def _list_observations(
+    client: ApiClient, begun: list[tuple[Collection, Page]], tally: ReadTally
+) -> Iterator[TimedObservation]:
     at = 0
     for collection, first in begun:
         kind = collection.kind
-        for listed in objects_of(client, collection, first):
+        for listed in list_all_objects(client, collection, first):
             at = max(at, listed.at)
-            tally.count(kind.group, kind.name, listed.name, is_job=True)
-            yield Moment(at, listed.seen, f"{kind.resource} {listed.name}")
+            tally.count_object(kind.group, kind.name, listed.name, is_job=True)
+            yield TimedObservation(at, listed.seen, f"{kind.resource} {listed.name}")
 
 
-def service_account(environment: Mapping[str, str], folder: Path = _SERVICE_ACCOUNT) -> Access | None:
+def in_cluster_access(
+    environment: Mapping[str, str], folder: Path = _SERVICE_ACCOUNT
+) -> ClusterAccess | None:
     """The access of this Pod's service account; None outside a cluster."""
     host, port = environment.get("KUBERNETES_SERVICE_HOST"), environment.get("KUBERNETES_SERVICE_PORT")
     token = folder / "token"
     if not host or not port or not token.exists():
         return None
     authority, namespace = folder / "ca.crt", folder / "namespace"
-    return Access(
+    return ClusterAccess(
         cluster=ClusterEntry(
             server=f"https://{f'[{host}]' if ':' in host else host}:{port}",
             certificate_authority=str(authority) if authority.exists() else None,
@@ -297,13 +303,15 @@ def service_account(environment: Mapping[str, str], folder: Path = _SERVICE_ACCO
 
 
 _SCHEDULER_NAME: Final = re.compile(rb'"schedulerName":\s*"([a-z0-9][a-z0-9.-]*)"')
-_MOST_LEASES: Final = 10
+_MAX_LEASES: Final = 10
 
 
-def with_scheduler_leases(client: ApiClient, moments: Iterator[Moment], tally: Tally) -> Iterator[Moment]:
+def append_scheduler_leases(
+    client: ApiClient, moments: Iterator[TimedObservation], tally: ReadTally
+) -> Iterator[TimedObservation]:
     """`moments`, then the Lease of each unknown scheduler of their Pods, if it has a policy.
 
-    An answer that lacks a Lease says so itself, so one that is missing or forbidden needs no note.
+    An answer that lacks a Lease notes that itself, so one that is missing or forbidden needs no note.
     """
     names, at = dict[str, None](), 0
     for moment in moments:
@@ -312,13 +320,13 @@ def with_scheduler_leases(client: ApiClient, moments: Iterator[Moment], tally: T
         if moment.seen.kind == POD.name and (found := _SCHEDULER_NAME.search(as_json(moment.seen.object))):
             names[found[1].decode()] = None
     unknown = [name for name in names if name != DEFAULT_SCHEDULER and adapter_for_scheduler(name) is None]
-    for name in unknown[:_MOST_LEASES]:
+    for name in unknown[:_MAX_LEASES]:
         try:
-            lease = client.read(f"{LEASES}/{name}", msgspec.Raw)
+            lease = client.get_as(f"{LEASES}/{name}", msgspec.Raw)
         except RequestRefused as error:
             if error.code not in (HTTPStatus.FORBIDDEN, HTTPStatus.NOT_FOUND):
                 tally.notes.append(f"the Lease of the scheduler {name} could not be read: {error}")
             continue
         if POLICY.encode() in bytes(lease):
             seen = Observation("ADDED", LEASE.kind.group, LEASE.kind.name, lease, version=LEASE.kind.version)
-            yield Moment(at, seen, f"{LEASE.kind.resource} {name}")
+            yield TimedObservation(at, seen, f"{LEASE.kind.resource} {name}")

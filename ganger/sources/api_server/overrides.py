@@ -1,4 +1,4 @@
-"""What kubectl's flags put in place of a kubeconfig's entries."""
+"""The flags of kubectl that override a kubeconfig's entries."""
 
 from dataclasses import dataclass
 

@@ -1,4 +1,4 @@
-"""Which proxy leads to a server.
+"""Chooses the proxy for a server.
 
 Source: `proxy-url` of a kubeconfig, and Go's ProxyFromEnvironment, whose NO_PROXY takes networks, too.
 """
@@ -10,7 +10,7 @@ from urllib.parse import SplitResult
 from ganger.domain.kube.locations import mask_secrets
 from ganger.sources.api_server.errors import BadKubeconfig
 from ganger.sources.http_client.socks import SOCKS_SCHEMES
-from ganger.sources.http_client.urls import is_this_machine, parse_url
+from ganger.sources.http_client.urls import is_loopback_host, parse_url
 
 
 def proxy_for(server: SplitResult, given: str | None, environment: Mapping[str, str]) -> SplitResult | None:
@@ -19,8 +19,10 @@ def proxy_for(server: SplitResult, given: str | None, environment: Mapping[str, 
     Raises BadKubeconfig for a proxy of a kind that is not supported.
     """
     url = given
-    if not url and not _is_direct(server.hostname or "", server.port, _variable(environment, "no_proxy")):
-        url = _variable(environment, f"{server.scheme}_proxy")
+    if not url and not _bypasses_proxy(
+        server.hostname or "", server.port, _env_value(environment, "no_proxy")
+    ):
+        url = _env_value(environment, f"{server.scheme}_proxy")
     if not url:
         return None
     proxy = parse_url(url, ("http", "https", *SOCKS_SCHEMES))
@@ -31,17 +33,17 @@ def proxy_for(server: SplitResult, given: str | None, environment: Mapping[str, 
     return proxy
 
 
-def _variable(environment: Mapping[str, str], name: str) -> str:
+def _env_value(environment: Mapping[str, str], name: str) -> str:
     return environment.get(name.upper()) or environment.get(name) or ""
 
 
-def _is_direct(host: str, port: int | None, exceptions: str) -> bool:
+def _bypasses_proxy(host: str, port: int | None, exceptions: str) -> bool:
     """Whether NO_PROXY lists `host`, itself, by a domain above it or by a network, or it is this machine."""
     try:
         address = ip_address(host)
     except ValueError:
         address = None
-    if is_this_machine(host):
+    if is_loopback_host(host):
         return True
     for each in exceptions.replace(" ", ",").lower().split(","):
         name = each.removesuffix(f":{port}").removeprefix("*").removeprefix(".")

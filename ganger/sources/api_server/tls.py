@@ -1,4 +1,4 @@
-"""How the API server proves that it is the right one, and a client certificate who asks.
+"""Builds TLS contexts, which verify the API server and present a client certificate.
 
 Go checks certificates less strictly than Python does since 3.13, and clusters are made for Go: their
 certificates often lack an Authority Key Identifier. So what RFC 5280 asks beyond the chain, the name and the
@@ -14,34 +14,36 @@ from typing import Final
 
 from ganger.sources.api_server.credentials import Certificate
 from ganger.sources.api_server.errors import BadKubeconfig
-from ganger.sources.api_server.kubeconfig import ClusterEntry, data_or_file
+from ganger.sources.api_server.kubeconfig import ClusterEntry, read_data_or_file
 
 _PEM_BLOCK: Final = re.compile(rb"-----BEGIN CERTIFICATE-----[\sA-Za-z0-9+/=]+-----END CERTIFICATE-----")
 
 
 def tls_context(cluster: ClusterEntry, certificate: Certificate | None) -> ssl.SSLContext:
-    """What a connection to `cluster` checks and shows. Raises BadKubeconfig."""
-    authorities = data_or_file(cluster.certificate_authority_data, cluster.certificate_authority)
+    """Return the context with the authorities of `cluster` and the `certificate`. Raises BadKubeconfig."""
+    authorities = read_data_or_file(cluster.certificate_authority_data, cluster.certificate_authority)
     insecure = bool(cluster.insecure_skip_tls_verify)
     if authorities:
-        return _context(authorities, certificate, insecure=insecure)
-    return _shared_context(ssl.get_default_verify_paths(), certificate, insecure=insecure)
+        return _create_context(authorities, certificate, insecure=insecure)
+    return _cached_system_context(ssl.get_default_verify_paths(), certificate, insecure=insecure)
 
 
 @lru_cache(maxsize=1)
-def _shared_context(
+def _cached_system_context(
     _paths: ssl.DefaultVerifyPaths, certificate: Certificate | None, *, insecure: bool
 ) -> ssl.SSLContext:
-    """To read the authorities of this machine costs ten handshakes, and each kind has its connection.
+    """Cache the context: reading the system's authorities costs ten handshakes, and each kind connects.
 
     Only this context can be shared: a connection to a proxy adds those authorities to the one that it gets.
     """
-    return _context(None, certificate, insecure=insecure)
+    return _create_context(None, certificate, insecure=insecure)
 
 
-def _context(authorities: bytes | None, certificate: Certificate | None, *, insecure: bool) -> ssl.SSLContext:
+def _create_context(
+    authorities: bytes | None, certificate: Certificate | None, *, insecure: bool
+) -> ssl.SSLContext:
     try:
-        context = ssl.create_default_context(cadata=_blocks(authorities) if authorities else None)
+        context = ssl.create_default_context(cadata=_extract_pem_blocks(authorities) if authorities else None)
     except (ssl.SSLError, ValueError) as error:
         raise BadKubeconfig("certificate-authority in the kubeconfig is no certificate in PEM") from error
     context.verify_flags &= ~ssl.VERIFY_X509_STRICT
@@ -50,11 +52,11 @@ def _context(authorities: bytes | None, certificate: Certificate | None, *, inse
         context.check_hostname = False
         context.verify_mode = ssl.CERT_NONE
     if certificate is not None:
-        _load(context, certificate)
+        _load_client_certificate(context, certificate)
     return context
 
 
-def _blocks(text: bytes) -> str:
+def _extract_pem_blocks(text: bytes) -> str:
     """The certificates in `text`, without the comments that bundles have between them. Raises ValueError."""
     blocks = _PEM_BLOCK.findall(text)
     if not blocks:  # with no text, Python would trust the authorities of this machine
@@ -62,7 +64,7 @@ def _blocks(text: bytes) -> str:
     return b"\n".join(blocks).decode()
 
 
-def _load(context: ssl.SSLContext, certificate: Certificate) -> None:
+def _load_client_certificate(context: ssl.SSLContext, certificate: Certificate) -> None:
     """Python reads a key only from a file: so there is one for this moment, which others cannot read."""
     with TemporaryDirectory(prefix="ganger-") as folder:
         chain, key = Path(folder, "chain.pem"), Path(folder, "key.pem")

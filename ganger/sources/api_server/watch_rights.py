@@ -13,35 +13,35 @@ from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.discovery import served_kinds
 from ganger.sources.api_server.errors import RequestRefused
 from ganger.sources.api_server.lists import Collection
-from ganger.sources.api_server.watches import newest_version, watch
+from ganger.sources.api_server.watches import fetch_resource_version, watch
 
 
 class WatchRights(NamedTuple):
-    """The `namespaces` to follow (empty for all), the resources to leave out, and sentences that say so."""
+    """The `namespaces` to follow (empty for all), the resources to leave out, and notes about both."""
 
     namespaces: Sequence[str]
     forbidden: frozenset[str] = frozenset()
     lacks: tuple[str, ...] = ()
 
 
-def watch_rights(
+def probe_watch_rights(
     client: ApiClient, asked: Sequence[str], own: str, declarations: Sequence[JobKind] = ()
 ) -> WatchRights | None:
-    """What the user may follow of the `asked` namespaces, or of all; None if not even their Pods.
+    """Return what the user may watch of the `asked` namespaces, or of all; None if not even their Pods.
 
     If none is asked for and the whole cluster is forbidden, it is the user's `own` namespace.
     Raises ClusterError.
     """
-    if not _is_refused(client, Collection(POD)):
+    if not _is_forbidden(client, Collection(POD)):
         return WatchRights(asked)
     namespaces = asked or [own]
-    if any(_is_refused(client, Collection(POD, each)) for each in namespaces):
+    if any(_is_forbidden(client, Collection(POD, each)) for each in namespaces):
         return None
     kinds = needed_kinds(served_kinds(client, needed_api_groups(declarations)), declarations)
     read_in: dict[Kind, str | None] = {}
     for kind in kinds:
         places: Sequence[str | None] = namespaces if kind.namespaced else [None]
-        if all(_is_refused(client, Collection(kind, place)) for place in places):
+        if all(_is_forbidden(client, Collection(kind, place)) for place in places):
             read_in[kind] = None
         elif kind.namespaced:
             read_in[kind] = " and ".join(namespaces)
@@ -51,11 +51,11 @@ def watch_rights(
     )
 
 
-def _is_refused(client: ApiClient, collection: Collection) -> bool:
+def _is_forbidden(client: ApiClient, collection: Collection) -> bool:
     """Whether `list` or `watch` is forbidden. The recorder retries and reports any other refusal."""
     try:
-        version = newest_version(client, collection)
-        with closing(client.another()) as watching:
+        version = fetch_resource_version(client, collection)
+        with closing(client.clone()) as watching:
             watch(watching, collection, version, timeout_s=1)
     except RequestRefused as error:
         return error.code == HTTPStatus.FORBIDDEN

@@ -70,9 +70,9 @@ def watch(
 ) -> Iterator[WatchEvent]:
     """The changes after `version`, until the server ends the watch. Returns when it has accepted the watch.
 
-    Raises as `ApiClient.stream`, and RequestRefused for a refusal within the stream.
+    Raises as `ApiClient.stream_lines`, and RequestRefused for a refusal within the stream.
     """
-    return _events(
+    return _stream_watch_events(
         client,
         collection,
         {"resourceVersion": version, "timeoutSeconds": timeout_s},
@@ -84,20 +84,20 @@ def watch(
 def watch_list(client: ApiClient, collection: Collection) -> Iterator[WatchEvent]:
     """All objects as they are now, then a bookmark that `ends_list` (KEP-3157). Raises as `watch`."""
     query = {"sendInitialEvents": "true", "resourceVersionMatch": "NotOlderThan"}
-    return _events(client, collection, {**query, "timeoutSeconds": WATCH_LIST_TIMEOUT_S})
+    return _stream_watch_events(client, collection, {**query, "timeoutSeconds": WATCH_LIST_TIMEOUT_S})
 
 
-def newest_version(client: ApiClient, collection: Collection) -> str:
+def fetch_resource_version(client: ApiClient, collection: Collection) -> str:
     """The version that the storage of `collection` has reached. Raises as `ApiClient.get`."""
-    return client.read(collection.path, _Versioned, {"limit": 1}).metadata.resource_version
+    return client.get_as(collection.path, _Versioned, {"limit": 1}).metadata.resource_version
 
 
-def number_of_version(version: str) -> int:
+def parse_resource_version(version: str) -> int:
     """A resourceVersion as a number to compare (KEP-5504); 0 if a server has versions of another form."""
     return int(version) if version.isdecimal() else 0
 
 
-def _events(
+def _stream_watch_events(
     client: ApiClient,
     collection: Collection,
     query: Mapping[str, str | int],
@@ -107,28 +107,28 @@ def _events(
 ) -> Iterator[WatchEvent]:
     path, kind = collection.path, collection.kind
 
-    def event_in(text: bytes) -> WatchEvent:
-        if kind.name == POD.name and (found := pod_in(text)) is not None:
+    def parse_event(text: bytes) -> WatchEvent:
+        if kind.name == POD.name and (found := parse_pod_watch_line(text)) is not None:
             return WatchEvent(*found, len(text))
-        line = client.decoded(text, _Line, path)
+        line = client.decode_body(text, _Line, path)
         if line.type == "ERROR":
-            failure = client.decoded(line.object, _Failure, path)
+            failure = client.decode_body(line.object, _Failure, path)
             refusal = f"{client.who} ended the watch of {path} ({failure.code}): {failure.message}"
             raise RequestRefused(refusal, code=failure.code)
         if line.type == "BOOKMARK":
-            mark = client.decoded(line.object, _Bookmark, path).metadata
+            mark = client.decode_body(line.object, _Bookmark, path).metadata
             return WatchEvent(mark.resource_version, None, ends_list=_END_OF_LIST in (mark.annotations or ()))
-        version = client.decoded(line.object, _Versioned, path).metadata.resource_version
+        version = client.decode_body(line.object, _Versioned, path).metadata.resource_version
         seen = Observation(line.type, kind.group, kind.name, line.object, version=kind.version)
         return WatchEvent(version, seen, len(text))
 
-    query = {"watch": 1, "allowWatchBookmarks": "true", **collection.selector(watch=True), **query}
-    return map(event_in, client.stream(path, query, in_bursts=in_bursts, patience_s=patience_s))
+    query = {"watch": 1, "allowWatchBookmarks": "true", **collection.field_selector(watch=True), **query}
+    return map(parse_event, client.stream_lines(path, query, in_bursts=in_bursts, patience_s=patience_s))
 
 
 # Reads the line of a watch for Pods in one pass.
 #
-# To skip JSON is not much faster than to decode it. So the object, its version and its kept fields are not
+# To skip JSON is not much faster than to decode it. So the object, its version and its trimmed fields are not
 # looked for one after the other. Parts that are equal for all Pods of a template stay in bytes: `EncodedPod`
 # decodes them once for the template. Conditions are decoded only if they can have a verdict.
 
@@ -176,7 +176,7 @@ _decode: Final = msgspec.json.Decoder(_WatchedPod).decode
 _decode_conditions: Final = msgspec.json.Decoder(list[TrimmedCondition] | None).decode
 
 
-def pod_in(line: bytes) -> tuple[str, Observation] | None:
+def parse_pod_watch_line(line: bytes) -> tuple[str, Observation] | None:
     """The version and the change in `line`; None unless it has a readable Pod, as API servers write it."""
     split = line.find(_OBJECT)
     change = _CHANGES.get(line[:split])
@@ -190,5 +190,5 @@ def pod_in(line: bytes) -> tuple[str, Observation] | None:
         pod.status.conditions = _decode_conditions(conditions) if has_verdicts else None
     except PARSE_ERRORS:
         return None
-    version, pod.metadata.resource_version = pod.metadata.resource_version, None  # the log does not keep it
+    version, pod.metadata.resource_version = pod.metadata.resource_version, None  # the log does not store it
     return None if version is None else (version, Observation(change, POD.group, POD.name, body, pod))

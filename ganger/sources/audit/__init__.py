@@ -1,4 +1,4 @@
-"""Audit logs of API servers, in whatever wraps them: what they say of a cluster's past.
+"""Reads a cluster's past from the audit logs of its API servers, in whatever wraps them.
 
 Start with `entries.py`.
 """

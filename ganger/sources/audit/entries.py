@@ -16,9 +16,9 @@ import msgspec
 from ganger.domain.kube.times import parse_rfc3339
 
 _MARKS: Final = (b"auditID", b"AuditId", b"protoPayload")
-"""One of these stands in every entry that holds a request."""
+"""Every entry that contains a request has one of these."""
 
-NONE: Final = msgspec.Raw(b"null")
+NO_OBJECT: Final = msgspec.Raw(b"null")
 """Stands where a log has no object."""
 
 
@@ -27,7 +27,7 @@ class AuditedRequest(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_
 
     `carried_out` is false for what was refused, only tried, or is not complete in this entry.
     `sent` and `answer` are JSON: what was asked for, and the object that came of it or a Status; null where
-    the log has neither. `cut` says that the log had one that was too big for it. `selective` says that a
+    the log has neither. `cut` means that the log had one that was too big for it. `selective` means that a
     request for many objects was about some of them. `cluster` is empty where the entry does not name one.
     """
 
@@ -41,8 +41,8 @@ class AuditedRequest(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_
     name: str = ""
     uid: str = ""
     user: str = ""
-    sent: msgspec.Raw = NONE
-    answer: msgspec.Raw = NONE
+    sent: msgspec.Raw = NO_OBJECT
+    answer: msgspec.Raw = NO_OBJECT
     cut: bool = False
     selective: bool = False
     cluster: str = ""
@@ -76,8 +76,8 @@ class _AuditEvent(msgspec.Struct, rename="camel"):
     object_ref: _ObjectRef | None = None
     response_status: _Code | None = None
     user: _User | None = None
-    request_object: msgspec.Raw = NONE
-    response_object: msgspec.Raw = NONE
+    request_object: msgspec.Raw = NO_OBJECT
+    response_object: msgspec.Raw = NO_OBJECT
     annotations: Any = None
 
 
@@ -90,8 +90,8 @@ class _Payload(msgspec.Struct, rename="camel"):
     service_name: str = ""
     resource_name: str = ""
     authentication_info: _Caller | None = None
-    request: msgspec.Raw = NONE
-    response: msgspec.Raw = NONE
+    request: msgspec.Raw = NO_OBJECT
+    response: msgspec.Raw = NO_OBJECT
     status: _Code | None = None
 
 
@@ -108,7 +108,7 @@ class _LogEntry(msgspec.Struct, rename="camel"):
     labels: Any = None
 
 
-_TABLE: Final = {
+_AKS_COLUMNS: Final = {
     "Annotations": "annotations",
     "AuditId": "auditID",
     "ObjectRef": "objectRef",
@@ -136,70 +136,74 @@ _log_entries: Final = msgspec.json.Decoder(_LogEntry)
 
 
 def is_audit_log(entries: Iterable[bytes]) -> bool:
-    """Whether a request stands in one of `entries`: lines of a file, or all of it."""
-    return any(request is not None for entry in entries for request in requests_in(entry))
+    """Whether one of `entries`, which are the lines of a file or all of it, contains a request."""
+    return any(request is not None for entry in entries for request in parse_audit_entry(entry))
 
 
-def requests_in(text: bytes) -> Iterator[AuditedRequest | None]:
+def parse_audit_entry(text: bytes) -> Iterator[AuditedRequest | None]:
     """The requests in an entry, if it is of an audit log; None stands for one that cannot be read."""
     if not any(mark in text for mark in _MARKS):
         return
     text = text.strip().removesuffix(b",")  # a list with an entry a line
     text = text.removeprefix(BOM_UTF8)  # files that were joined
     try:
-        yield from _read(text)
+        yield from _decode_requests(text)
     except (UnicodeDecodeError, ValueError, RecursionError):
         time, _, rest = text.partition(b" ")
         if b"{" not in time and rest.startswith(b"{"):
-            yield from requests_in(rest)
+            yield from parse_audit_entry(rest)
         else:
             yield None
 
 
-def _read(text: bytes) -> Iterator[AuditedRequest | None]:
+def _decode_requests(text: bytes) -> Iterator[AuditedRequest | None]:
     try:
         event = _events.decode(text)
     except msgspec.ValidationError:
-        return _unwrapped(msgspec.json.decode(text))
-    return iter([_of_event(event)])
+        return _unwrap_requests(msgspec.json.decode(text))
+    return iter([_request_from_audit_event(event)])
 
 
-def _unwrapped(value: Any) -> Iterator[AuditedRequest | None]:
+def _unwrap_requests(value: Any) -> Iterator[AuditedRequest | None]:
     if isinstance(value, str):
         if value.lstrip().startswith(("{", "[")):
-            yield from requests_in(value.encode())
+            yield from parse_audit_entry(value.encode())
     elif isinstance(value, list):
         for each in value:
-            yield from _unwrapped(each)
+            yield from _unwrap_requests(each)
     elif isinstance(value, dict):
         try:
             if "protoPayload" in value:
-                yield from _of_log_entry(_log_entries.decode(msgspec.json.encode(value)))
+                yield from _request_from_gcp_entry(_log_entries.decode(msgspec.json.encode(value)))
             elif "auditID" in value:
-                yield _of_event(_events.decode(msgspec.json.encode(value)))
+                yield _request_from_audit_event(_events.decode(msgspec.json.encode(value)))
             elif "AuditId" in value:
-                yield _of_event(_events.decode(msgspec.json.encode(_renamed(value))))
+                yield _request_from_audit_event(
+                    _events.decode(msgspec.json.encode(_aks_row_to_audit_event(value)))
+                )
             elif "apiVersion" not in value or "items" in value:  # else an object that only mentions one
                 for each in value.values():
-                    yield from _unwrapped(each)
+                    yield from _unwrap_requests(each)
         except ValueError:
             yield None
 
 
-def _renamed(row: Mapping[str, Any]) -> dict[str, Any]:
+def _aks_row_to_audit_event(row: Mapping[str, Any]) -> dict[str, Any]:
     """A row of a table of Azure as `audit.k8s.io/v1` has it; objects may stand in it as text."""
-    found = {name: row[column] for column, name in _TABLE.items() if row.get(column) not in _EMPTY_CELLS}
-    for name, value in found.items():
+    fields = {
+        name: row[column] for column, name in _AKS_COLUMNS.items() if row.get(column) not in _EMPTY_CELLS
+    }
+    for name, value in fields.items():
         if isinstance(value, str) and value.startswith("{"):
             with suppress(msgspec.DecodeError):
-                found[name] = msgspec.json.decode(value)
-    return found
+                fields[name] = msgspec.json.decode(value)
+    return fields
 
 
-def _of_event(event: _AuditEvent) -> AuditedRequest:
+def _request_from_audit_event(event: _AuditEvent) -> AuditedRequest:
     about = event.object_ref or _ObjectRef()
     refused = event.response_status is not None and event.response_status.code >= 400
-    only_tried = "dryRun=" in event.request_uri or _only_tries(event.request_object)
+    only_tried = "dryRun=" in event.request_uri or _has_dry_run_option(event.request_object)
     return AuditedRequest(
         at=parse_rfc3339(event.request_received_timestamp),
         carried_out=event.stage == "ResponseComplete" and not refused and not only_tried,
@@ -211,17 +215,17 @@ def _of_event(event: _AuditEvent) -> AuditedRequest:
         name=about.name,
         uid=about.uid,
         user="" if event.user is None else event.user.username,
-        sent=_object(event.request_object),
-        answer=_object(event.response_object),
+        sent=_one_line_object(event.request_object),
+        answer=_one_line_object(event.response_object),
         cut=_is_truncated(event.annotations)
-        or _is_text(event.request_object)
-        or _is_text(event.response_object),
+        or _is_json_string(event.request_object)
+        or _is_json_string(event.response_object),
         selective="Selector=" in event.request_uri,
     )
 
 
-def _of_log_entry(entry: _LogEntry) -> Iterator[AuditedRequest]:
-    """`io.k8s.core.v1.pods.binding.create` of `core/v1/namespaces/default/pods/a/binding`."""
+def _request_from_gcp_entry(entry: _LogEntry) -> Iterator[AuditedRequest]:
+    """Parse such as `io.k8s.core.v1.pods.binding.create` of `core/v1/namespaces/default/pods/a/binding`."""
     payload = entry.proto_payload
     api_group, *path = payload.resource_name.split("/")
     rest = path[1:]
@@ -235,15 +239,15 @@ def _of_log_entry(entry: _LogEntry) -> Iterator[AuditedRequest]:
     yield AuditedRequest(
         at=parse_rfc3339(entry.timestamp),
         verb=payload.method_name.rpartition(".")[2],
-        carried_out=not (payload.status and payload.status.code) and not _only_tries(payload.request),
+        carried_out=not (payload.status and payload.status.code) and not _has_dry_run_option(payload.request),
         api_group="" if api_group == "core" else api_group,
         resource=resource,
         subresource=subresource,
         namespace=namespace,
         name=name,
         user="" if caller is None else caller.principal_email,
-        sent=_object(payload.request),
-        answer=_object(payload.response),
+        sent=_one_line_object(payload.request),
+        answer=_one_line_object(payload.response),
         cut=_is_truncated(entry.labels),
         cluster="/".join(
             filter(None, (labels.get(part) for part in ("project_id", "location", "cluster_name")))
@@ -251,20 +255,20 @@ def _of_log_entry(entry: _LogEntry) -> Iterator[AuditedRequest]:
     )
 
 
-def _only_tries(sent: msgspec.Raw) -> bool:
-    """Whether the options of a deletion say that nothing shall come of it."""
+def _has_dry_run_option(sent: msgspec.Raw) -> bool:
+    """Whether the DeleteOptions in `sent` ask for a dry run."""
     return _DRY_RUN.search(bytes(sent)) is not None
 
 
-def _object(found: msgspec.Raw) -> msgspec.Raw:
+def _one_line_object(found: msgspec.Raw) -> msgspec.Raw:
     """An object on one line; null if there is a text or a list in its place."""
     text = bytes(found)
-    return msgspec.Raw(text.replace(b"\n", b" ")) if text.startswith(b"{") else NONE
+    return msgspec.Raw(text.replace(b"\n", b" ")) if text.startswith(b"{") else NO_OBJECT
 
 
 def _is_truncated(annotations: Any) -> bool:
     return isinstance(annotations, dict) and annotations.get(_TRUNCATED) == "true"
 
 
-def _is_text(found: msgspec.Raw) -> bool:
+def _is_json_string(found: msgspec.Raw) -> bool:
     return bytes(found).startswith(b'"')

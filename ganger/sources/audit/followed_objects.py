@@ -2,10 +2,11 @@
 
 Most requests are in the log with the object that came of them. Where there is only what was asked for, it is
 merged into what is known: so are bindings, and the status that kubelets write. Of an object that the log has
-never shown, a request alone says nothing, and a binding or a deletion of it is no news.
+never shown, a request alone shows nothing, and a binding or a deletion of it is no news.
 
 Each API server dates its lines by its own clock. So a binding may stand before the Pod that it is about, and
-an update after the deletion. Both are told by the uid, for as long as it is among the last `MOST_REMEMBERED`.
+an update after the deletion. Both are detected by the uid, for as long as it is among the last
+`MAX_REMEMBERED`.
 
 The request that creates a Pod with `generateName` lacks its name. When the scheduler binds or refuses an
 unknown Pod with such a name, that is the oldest of these. If they differ, it stays unknown.
@@ -35,23 +36,23 @@ from ganger.domain.workloads.trimming.trimmed_objects import (
     TrimmedPod,
     TrimmedPodStatus,
 )
-from ganger.sources.audit.entries import NONE, AuditedRequest
+from ganger.sources.audit.entries import NO_OBJECT, AuditedRequest
 
 FOREIGN_GANGS: Final = {
     (api_group, f"{kind.lower()}s"): kind for adapter in ADAPTERS for api_group, kind in adapter.kinds
 }
 """The kinds that are gangs of other systems, by API group and resource."""
 
-OF_SCHEDULING: Final = {(kind.group, kind.plural): kind.name for kind in KINDS} | FOREIGN_GANGS
-"""The kinds that say something about scheduling, by API group and resource."""
+SCHEDULING_RESOURCES: Final = {(kind.group, kind.plural): kind.name for kind in KINDS} | FOREIGN_GANGS
+"""The kinds that matter for scheduling, by API group and resource."""
 
-RESOURCES: Final = OF_SCHEDULING | {
+RESOURCES: Final = SCHEDULING_RESOURCES | {
     (kind.group, kind.plural): kind.name
     for kind in (EVENT, EVENT_OF_GROUP, *(each.kind for each in READ_KINDS))
 }
 """These, and the kinds that are only read."""
 
-MOST_REMEMBERED: Final = 1_000
+MAX_REMEMBERED: Final = 1_000
 
 
 class _ContainerStatus(Trimmed):
@@ -74,22 +75,21 @@ class _AuditedPod(TrimmedPod, kw_only=True):
 
 
 _PODS: Final = ("", "pods")
-_FORMS: Final[dict[tuple[str, str], msgspec.json.Decoder[Any]]] = {
+_TRIMMING_DECODERS: Final[dict[tuple[str, str], msgspec.json.Decoder[Any]]] = {
     ("", "nodes"): msgspec.json.Decoder(TrimmedNode),
     _PODS: msgspec.json.Decoder(_AuditedPod),
 }
-"""How the objects are read of which there are many, so that little of each is held."""
+"""Decoders for the kinds with many objects, so that little of each is in memory."""
 
-_KUBELET: Final = "system:node:"
-"""How the names of users begin which are kubelets."""
+_KUBELET_USER_PREFIX: Final = "system:node:"
 
 _RANDOM_LETTERS: Final = 5
 _LONGEST_PREFIX: Final = 58
 """A generated name is so much of `generateName`, and the random letters. Source: k8s.io/apiserver, names."""
 
 
-class Place(NamedTuple):
-    """Where an object is in the API; `namespace` is empty for one that is in none."""
+class ObjectAddress(NamedTuple):
+    """The address of an object in the API; `namespace` is empty for a cluster-scoped one."""
 
     api_group: str
     resource: str
@@ -97,7 +97,7 @@ class Place(NamedTuple):
     name: str
 
 
-_Seen: TypeAlias = tuple[Place, Observation]
+_Seen: TypeAlias = tuple[ObjectAddress, Observation]
 
 
 class _Metadata(msgspec.Struct, rename="camel"):
@@ -115,25 +115,25 @@ class _Item(msgspec.Struct):
 
 
 class _Answer(_Item):
-    """What came of a request: an object, a list of some, or a Status; only an object has a name."""
+    """The response to a request: an object, a list of some, or a Status; only an object has a name."""
 
     items: list[_Item] | None = None
 
-    def says_gone(self, verb: str) -> bool:
-        """Whether the object was deleted, and nothing holds it any longer."""
+    def shows_removal(self, verb: str) -> bool:
+        """Whether the object was deleted, and no finalizer or grace period blocks its removal."""
         metadata = self.metadata
         deleted = verb == "delete" or metadata.deletion_timestamp is not None
         return deleted and not metadata.finalizers and not metadata.deletion_grace_period_seconds
 
 
 class _Followed(NamedTuple):
-    """An object as it was last known. `uid` is empty, and `version` 0, where the log did not say."""
+    """An object as it was last known. `uid` is empty, and `version` 0, if the log lacks them."""
 
     uid: str
     version: int
     body: bytes
 
-    def is_other(self, uid: str) -> bool:
+    def has_other_uid(self, uid: str) -> bool:
         """Whether `uid` is that of another object, which had the same name."""
         return bool(uid and self.uid) and uid != self.uid
 
@@ -148,12 +148,12 @@ class _Unnamed(NamedTuple):
 _T = TypeVar("_T")
 
 
-class _Latest(dict[str, _T]):
-    """Keeps what was put in last."""
+class _BoundedDict(dict[str, _T]):
+    """A dict that retains only its newest entries."""
 
     def __setitem__(self, key: str, value: _T) -> None:
         super().__setitem__(key, value)
-        if len(self) > MOST_REMEMBERED:
+        if len(self) > MAX_REMEMBERED:
             del self[next(iter(self))]
 
 
@@ -162,19 +162,19 @@ class FollowedObjects:
 
     def __init__(self, resources: Mapping[tuple[str, str], str] = RESOURCES) -> None:
         self._resources = resources
-        self._known: dict[Place, _Followed] = {}
-        self._early: _Latest[list[AuditedRequest]] = _Latest()
+        self._known: dict[ObjectAddress, _Followed] = {}
+        self._early: _BoundedDict[list[AuditedRequest]] = _BoundedDict()
         """The newest few requests about objects that are not known, by uid."""
-        self._ended: _Latest[None] = _Latest()
+        self._ended: _BoundedDict[None] = _BoundedDict()
         """The uids of deleted objects."""
-        self._unnamed: _Latest[_Unnamed] = _Latest()
+        self._unnamed: _BoundedDict[_Unnamed] = _BoundedDict()
         """By `namespace/prefix`."""
 
     def observe(self, request: AuditedRequest) -> Iterator[_Seen]:
-        """What came of `request`, which was carried out and is about one of its `resources`."""
-        place = Place(request.api_group, request.resource, request.namespace, request.name)
+        """Yield the observations from `request`, which was carried out on one of the `resources`."""
+        place = ObjectAddress(request.api_group, request.resource, request.namespace, request.name)
         try:
-            for where, seen in self._observed(place, request):
+            for where, seen in self._apply_request(place, request):
                 event = decode_as(seen.object, TrimmedEvent) if seen.kind == EVENT.name else None
                 if event is not None and not is_worth_storing(event):
                     self._known.pop(where, None)  # no request shows when an Event expires
@@ -182,74 +182,76 @@ class FollowedObjects:
                         continue
                 yield where, seen
         except PARSE_ERRORS:
-            if request.answer != NONE:  # the observer says what is wrong with it
+            if request.answer != NO_OBJECT:  # the observer reports what is wrong with it
                 body = bytes(request.answer)
                 yield place, Observation("MODIFIED", place.api_group, self._resources[place[:2]], body)
 
-    def _observed(self, place: Place, request: AuditedRequest) -> Iterator[_Seen]:
+    def _apply_request(self, place: ObjectAddress, request: AuditedRequest) -> Iterator[_Seen]:
         answer = msgspec.json.decode(request.answer, type=_Answer | None)
         if request.verb == "deletecollection":
-            yield from self._many_deleted(request, answer)
+            yield from self._apply_delete_collection(request, answer)
         elif answer is not None and answer.metadata.name:
             place = place._replace(namespace=answer.metadata.namespace or "", name=answer.metadata.name)
-            yield from self._answered(place, request, answer)
+            yield from self._apply_response_object(place, request, answer)
         elif request.verb == "delete" or request.subresource == "eviction":
             known = self._known.get(place)
-            if known is None or known.is_other(request.uid):
+            if known is None or known.has_other_uid(request.uid):
                 return
             said = request.verb == "delete" and answer is not None
-            if said or _ends_at_once(place, known, request):
-                yield self._gone(place)
+            if said or _is_deleted_at_once(place, known, request):
+                yield self._remove_object(place)
         else:
-            yield from self._requested(place, request)
+            yield from self._apply_request_body(place, request)
 
-    def _answered(self, place: Place, request: AuditedRequest, answer: _Answer) -> Iterator[_Seen]:
-        """What follows from an object as it was after a request."""
+    def _apply_response_object(
+        self, place: ObjectAddress, request: AuditedRequest, answer: _Answer
+    ) -> Iterator[_Seen]:
+        """Yield the observations from an object as it was after a request."""
         uid, version = answer.metadata.uid, int(answer.metadata.resource_version or 0)
         known = self._known.get(place)
-        if answer.says_gone(request.verb):
+        if answer.shows_removal(request.verb):
             self._ended[uid] = None
-            if known is not None and not known.is_other(uid):
-                yield self._gone(place)
+            if known is not None and not known.has_other_uid(uid):
+                yield self._remove_object(place)
             return
         if not version or uid in self._ended or (known is not None and version <= known.version):
             return  # a dry run, or nothing that is new
         if known is not None and not known.uid:
             uid = ""  # it would look like another object
-        yield self._seen(place, _Followed(uid, version, bytes(request.answer)))
+        yield self._store_object(place, _Followed(uid, version, bytes(request.answer)))
         for early in self._early.pop(uid, ()):
-            yield from self._requested(place, early)
+            yield from self._apply_request_body(place, early)
 
-    def _requested(self, place: Place, request: AuditedRequest) -> Iterator[_Seen]:
-        """What follows from what was asked for alone, or from the fact that something was."""
+    def _apply_request_body(self, place: ObjectAddress, request: AuditedRequest) -> Iterator[_Seen]:
+        """Yield the observations from a request whose response is not in the log."""
         sent = msgspec.json.decode(request.sent)
         known = self._known.get(place)
         if sent is None:
             if known is None and place.name and place[:2] in FOREIGN_GANGS:  # its Pods refer to it
-                yield self._seen(place, _Followed("", 0, _as_requested(place, request.at, {})))
+                yield self._store_object(place, _Followed("", 0, _object_from_request(place, request.at, {})))
             return
         uid = request.uid or (sent.get("metadata") or {}).get("uid") or ""
-        if known is None and place[:2] == _PODS and _is_of_scheduler(request, sent):
-            yield from self._named(place)
+        if known is None and place[:2] == _PODS and _is_scheduler_request(request, sent):
+            yield from self._match_unnamed_pod(place)
             known = self._known.get(place)
-        if known is not None and not known.is_other(uid):
-            body = _after(msgspec.json.decode(known.body), request, sent)
+        if known is not None and not known.has_other_uid(uid):
+            body = _object_after_request(msgspec.json.decode(known.body), request, sent)
             if body is not None:
-                yield self._seen(place, known._replace(body=msgspec.json.encode(body)))
+                yield self._store_object(place, known._replace(body=msgspec.json.encode(body)))
         elif uid:
             self._early[uid] = [*self._early.get(uid, ())[-4:], request]
         elif request.verb == "create" and not request.subresource and place.name:
-            yield self._seen(place, _Followed("", 0, _as_requested(place, request.at, sent)))
+            yield self._store_object(place, _Followed("", 0, _object_from_request(place, request.at, sent)))
         elif request.verb == "create" and not request.subresource and place[:2] == _PODS:
-            self._keep_unnamed(request, sent)
+            self._remember_unnamed_pod(request, sent)
 
-    def _keep_unnamed(self, request: AuditedRequest, sent: dict[str, Any]) -> None:
+    def _remember_unnamed_pod(self, request: AuditedRequest, sent: dict[str, Any]) -> None:
         key = f"{request.namespace}/{sent['metadata']['generateName'][:_LONGEST_PREFIX]}"
         before = self._unnamed.pop(key, _Unnamed(sent, deque()))
         before.times.append(request.at)
         self._unnamed[key] = before if before.sent == sent else before._replace(sent=None)
 
-    def _named(self, place: Place) -> Iterator[_Seen]:
+    def _match_unnamed_pod(self, place: ObjectAddress) -> Iterator[_Seen]:
         """The Pod at `place`, if it is one of those that were created without a name."""
         key = f"{place.namespace}/{place.name[:-_RANDOM_LETTERS]}"
         if key in self._unnamed:
@@ -258,16 +260,16 @@ class FollowedObjects:
             if not times:
                 del self._unnamed[key]
             if sent is not None:
-                yield self._seen(place, _Followed("", 0, _as_requested(place, at, sent)))
+                yield self._store_object(place, _Followed("", 0, _object_from_request(place, at, sent)))
 
-    def _seen(self, place: Place, now: _Followed) -> _Seen:
-        """Keep what is needed of an object. What cannot be read is passed on, and is said to be so there."""
+    def _store_object(self, place: ObjectAddress, now: _Followed) -> _Seen:
+        """Store the trimmed object. An unreadable one is passed on, and the observer reports it."""
         with suppress(msgspec.ValidationError):
-            now = now._replace(body=_kept(place, now))
+            now = now._replace(body=_trim_object(place, now))
             self._known[place] = now
         return place, Observation("MODIFIED", place.api_group, self._resources[place[:2]], now.body)
 
-    def _many_deleted(self, request: AuditedRequest, answer: _Answer | None) -> Iterator[_Seen]:
+    def _apply_delete_collection(self, request: AuditedRequest, answer: _Answer | None) -> Iterator[_Seen]:
         """The deletion of all objects of a kind in a namespace, or of those that the answer lists."""
         items = None if answer is None else answer.items
         if items is None and request.selective:
@@ -275,20 +277,22 @@ class FollowedObjects:
         uids = None if items is None else {each.metadata.uid for each in items}
         where = (request.api_group, request.resource, request.namespace)
         for place, known in [each for each in self._known.items() if each[0][:3] == where]:
-            if (uids is None or known.uid in uids) and _ends_at_once(place, known, request):
-                yield self._gone(place)
+            if (uids is None or known.uid in uids) and _is_deleted_at_once(place, known, request):
+                yield self._remove_object(place)
 
-    def _gone(self, place: Place) -> _Seen:
+    def _remove_object(self, place: ObjectAddress) -> _Seen:
         body = self._known.pop(place).body
         return place, Observation("DELETED", place.api_group, self._resources[place[:2]], body)
 
 
-def _after(body: dict[str, Any], request: AuditedRequest, sent: dict[str, Any]) -> dict[str, Any] | None:
+def _object_after_request(
+    body: dict[str, Any], request: AuditedRequest, sent: dict[str, Any]
+) -> dict[str, Any] | None:
     """An object of which `body` is known, after a request without an answer; None if nothing follows."""
     if request.subresource == "binding":
-        return patched(body, {"spec": {"nodeName": sent["target"]["name"]}})
+        return apply_strategic_merge(body, {"spec": {"nodeName": sent["target"]["name"]}})
     if request.verb == "patch":
-        return patched(body, sent)
+        return apply_strategic_merge(body, sent)
     if request.verb != "update":
         return None
     if request.subresource == "status":
@@ -296,16 +300,16 @@ def _after(body: dict[str, Any], request: AuditedRequest, sent: dict[str, Any]) 
     return {**sent, "metadata": {**body["metadata"], **sent["metadata"]}}
 
 
-def _is_of_scheduler(request: AuditedRequest, sent: dict[str, Any]) -> bool:
-    """Whether a request binds a Pod, or says why it is not scheduled."""
+def _is_scheduler_request(request: AuditedRequest, sent: dict[str, Any]) -> bool:
+    """Whether a request binds a Pod, or reports why it is not scheduled."""
     conditions = (sent.get("status") or {}).get("conditions") or ()
     return request.subresource == "binding" or any(
         (each.get("type"), each.get("status")) == ("PodScheduled", "False") for each in conditions
     )
 
 
-def _as_requested(place: Place, at: int, sent: dict[str, Any]) -> bytes:
-    """An object of which the log has not what the API server made of it."""
+def _object_from_request(place: ObjectAddress, at: int, sent: dict[str, Any]) -> bytes:
+    """Build an object from its request, since the log lacks the API server's response."""
     metadata = {
         **(sent.get("metadata") or {}),
         "name": place.name,
@@ -316,42 +320,41 @@ def _as_requested(place: Place, at: int, sent: dict[str, Any]) -> bytes:
     return msgspec.json.encode({**sent, "metadata": metadata})
 
 
-def _kept(place: Place, now: _Followed) -> bytes:
-    """What is needed of an object."""
-    form = _FORMS.get(place[:2])
+def _trim_object(place: ObjectAddress, now: _Followed) -> bytes:
+    form = _TRIMMING_DECODERS.get(place[:2])
     if form is not None:
-        found = form.decode(now.body)
-        found.metadata.uid = now.uid
+        trimmed = form.decode(now.body)
+        trimmed.metadata.uid = now.uid
     else:
-        found = msgspec.json.decode(now.body)
-        found["metadata"]["uid"] = now.uid
-        found["metadata"].pop("managedFields", None)
-        found.pop("@type", None)  # which Google Cloud adds
-    return msgspec.json.encode(found)
+        trimmed = msgspec.json.decode(now.body)
+        trimmed["metadata"]["uid"] = now.uid
+        trimmed["metadata"].pop("managedFields", None)
+        trimmed.pop("@type", None)  # which Google Cloud adds
+    return msgspec.json.encode(trimmed)
 
 
-def _ends_at_once(place: Place, known: _Followed, request: AuditedRequest) -> bool:
+def _is_deleted_at_once(place: ObjectAddress, known: _Followed, request: AuditedRequest) -> bool:
     """Whether an object is gone once its deletion was asked for: a Pod on a node ends there first."""
-    if place[:2] != _PODS or request.user.startswith(_KUBELET):
+    if place[:2] != _PODS or request.user.startswith(_KUBELET_USER_PREFIX):
         return True
-    pod = _FORMS[_PODS].decode(known.body)
+    pod = _TRIMMING_DECODERS[_PODS].decode(known.body)
     return not pod.spec.node_name or pod.status.phase in TERMINAL_PHASES
 
 
 # What an object looks like after a patch of which only the request is known.
 #
-# An audit log does not say of which kind a patch is. So it is taken as the strategic merge patch that
+# An audit log does not record of which kind a patch is. So it is taken as the strategic merge patch that
 # kubelets, schedulers and kubectl send: fields are merged, null removes one, and the items of most lists are
-# told apart by a field of theirs. Of a JSON patch, nothing is taken.
+# identified by a field of theirs. Of a JSON patch, nothing is taken.
 
 
-_NAMED_BY: Final = ("type", "name", "uid")
-"""Fields that tell items apart: those of conditions, of containers and gates, and of owner references."""
-_REPLACED: Final = ("containerStatuses", "initContainerStatuses")
+_MERGE_KEYS: Final = ("type", "name", "uid")
+"""The fields that identify items: of conditions, of containers and gates, and of owner references."""
+_REPLACED_LISTS: Final = ("containerStatuses", "initContainerStatuses")
 """Lists without a merge key. Merged, a container would be waiting and running at once."""
 
 
-def patched(body: Mapping[str, Any], patch: Mapping[str, Any]) -> dict[str, Any]:
+def apply_strategic_merge(body: Mapping[str, Any], patch: Mapping[str, Any]) -> dict[str, Any]:
     """`body` with the fields of `patch`."""
     merged = {} if patch.get("$patch") == "replace" else dict(body)
     for field, value in patch.items():
@@ -359,28 +362,28 @@ def patched(body: Mapping[str, Any], patch: Mapping[str, Any]) -> dict[str, Any]
             continue
         if value is None:
             merged.pop(field, None)
-        elif field in _REPLACED:
+        elif field in _REPLACED_LISTS:
             merged[field] = value
         else:
-            merged[field] = _merged(merged.get(field), value)
+            merged[field] = _merge_values(merged.get(field), value)
     return merged
 
 
-def _merged(old: Any, new: Any) -> Any:
+def _merge_values(old: Any, new: Any) -> Any:
     if isinstance(new, dict):
-        return patched(old if isinstance(old, dict) else {}, new)
+        return apply_strategic_merge(old if isinstance(old, dict) else {}, new)
     if isinstance(new, list) and isinstance(old, list) and new:
-        for field in _NAMED_BY:
+        for field in _MERGE_KEYS:
             if all(isinstance(each, dict) and field in each for each in [*old, *new]):
-                return _merged_items(old, new, field)
+                return _merge_list_by_key(old, new, field)
     return new
 
 
-def _merged_items(old: Sequence[Any], new: Sequence[Any], field: str) -> list[Any]:
+def _merge_list_by_key(old: Sequence[Any], new: Sequence[Any], field: str) -> list[Any]:
     items = {each[field]: each for each in old}
     for each in new:
         if each.get("$patch") == "delete":
             items.pop(each[field], None)
         else:
-            items[each[field]] = patched(items.get(each[field], {}), each)
+            items[each[field]] = apply_strategic_merge(items.get(each[field], {}), each)
     return list(items.values())

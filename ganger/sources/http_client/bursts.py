@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 PAUSE_S: Final = 0.04
 
 
-class Bursts(io.RawIOBase):
+class BurstReader(io.RawIOBase):
     """The bytes of `stream`, which reads a socket. It pauses whenever it has read all that has arrived."""
 
     def __init__(self, stream: io.BufferedReader, pause: Callable[[float], object] = time.sleep) -> None:
@@ -27,9 +27,9 @@ class Bursts(io.RawIOBase):
     def readinto(self, buffer: "WriteableBuffer") -> int:
         if not self._arrivals.select(0):
             self._pause(PAUSE_S)
-        room = memoryview(buffer)
-        piece = self._stream.read1(len(room))  # readinto1 can wait although it has bytes
-        room[: len(piece)] = piece
+        view = memoryview(buffer)
+        piece = self._stream.read1(len(view))  # readinto1 can wait although it has bytes
+        view[: len(piece)] = piece
         return len(piece)
 
     def close(self) -> None:

@@ -7,7 +7,7 @@ import socket
 from typing import Final
 from urllib.parse import SplitResult
 
-from ganger.sources.http_client.urls import login_of
+from ganger.sources.http_client.urls import user_and_password
 
 SOCKS_SCHEMES: Final = ("socks5", "socks5h")
 _PORT: Final = 1080
@@ -18,41 +18,41 @@ def connect_by_socks(proxy: SplitResult, host: str, port: int, timeout_s: float)
     connection = socket.create_connection((proxy.hostname, proxy.port or _PORT), timeout_s)
     try:
         connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
-        _log_in(connection, *login_of(proxy))
-        _lead_to(connection, host, port)
+        _authenticate(connection, *user_and_password(proxy))
+        _request_connect(connection, host, port)
     except BaseException:
         connection.close()
         raise
     return connection
 
 
-def _log_in(connection: socket.socket, user: bytes, password: bytes) -> None:
+def _authenticate(connection: socket.socket, user: bytes, password: bytes) -> None:
     connection.sendall(b"\x05\x02\x00\x02" if user else b"\x05\x01\x00")
-    method = _exactly(connection, 2)[1]
+    method = _recv_exactly(connection, 2)[1]
     if method == 2:
-        connection.sendall(b"\x01" + _counted(user) + _counted(password))
-        if _exactly(connection, 2)[1]:
+        connection.sendall(b"\x01" + _length_prefixed(user) + _length_prefixed(password))
+        if _recv_exactly(connection, 2)[1]:
             raise OSError("it does not accept the user and password of its URL")
     elif method:
         raise OSError("it wants a user and a password")
 
 
-def _lead_to(connection: socket.socket, host: str, port: int) -> None:
-    connection.sendall(b"\x05\x01\x00\x03" + _counted(host.encode("idna")) + port.to_bytes(2, "big"))
-    _, code, _, kind = _exactly(connection, 4)
+def _request_connect(connection: socket.socket, host: str, port: int) -> None:
+    connection.sendall(b"\x05\x01\x00\x03" + _length_prefixed(host.encode("idna")) + port.to_bytes(2, "big"))
+    _, code, _, kind = _recv_exactly(connection, 4)
     if code:
         raise OSError(f"SOCKS error {code}")
-    _exactly(connection, {1: 4, 4: 16}.get(kind) or _exactly(connection, 1)[0])  # its own address
-    _exactly(connection, 2)
+    _recv_exactly(connection, {1: 4, 4: 16}.get(kind) or _recv_exactly(connection, 1)[0])  # its own address
+    _recv_exactly(connection, 2)
 
 
-def _counted(text: bytes) -> bytes:
+def _length_prefixed(text: bytes) -> bytes:
     if len(text) > 255:
         raise OSError("SOCKS takes at most 255 bytes for a user, a password or a host")
     return bytes([len(text)]) + text
 
 
-def _exactly(connection: socket.socket, count: int) -> bytes:
+def _recv_exactly(connection: socket.socket, count: int) -> bytes:
     got = b""
     while len(got) < count:
         part = connection.recv(count - len(got))

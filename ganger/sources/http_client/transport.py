@@ -32,15 +32,15 @@ from urllib3.exceptions import HTTPError
 from urllib3.util.ssltransport import SSLTransport
 
 from ganger.domain.kube.locations import mask_secrets
-from ganger.sources.http_client.bursts import Bursts
+from ganger.sources.http_client.bursts import BurstReader
 from ganger.sources.http_client.socks import SOCKS_SCHEMES, connect_by_socks
-from ganger.sources.http_client.urls import basic_authorization, login_of, origin_of, parse_url
+from ganger.sources.http_client.urls import basic_authorization, origin_of, parse_url, user_and_password
 
 CONNECT_TIMEOUT_S: Final = 10
 
 
 class ProxyFailed(Exception):
-    """The proxy cannot be reached, or refuses to lead to the server. `__cause__` says why."""
+    """The proxy cannot be reached, or refuses to connect to the server. `__cause__` has the reason."""
 
 
 class Connections:
@@ -62,14 +62,18 @@ class Connections:
         if proxy is None or self.socks is not None:
             self.pools = PoolManager(maxsize=size)
         else:
-            login = {"Proxy-Authorization": basic_authorization(*login_of(proxy))} if proxy.username else {}
+            login = (
+                {"Proxy-Authorization": basic_authorization(*user_and_password(proxy))}
+                if proxy.username
+                else {}
+            )
             self.pools = ProxyManager(origin_of(proxy), proxy_headers=login, maxsize=size)
         self.pools.pool_classes_by_scheme = {
             "http": partial(_PlainPool, owner=self),  # type: ignore[dict-item]
             "https": partial(_SecuredPool, owner=self, server_hostname=server_name),  # type: ignore[dict-item]
         }
 
-    def add(self, connection: HTTPConnection, opened: socket.socket) -> None:
+    def track_connection(self, connection: HTTPConnection, opened: socket.socket) -> None:
         """Have `close` and `abort` end this connection. Raises OSError if `abort` came first."""
         with self._lock:
             self.open.add(connection)
@@ -113,7 +117,9 @@ class _PlainConnection(HTTPConnection):
             if self.proxy is not None and not self.has_connected_to_proxy:
                 raise ProxyFailed from error
             raise
-        self._owner.add(self, self.sock.socket if isinstance(self.sock, SSLTransport) else self.sock)
+        self._owner.track_connection(
+            self, self.sock.socket if isinstance(self.sock, SSLTransport) else self.sock
+        )
 
     def close(self) -> None:
         self._owner.open.discard(self)
@@ -141,10 +147,10 @@ class _SecuredPool(HTTPSConnectionPool):
     ConnectionCls = _SecuredConnection
 
 
-REDIRECTS: Final = 10
+MAX_REDIRECTS: Final = 10
 
-_AT_ONCE_S: Final = 1.0
-_CLOSED: Final = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError, HTTPException)
+_IDLE_CLOSE_WINDOW_S: Final = 1.0
+_CLOSED_ERRORS: Final = (ConnectionError, ssl.SSLEOFError, ssl.SSLZeroReturnError, HTTPException)
 _PIECE_BYTES: Final = 1 << 16
 _SAME_METHOD: Final = (HTTPStatus.TEMPORARY_REDIRECT, HTTPStatus.PERMANENT_REDIRECT)
 
@@ -157,7 +163,7 @@ class NoAnswer(Exception):
         self.cause = cause
 
 
-class NoWay(Exception):
+class NoRoute(Exception):
     """A proxy or a redirect does not lead to the server. The message goes on after the name of the server."""
 
 
@@ -199,7 +205,7 @@ class Transport:
         patience_s: float,
         repeatable: bool = False,
     ) -> BaseHTTPResponse:
-        """The answer, of which only the head has been read: give it to `body_of` or `pieces_of`.
+        """Send a request. Only the response's head is read: give it to `read_body` or `stream_body`.
 
         `target` is a path with its query, below the path of the server. No byte for `patience_s` seconds is
         an error. A request that is `repeatable` is sent again if its idle connection turns out to be closed.
@@ -209,22 +215,22 @@ class Transport:
         for name, value in headers:
             sent.add(name, value.encode().decode("latin-1"))  # UTF-8 on the wire, as Go sends it
         if self._server.username and self._server.scheme == "https":
-            sent.setdefault("Authorization", basic_authorization(*login_of(self._server)))
+            sent.setdefault("Authorization", basic_authorization(*user_and_password(self._server)))
         path, _, query = target.partition("?")
         url = self._server._replace(path=self._server.path.rstrip("/") + path, query=query)
-        for _ in range(REDIRECTS + 1):
-            response = self._sent(method, url, sent, body, patience_s, repeatable=repeatable)
+        for _ in range(MAX_REDIRECTS + 1):
+            response = self._send_to_url(method, url, sent, body, patience_s, repeatable=repeatable)
             location = response.get_redirect_location()
             if not location:
                 return response
             response.drain_conn()
-            following = _redirected(url, location, method, response.status)
+            following = _redirect_target(url, location, method, response.status)
             if following.scheme != "https" and origin_of(following) != origin_of(url):
                 sent.discard("Authorization")
             url = following
-        raise NoWay(f"redirects more than {REDIRECTS} times: check its URL and the gateways on the way")
+        raise NoRoute(f"redirects more than {MAX_REDIRECTS} times: check its URL and the gateways on the way")
 
-    def _sent(
+    def _send_to_url(
         self,
         method: str,
         url: SplitResult,
@@ -235,10 +241,10 @@ class Transport:
         repeatable: bool,
     ) -> BaseHTTPResponse:
         if self._connections.is_aborted:
-            raise NoWay("is not asked any more")
+            raise NoRoute("is not asked any more")
         may_repeat, began = repeatable and bool(self._connections.open), time.monotonic()
         try:
-            with _failures():
+            with _errors_as_no_answer():
                 pool = self._connections.pools.connection_from_url(origin_of(url))
                 is_forwarded = pool.proxy is not None and url.scheme == "http"  # https gets a tunnel
                 target = urlunsplit(("", "", url.path or "/", url.query, ""))
@@ -256,41 +262,45 @@ class Transport:
         except ProxyFailed as error:
             assert self._proxy is not None, "only a proxy fails so"
             proxy = mask_secrets(self._proxy.geturl())
-            raise NoWay(f"cannot be reached through the proxy {proxy}: {_reason(error)}") from error
+            raise NoRoute(
+                f"cannot be reached through the proxy {proxy}: {_describe_proxy_failure(error)}"
+            ) from error
         except NoAnswer as error:
-            # A server may close an idle connection just when it is asked, and says so at once.
+            # A server may close an idle connection just when it is asked, which shows at once.
             if not (
-                may_repeat and isinstance(error.cause, _CLOSED) and time.monotonic() - began < _AT_ONCE_S
+                may_repeat
+                and isinstance(error.cause, _CLOSED_ERRORS)
+                and time.monotonic() - began < _IDLE_CLOSE_WINDOW_S
             ):
                 raise
-        return self._sent(method, url, headers, body, patience_s, repeatable=False)
+        return self._send_to_url(method, url, headers, body, patience_s, repeatable=False)
 
 
-def body_of(response: BaseHTTPResponse) -> bytes:
+def read_body(response: BaseHTTPResponse) -> bytes:
     """The whole body, without its compression. Raises NoAnswer."""
-    with _failures():
+    with _errors_as_no_answer():
         return response.read()
 
 
-def pieces_of(response: BaseHTTPResponse, *, in_bursts: bool = False) -> Iterator[bytes]:
+def stream_body(response: BaseHTTPResponse, *, in_bursts: bool = False) -> Iterator[bytes]:
     """The body as it comes; `in_bursts`, some hundredths of a second later, for less cpu. Raises NoAnswer."""
-    with _failures(), response:
+    with _errors_as_no_answer(), response:
         if in_bursts:
             # Only below the chunks of HTTP can one see whether more has arrived. urllib3 has no hook there.
             below = response._fp  # type: ignore[attr-defined]
-            below.fp = io.BufferedReader(Bursts(below.fp), _PIECE_BYTES)
+            below.fp = io.BufferedReader(BurstReader(below.fp), _PIECE_BYTES)
         while piece := response.read1(_PIECE_BYTES):
             yield piece
 
 
-def _redirected(url: SplitResult, location: str, method: str, status: int) -> SplitResult:
-    """Where the answer to a request for `url` leads. Raises NoWay if that must not be followed."""
+def _redirect_target(url: SplitResult, location: str, method: str, status: int) -> SplitResult:
+    """Return the URL to which the request for `url` is redirected. Raises NoRoute if that is not allowed."""
     try:
         following = urlsplit(urljoin(origin_of(url) + url.path, location))
     except ValueError:
         following = None
     if following is None or parse_url(origin_of(following)) is None:
-        raise NoWay("redirects to something else than a URL: check the gateways on the way")
+        raise NoRoute("redirects to something else than a URL: check the gateways on the way")
     if following.hostname != url.hostname:
         rule = "only redirects on the same host are followed"
     elif (url.scheme, following.scheme) == ("https", "http"):
@@ -302,29 +312,29 @@ def _redirected(url: SplitResult, location: str, method: str, status: int) -> Sp
     else:
         return following
     # The path and the query are left out: those of a login page have secrets.
-    raise NoWay(
+    raise NoRoute(
         f"redirects to {mask_secrets(origin_of(following))}, but {rule}: check its URL, or log in there"
     )
 
 
 @contextmanager
-def _failures() -> Iterator[None]:
+def _errors_as_no_answer() -> Iterator[None]:
     try:
         yield
     except (HTTPError, HTTPException, OSError, ValueError) as error:
-        raise NoAnswer(_cause_of(error)) from error
+        raise NoAnswer(_unwrap_error(error)) from error
 
 
-def _cause_of(error: BaseException) -> BaseException:
+def _unwrap_error(error: BaseException) -> BaseException:
     """The error that urllib3 has wrapped in its own."""
     if not isinstance(error, HTTPError | ProxyFailed):
         return error
     inner = next((each for each in error.args if isinstance(each, Exception)), error.__cause__)
-    return error if inner is None else _cause_of(inner)
+    return error if inner is None else _unwrap_error(inner)
 
 
-def _reason(error: ProxyFailed) -> str:
-    match _cause_of(error):
+def _describe_proxy_failure(error: ProxyFailed) -> str:
+    match _unwrap_error(error):
         case ssl.SSLCertVerificationError(verify_message=message):
             return f"its certificate is not valid: {message}"
         case ssl.SSLError(reason=reason):

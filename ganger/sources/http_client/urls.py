@@ -24,8 +24,8 @@ def origin_of(url: SplitResult) -> str:
     return f"{url.scheme}://{url.netloc.rpartition('@')[2]}"
 
 
-def login_of(url: SplitResult) -> tuple[bytes, bytes]:
-    """The user and the password in `url`; empty what it lacks."""
+def user_and_password(url: SplitResult) -> tuple[bytes, bytes]:
+    """Return the user and the password in `url`; each is empty if it is missing."""
     return unquote_to_bytes(url.username or ""), unquote_to_bytes(url.password or "")
 
 
@@ -34,7 +34,7 @@ def basic_authorization(user: bytes, password: bytes) -> str:
     return f"Basic {b64encode(user + b':' + password).decode()}"
 
 
-def is_this_machine(host: str) -> bool:
+def is_loopback_host(host: str) -> bool:
     """Whether `host` is `localhost` or a loopback address. No name is looked up."""
     try:
         return ip_address(host).is_loopback

@@ -1,4 +1,4 @@
-"""What the audit log of an API server says of a cluster's past."""
+"""Reads a cluster's past from the audit log of an API server."""
 
 import heapq
 from collections import Counter
@@ -18,13 +18,13 @@ from ganger.domain.kube.times import LATEST, rfc3339
 from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.domain.observing.observer import Observation
 from ganger.domain.workloads.gang_systems.registry import adapter_for_kind
-from ganger.sources.audit.entries import NONE, AuditedRequest, requests_in
+from ganger.sources.audit.entries import NO_OBJECT, AuditedRequest, parse_audit_entry
 from ganger.sources.audit.followed_objects import (
     FOREIGN_GANGS,
-    OF_SCHEDULING,
     RESOURCES,
+    SCHEDULING_RESOURCES,
     FollowedObjects,
-    Place,
+    ObjectAddress,
 )
 
 _WRITES: Final = frozenset({"create", "delete", "deletecollection", "patch", "update"})
@@ -34,26 +34,29 @@ _WRITES: Final = frozenset({"create", "delete", "deletecollection", "patch", "up
 class AuditLog:
     """Observations with their times in microseconds, in order, to be read once; and what the log lacks."""
 
-    observations: Iterator[tuple[int, Place, Observation]]
+    observations: Iterator[tuple[int, ObjectAddress, Observation]]
     lacks: Sequence[str]
 
 
 @contextmanager
-def opened_audit_log(entries: Iterable[bytes], name: str, own: Iterable[Kind] = ()) -> Iterator[AuditLog]:
+def open_audit_log(entries: Iterable[bytes], name: str, own: Iterable[Kind] = ()) -> Iterator[AuditLog]:
     """The audit log in `entries`, which messages call `name`. It is read to its end first.
 
     Raises BadRequest if it is of several clusters, or has nothing about scheduling.
     """
-    omissions, resources = Omissions(), RESOURCES | {(kind.group, kind.plural): kind.name for kind in own}
+    omissions, resources = (
+        AuditLogOmissions(),
+        RESOURCES | {(kind.group, kind.plural): kind.name for kind in own},
+    )
     clusters: set[str] = set()
     with RequestsByTime() as requests:
-        for request in chain.from_iterable(map(requests_in, entries)):
+        for request in chain.from_iterable(map(parse_audit_entry, entries)):
             if request is None:
-                omissions.cut_off()
-            elif (request.api_group, request.resource) in resources and _is_told(request):
+                omissions.count_truncated_entry()
+            elif (request.api_group, request.resource) in resources and _changed_its_object(request):
                 requests.add(request)
-                if (request.api_group, request.resource) in OF_SCHEDULING:
-                    omissions.count(request)
+                if (request.api_group, request.resource) in SCHEDULING_RESOURCES:
+                    omissions.count_request(request)
                     clusters.add(request.cluster)
         if not clusters:
             raise BadRequest(f"{name}: no change of a Node, Pod or PodGroup is in this audit log")
@@ -65,13 +68,13 @@ def opened_audit_log(entries: Iterable[bytes], name: str, own: Iterable[Kind] = 
         observed = (
             (request.at, place, seen) for request in requests for place, seen in objects.observe(request)
         )
-        yield AuditLog(observed, tuple(omissions.sentences()))
+        yield AuditLog(observed, tuple(omissions.describe_omissions()))
 
 
-def _is_told(request: AuditedRequest) -> bool:
+def _changed_its_object(request: AuditedRequest) -> bool:
     """Whether a request has changed its object. A token or a scale is another object."""
     about = (request.api_group, request.resource)
-    if about not in OF_SCHEDULING and request.subresource not in ("", "status"):
+    if about not in SCHEDULING_RESOURCES and request.subresource not in ("", "status"):
         return False
     return request.carried_out and request.verb in _WRITES
 
@@ -79,7 +82,7 @@ def _is_told(request: AuditedRequest) -> bool:
 # What an audit log leaves out, in sentences for people.
 #
 # What is logged of a request is a matter of the API server's policy, and clouds have their own. A log does
-# not say by which one it was written, so what its lines hold is counted.
+# not name its policy, so the contents of its lines are counted.
 
 
 _Resource = tuple[str, str]
@@ -94,8 +97,8 @@ class _Binding(msgspec.Struct):
     target: _Target = msgspec.field(default_factory=_Target)
 
 
-class Omissions:
-    """Counts what the requests hold that were carried out."""
+class AuditLogOmissions:
+    """Counts the contents of the requests that were carried out, to find what the log leaves out."""
 
     def __init__(self) -> None:
         self._first = LATEST
@@ -107,37 +110,38 @@ class Omissions:
         self._nodes: dict[str, bool] = {}
         """Whether the log describes the Nodes that it names."""
 
-    def cut_off(self) -> None:
+    def count_truncated_entry(self) -> None:
         """Count an entry that cannot be read to its end."""
         self._cut += 1
 
-    def count(self, request: AuditedRequest) -> None:
-        """Count a request about an object that says something about scheduling."""
+    def count_request(self, request: AuditedRequest) -> None:
+        """Count a request about an object that matters for scheduling."""
         self._first = min(self._first, request.at)
         self._cut += request.cut
         resource = (request.api_group, request.resource)
-        if _is(resource, POD) and request.subresource == "binding":
+        if _is_resource_of_kind(resource, POD) and request.subresource == "binding":
             self._count_binding(request)
-        elif _is(resource, POD) and request.subresource == "status":
+        elif _is_resource_of_kind(resource, POD) and request.subresource == "status":
             self._has_status = True
-        elif request.answer == NONE and not request.cut and request.verb == "create":
-            (self._without_spec if request.sent == NONE else self._without_answer).add(resource)
-            if not request.name and request.sent != NONE:
+        elif request.answer == NO_OBJECT and not request.cut and request.verb == "create":
+            (self._without_spec if request.sent == NO_OBJECT else self._without_answer).add(resource)
+            if not request.name and request.sent != NO_OBJECT:
                 self._unnamed[resource] += 1
-        elif request.answer == request.sent == NONE and resource in FOREIGN_GANGS:
+        elif request.answer == request.sent == NO_OBJECT and resource in FOREIGN_GANGS:
             self._without_spec.add(resource)
-        if _is(resource, NODE) and request.verb != "delete":
-            described = request.answer != NONE or (request.sent != NONE and request.verb == "create")
+        if _is_resource_of_kind(resource, NODE) and request.verb != "delete":
+            described = request.answer != NO_OBJECT or (
+                request.sent != NO_OBJECT and request.verb == "create"
+            )
             self._nodes[request.name] = described or self._nodes.get(request.name, False)
 
     def _count_binding(self, request: AuditedRequest) -> None:
-        if request.sent == NONE:
+        if request.sent == NO_OBJECT:
             self._has_nodeless_bindings = True
         else:
             self._nodes.setdefault(msgspec.json.decode(request.sent, type=_Binding).target.name, False)
 
-    def sentences(self) -> Iterator[str]:
-        """What is missing."""
+    def describe_omissions(self) -> Iterator[str]:
         yield f"what existed before {rfc3339(self._first)} is known only where a later request shows it"
         unknown = sorted(name for name, described in self._nodes.items() if not described)
         if unknown:
@@ -158,16 +162,18 @@ class Omissions:
                 if resource in FOREIGN_GANGS
                 else ""
             )
-            yield f"{_called(resource)} are in this log without their specs{rest}"
+            yield f"{_format_plural_kind(resource)} are in this log without their specs{rest}"
         for resource in sorted(self._without_answer - self._without_spec):
             yield (
-                f"{_called(resource)} are in this log as they were requested: what the API server added to"
+                f"{_format_plural_kind(resource)} are in this log as they were requested: "
+                f"what the API server added to"
                 " them, such as a priority, is unknown"
             )
         for resource, count in sorted(self._unnamed.items()):
-            found = " unless the scheduler names it later" if _is(resource, POD) else ""
+            found = " unless the scheduler names it later" if _is_resource_of_kind(resource, POD) else ""
             yield (
-                f"{_called(resource)} with generateName are in this log without their names ({count}):"
+                f"{_format_plural_kind(resource)} with generateName "
+                f"are in this log without their names ({count}):"
                 f" each is lost{found}"
             )
         if self._cut:
@@ -179,14 +185,14 @@ _PLURALS: Final = {
 }
 
 
-def _called(resource: _Resource) -> str:
-    """`Pods`, `PodGroups of Volcano`."""
+def _format_plural_kind(resource: _Resource) -> str:
+    """Return a name such as `Pods` or `PodGroups of Volcano`."""
     kind = FOREIGN_GANGS.get(resource)
     adapter = None if kind is None else adapter_for_kind(resource[0], kind)
     return _PLURALS[resource] if adapter is None else f"{kind}s of {adapter.system}"
 
 
-def _is(resource: _Resource, kind: Kind) -> bool:
+def _is_resource_of_kind(resource: _Resource, kind: Kind) -> bool:
     return resource == (kind.group, kind.plural)
 
 
@@ -197,11 +203,10 @@ def _is(resource: _Resource, kind: Kind) -> bool:
 # is small, else part by part in temporary files, which are then read side by side.
 #
 # The order is that in which requests came in. A request that another one led to came in after it. Two for one
-# object that overlap may stand the other way round than they were carried out; versions tell that.
+# object that overlap may stand the other way round than they were carried out; versions show that.
 
 
-MOST_HELD: Final = 64 << 20
-"""Bytes of requests that are held in memory."""
+MAX_BUFFER_BYTES: Final = 64 << 20
 
 _by_time: Final = attrgetter("at")
 _encode: Final = msgspec.json.Encoder().encode
@@ -211,7 +216,7 @@ _decode: Final = msgspec.json.Decoder(AuditedRequest).decode
 class RequestsByTime:
     """Takes requests in any order, and gives them back by time. It has files while it is open."""
 
-    def __init__(self, most: int = MOST_HELD) -> None:
+    def __init__(self, most: int = MAX_BUFFER_BYTES) -> None:
         self._most = most
         self._held: list[tuple[int, bytes]] = []
         self._size = 0
@@ -225,25 +230,24 @@ class RequestsByTime:
         self._open.close()
 
     def add(self, request: AuditedRequest) -> None:
-        """Take one more."""
         line = _encode(request)
         self._held.append((request.at, line))
         self._size += len(line)
         if self._size > self._most:
-            self._put_away()
+            self._spill_to_file()
 
     def __iter__(self) -> Iterator[AuditedRequest]:
         self._held.sort(key=lambda each: each[0])
         held = (_decode(line) for _, line in self._held)
-        return heapq.merge(*map(self._read, self._files), held, key=_by_time)
+        return heapq.merge(*map(self._read_spill_file, self._files), held, key=_by_time)
 
-    def _put_away(self) -> None:
+    def _spill_to_file(self) -> None:
         self._held.sort(key=lambda each: each[0])
         file = self._open.enter_context(TemporaryFile())  # noqa: SIM115 — it is closed on exit
         file.writelines(line + b"\n" for _, line in self._held)
         self._files.append(file)
         self._held, self._size = [], 0
 
-    def _read(self, file: BinaryIO) -> Iterator[AuditedRequest]:
+    def _read_spill_file(self, file: BinaryIO) -> Iterator[AuditedRequest]:
         file.seek(0)
         return map(_decode, file)

@@ -1,6 +1,6 @@
-"""What people have of a cluster in files: lists of objects, recorded watches, and audit logs.
+"""Reads a cluster from files: lists of objects, recorded watches, and audit logs.
 
-Which of them a file is follows from what stands in it. Streams are read as they are followed, and may be of
+The format of a file is detected from its content. Streams are read as they are followed, and may be of
 any length. Lists are one moment of a cluster, and have a limit.
 """
 
@@ -35,12 +35,12 @@ from ganger.domain.workloads.own_kinds import describe_kind_mismatch, is_job_kin
 from ganger.domain.workloads.registry import READ_KINDS
 from ganger.domain.workloads.trimming.trimmed_objects import to_plain_json
 from ganger.sources.audit.entries import is_audit_log
-from ganger.sources.saved.dumps import absent_kinds_among, empty_kinds_in, facts_in
+from ganger.sources.saved.dumps import infer_absent_device_classes, kinds_listed_as_empty, read_dump_facts
 from ganger.sources.saved.limits import MOST_OF_OBJECT
-from ganger.sources.saved.mapped_text import release, releasing
-from ganger.sources.saved.messages import LOGS, SAVE_AGAIN, problem_with
+from ganger.sources.saved.mapped_text import release_mapped_pages, with_page_release
+from ganger.sources.saved.messages import LOGS_MARKER, SAVE_AGAIN, describe_unreadable_file
 from ganger.sources.saved.objects import SavedObject
-from ganger.sources.saved.reader import Saved, SavedFile, is_container, read_saved
+from ganger.sources.saved.reader import SavedFile, SavedFiles, is_folder_or_archive, read_saved_files
 from ganger.store.errors import BadArchive
 from ganger.store.files.compression import MAX_FILE_BYTES, as_utf8_stream, open_archive, read_universal_lines
 
@@ -55,8 +55,8 @@ _EXPORTED: Final = {kind.resource: kind for kind in KINDS} | {
 }
 """Kinds by the names of their lists in an export of kube-scheduler-simulator."""
 
-_OF_POD: Final = {"apiVersion": "v1", "kind": "Pod"}
-_OF_CLUSTER: Final = frozenset(
+_POD_TYPE_META: Final = {"apiVersion": "v1", "kind": "Pod"}
+_CLUSTER_SCOPED_KINDS: Final = frozenset(
     kind.name for kind in (*KINDS, *(each.kind for each in READ_KINDS)) if not kind.namespaced
 )
 
@@ -78,7 +78,7 @@ class _Metadata(msgspec.Struct, rename="camel"):
 
 
 class _Heading(msgspec.Struct, rename="camel", kw_only=True, omit_defaults=True):
-    """The fields that tell an object from others, and those with times."""
+    """The fields that identify an object, and those with times."""
 
     api_version: str | None = None
     event_time: Any = None
@@ -103,45 +103,47 @@ class ListedObject(msgspec.Struct, frozen=True, gc=False):
 def listed_objects(saved: SavedObject) -> Iterator[ListedObject]:
     """`saved`, or the objects in it if it is a list or an export of kube-scheduler-simulator."""
     as_json = saved if saved.encoded is None else replace(saved, content=memoryview(saved.encoded))
-    if (found := without_decoding(as_json)) is not None:
+    if (found := parse_heading_only(as_json)) is not None:
         yield found
         return
     for value in saved.manifests():
         is_export = "kind" not in value and value.keys() & _EXPORTED.keys()
-        for body, place in _exported(value, saved.source) if is_export else [(value, saved.place)]:
+        for body, place in (
+            _simulator_export_items(value, saved.source) if is_export else [(value, saved.place)]
+        ):
             yield ListedObject(body, msgspec.Raw(msgspec.json.encode(to_plain_json(body))), place)
 
 
-def without_decoding(saved: SavedObject) -> ListedObject | None:
-    """`saved` if it is JSON with a kind and a name; else None."""
+def parse_heading_only(saved: SavedObject) -> ListedObject | None:
+    """Decode only the name and times of `saved`; None unless it is JSON with a kind and a name."""
     if isinstance(saved.content, dict) or len(saved.content) > MOST_OF_OBJECT:
         return None
     try:
         heading = msgspec.to_builtins(_heading(saved.content))
-    except (msgspec.DecodeError, UnicodeError, RecursionError):  # decoding all of it tells what is wrong
+    except (msgspec.DecodeError, UnicodeError, RecursionError):  # decoding all of it shows what is wrong
         return None
     text = msgspec.Raw(saved.content)
     if implied := saved.implied and {
         field: each for field, each in saved.implied.items() if field not in heading
     }:
         heading |= implied
-    if implied and implied != _OF_POD:  # a Pod is read without them, so its text needs no copy
+    if implied and implied != _POD_TYPE_META:  # a Pod is read without them, so its text needs no copy
         text = msgspec.Raw(msgspec.json.encode(implied)[:-1] + b"," + bytes(text).lstrip()[1:])
     return ListedObject(heading, text, saved.place) if "kind" in heading else None
 
 
-def in_namespace(listed: ListedObject, namespace: str) -> ListedObject:
+def with_default_namespace(listed: ListedObject, namespace: str) -> ListedObject:
     """`listed`, which has a name, in `namespace` if it names none and its kind needs one."""
-    if listed.heading["metadata"].get("namespace") or listed.heading["kind"] in _OF_CLUSTER:
+    if listed.heading["metadata"].get("namespace") or listed.heading["kind"] in _CLUSTER_SCOPED_KINDS:
         return listed
     heading, fields = listed.heading, _fields(listed.text)
-    body = {field: heading[field] for field in _OF_POD if field in heading} | fields
+    body = {field: heading[field] for field in _POD_TYPE_META if field in heading} | fields
     body["metadata"] = {**_fields(fields["metadata"]), "namespace": namespace}
     heading = heading | {"metadata": heading["metadata"] | {"namespace": namespace}}
     return ListedObject(heading, msgspec.Raw(msgspec.json.encode(body)), listed.place)
 
 
-def _exported(export: dict[str, Any], source: str) -> Iterator[tuple[dict[str, Any], str]]:
+def _simulator_export_items(export: dict[str, Any], source: str) -> Iterator[tuple[dict[str, Any], str]]:
     for name, items in export.items():
         kind = _EXPORTED.get(name)
         for number, item in enumerate(items if isinstance(items, list) else ()):
@@ -152,24 +154,24 @@ def _exported(export: dict[str, Any], source: str) -> Iterator[tuple[dict[str, A
             yield {**of, **item}, place
 
 
-MOST_BLANK_LINES: Final = 1000
+MAX_BLANK_LINES: Final = 1000
 """Lines at the beginning of a stream that may be blank."""
 
 _BEGIN_OF_LIST: Final = re.compile(rb'\{\s*"apiVersion":\s*"v1",\s*(?:"kind":\s*"List",\s*)?"items":')
-_TELLING: Final = 100
-_MOST_DIGITS: Final = 40
-_COUNTED_AT_ONCE: Final = 1000
+_SNIFF_BYTES: Final = 100
+_MAX_VERSION_DIGITS: Final = 40
+_PROGRESS_EVERY: Final = 1000
 
 
 class BadSource(GangerError):
-    """A file says nothing about a cluster, or cannot be read."""
+    """A file has nothing about a cluster, or cannot be read."""
 
 
 @dataclass
-class Tally:
-    """How many objects of each kind were read, and how many of others were skipped; each counts once.
+class ReadTally:
+    """The counts of the objects that were read and that were skipped, by kind; each object counts once.
 
-    `notes` are other remarks on the files. `on_count` is told now and then how many objects were found.
+    `notes` are other remarks on the files. `on_count` is called now and then with the number of objects.
     `declarations` are those of the user. The kinds that they and the files declare are read, too.
     """
 
@@ -180,29 +182,29 @@ class Tally:
     declarations: Sequence[JobKind] = ()
     _seen: set[tuple[str, str]] = field(default_factory=set)
 
-    def count(self, api_group: str, kind: str, name: str, *, is_job: bool = False) -> bool:
-        """Count an object; whether it is read. One of any kind is, if it `is_job`."""
-        wanted = is_job or is_needed_kind(api_group, kind) or self.declares(api_group, kind)
+    def count_object(self, api_group: str, kind: str, name: str, *, is_job: bool = False) -> bool:
+        """Count an object, and return whether it is read. One of any kind is, if it `is_job`."""
+        wanted = is_job or is_needed_kind(api_group, kind) or self.is_kind_declared(api_group, kind)
         if (kind, name) not in self._seen:
             self._seen.add((kind, name))
             (self.read if wanted else self.skipped)[kind] += 1
-            if len(self._seen) % _COUNTED_AT_ONCE == 0:
+            if len(self._seen) % _PROGRESS_EVERY == 0:
                 self.on_count(len(self._seen))
         return wanted
 
-    def takes_declaration(self, listed: ListedObject) -> bool:
+    def add_if_declaration(self, listed: ListedObject) -> bool:
         """Add `listed` to `declarations` if it is one; return whether it is. Raises BadRequest."""
         if found := is_job_kind_manifest(listed.heading):
             in_file = read_declarations([(msgspec.json.decode(listed.text), listed.place)])
             self.declarations = (*in_file, *self.declarations)  # the later one counts, which is the user's
         return found
 
-    def declares(self, api_group: str, kind: str) -> bool:
+    def is_kind_declared(self, api_group: str, kind: str) -> bool:
         return any(each.spec.kind == kind and each.job_kind.group == api_group for each in self.declarations)
 
 
-class Moment(msgspec.Struct, frozen=True, gc=False):
-    """Something that was observed, when (in microseconds) and where it stands in which file.
+class TimedObservation(msgspec.Struct, frozen=True, gc=False):
+    """An observation, its time in microseconds, and its place in its file.
 
     An object of a saved list has its `key`, and as `version` its resourceVersion or 0.
     """
@@ -215,14 +217,14 @@ class Moment(msgspec.Struct, frozen=True, gc=False):
 
 
 @dataclass(frozen=True)
-class Source:
+class ObservationSource:
     """Observations in their order, to be read once. `cluster`, `kind` and `lacks` are for ClusterObserved.
 
     `if_empty` is the error if neither this source nor another one has anything.
     """
 
     kind: str
-    moments: Iterator[Moment]
+    moments: Iterator[TimedObservation]
     lacks: Sequence[str] = ()
     cluster: str = ""
     listed: Sequence[KindListed] = ()
@@ -232,7 +234,7 @@ class Source:
 
 
 class _Fields(msgspec.Struct):
-    """The fields that tell the lines of streams apart."""
+    """The fields by which the formats of streams are detected."""
 
     event: msgspec.Raw = msgspec.Raw()
     object: msgspec.Raw = msgspec.Raw()
@@ -240,14 +242,14 @@ class _Fields(msgspec.Struct):
     type: msgspec.Raw = msgspec.Raw()
 
 
-class _Watched(msgspec.Struct, frozen=True):
+class _WatchLine(msgspec.Struct, frozen=True):
     """A line of a watch: what an API server sends, with the kind or without."""
 
     type: Literal["ADDED", "MODIFIED", "DELETED", "BOOKMARK"]
     object: dict[str, Any]
 
 
-class _Recorded(msgspec.Struct, frozen=True):
+class _RecorderLine(msgspec.Struct, frozen=True):
     """A line of kube-scheduler-simulator's recorder."""
 
     time: str
@@ -259,62 +261,74 @@ _CHANGES: Final[dict[str, Change]] = {"Add": "ADDED", "Update": "MODIFIED", "Del
 
 
 @contextmanager
-def opened_source(
-    path: Path, name: str, tally: Tally, namespace: str = "default", asked: str = ""
-) -> Iterator[Source]:
-    """What the file, folder or archive at `path`, which messages call `name`, says of a cluster.
+def open_file_source(
+    path: Path, name: str, tally: ReadTally, namespace: str = "default", asked: str = ""
+) -> Iterator[ObservationSource]:
+    """Yield the observations in the file, folder or archive at `path`, which messages call `name`.
 
     Listed objects without a namespace are in `namespace`. `asked` is the kind in the user's question.
     Raises BadSource, BadRequest or BadArchive with line, field and rule, also while it is read.
     """
     with ExitStack() as opened:
-        stream = None if is_container(path) else _stream(path, name, tally, opened)
+        stream = None if is_folder_or_archive(path) else _open_stream_source(path, name, tally, opened)
         if stream is not None:
             yield stream
             return
-        saved = read_saved(path, name, only_scheduling=True, asked=asked)
-        if (content := _audit_log_in(saved)) is not None:
-            yield _audited([content], name, tally, opened)
+        saved = read_saved_files(path, name, only_scheduling=True, asked=asked)
+        if (content := _single_document_audit_log(saved)) is not None:
+            yield _audit_log_source([content], name, tally, opened)
         else:
-            source = _listed(saved, name, tally, namespace, asked)
+            source = _object_list_source(saved, name, tally, namespace, asked)
             del saved  # its texts are freed with the last of their objects
             yield source
 
 
-def _stream(path: Path, name: str, tally: Tally, opened: ExitStack) -> Source | None:
+def _open_stream_source(
+    path: Path, name: str, tally: ReadTally, opened: ExitStack
+) -> ObservationSource | None:
     """The watch or the audit log in a file with an entry a line; None for other files."""
     fields = _Fields()
-    with _text_of(path) as file, suppress(BadArchive):
-        if _BEGIN_OF_LIST.match(file.read(_TELLING)):  # it may be one line, which is slow to read as such
+    with _open_as_utf8(path) as file, suppress(BadArchive):
+        if _BEGIN_OF_LIST.match(file.read(_SNIFF_BYTES)):  # it may be one line, which is slow to read as such
             return None
-    with _text_of(path) as file, suppress(BadArchive):  # a first line without end is no stream
-        first = islice(read_universal_lines(file), MOST_BLANK_LINES)
-        fields = _fields_of(next(filter(bytes.strip, first), b""))
+    with _open_as_utf8(path) as file, suppress(BadArchive):  # a first line without end is no stream
+        first = islice(read_universal_lines(file), MAX_BLANK_LINES)
+        fields = _sniff_line_fields(next(filter(bytes.strip, first), b""))
     if fields.event and fields.resource:
-        return Source("watch", _in_time(_recorded(opened.enter_context(_text_of(path)), name), tally))
+        return ObservationSource(
+            "watch",
+            _timestamp_observations(
+                _read_recorder_lines(opened.enter_context(_open_as_utf8(path)), name), tally
+            ),
+        )
     if fields.type and fields.object:
-        return Source("watch", _in_time(_watched(opened.enter_context(_text_of(path)), name), tally))
-    if _has_audited_lines(path):
-        lines = read_universal_lines(opened.enter_context(_text_of(path)))
-        return _audited(lines, name, tally, opened)
+        return ObservationSource(
+            "watch",
+            _timestamp_observations(
+                _read_watch_lines(opened.enter_context(_open_as_utf8(path)), name), tally
+            ),
+        )
+    if _has_audit_log_lines(path):
+        lines = read_universal_lines(opened.enter_context(_open_as_utf8(path)))
+        return _audit_log_source(lines, name, tally, opened)
     return None
 
 
 @contextmanager
-def _text_of(path: Path) -> Iterator[BinaryIO]:
+def _open_as_utf8(path: Path) -> Iterator[BinaryIO]:
     with open_archive(path, "r") as file, as_utf8_stream(file) as text:
         yield text
 
 
-def _has_audited_lines(path: Path) -> bool:
+def _has_audit_log_lines(path: Path) -> bool:
     """Whether one of the first lines of a file is of an audit log. Others may stand before it."""
-    with _text_of(path) as file, suppress(BadArchive):
-        lines = islice(read_universal_lines(file, most=MOST_OF_OBJECT), MOST_BLANK_LINES)
-        return is_audit_log(takewhile(lambda line: not line.startswith(LOGS), lines))
+    with _open_as_utf8(path) as file, suppress(BadArchive):
+        lines = islice(read_universal_lines(file, most=MOST_OF_OBJECT), MAX_BLANK_LINES)
+        return is_audit_log(takewhile(lambda line: not line.startswith(LOGS_MARKER), lines))
     return False
 
 
-def _audit_log_in(saved: Saved) -> bytes | None:
+def _single_document_audit_log(saved: SavedFiles) -> bytes | None:
     """The text of a single file, if it is an audit log in one JSON document."""
     file = next((file for file in saved.files if not file.path), None)
     if (
@@ -326,31 +340,31 @@ def _audit_log_in(saved: Saved) -> bytes | None:
         return None
     first = list(islice(file.documents[0], 1))
     file.documents[0] = chain(first, file.documents[0])
-    if any(map(without_decoding, first)):
+    if any(map(parse_heading_only, first)):
         return None
     content = file.content[:]
-    release()
+    release_mapped_pages()
     return content if is_audit_log([content]) else None
 
 
-def _audited(entries: Iterable[bytes], name: str, tally: Tally, opened: ExitStack) -> Source:
-    from ganger.sources.reading.audit_logs import opened_audit_log
+def _audit_log_source(
+    entries: Iterable[bytes], name: str, tally: ReadTally, opened: ExitStack
+) -> ObservationSource:
+    from ganger.sources.reading.audit_logs import open_audit_log
 
-    log = opened.enter_context(
-        opened_audit_log(entries, name, (each.job_kind for each in tally.declarations))
-    )
-    return Source("audit", _in_requests(log, name, tally), log.lacks)
+    log = opened.enter_context(open_audit_log(entries, name, (each.job_kind for each in tally.declarations)))
+    return ObservationSource("audit", _audit_observations(log, name, tally), log.lacks)
 
 
-def _in_requests(log: "AuditLog", name: str, tally: Tally) -> Iterator[Moment]:
+def _audit_observations(log: "AuditLog", name: str, tally: ReadTally) -> Iterator[TimedObservation]:
     """The observations of an audit log. Like the times in objects, theirs are whole seconds: so those of a
     second are written together, which takes half the time."""
     for at, place, seen in log.observations:
-        tally.count(seen.api_group, seen.kind, f"{place.namespace}/{place.name}")
-        yield Moment(at - at % SECOND, seen, name)
+        tally.count_object(seen.api_group, seen.kind, f"{place.namespace}/{place.name}")
+        yield TimedObservation(at - at % SECOND, seen, name)
 
 
-def _fields_of(line: bytes) -> _Fields:
+def _sniff_line_fields(line: bytes) -> _Fields:
     try:
         return msgspec.json.decode(line, type=_Fields)
     except (msgspec.DecodeError, UnicodeDecodeError, RecursionError):
@@ -361,18 +375,18 @@ _Line = tuple[Change, dict[str, Any], str | None, str]
 """A change, the object, when it was seen, and the place of the line."""
 
 
-def _watched(file: BinaryIO, name: str) -> Iterator[_Line]:
-    for line, place in _decoded(file, name, _Watched):
+def _read_watch_lines(file: BinaryIO, name: str) -> Iterator[_Line]:
+    for line, place in _decode_lines(file, name, _WatchLine):
         if line.type != "BOOKMARK":
             yield line.type, line.object, None, place
 
 
-def _recorded(file: BinaryIO, name: str) -> Iterator[_Line]:
-    for line, place in _decoded(file, name, _Recorded):
+def _read_recorder_lines(file: BinaryIO, name: str) -> Iterator[_Line]:
+    for line, place in _decode_lines(file, name, _RecorderLine):
         yield _CHANGES[line.event], line.resource, line.time, place
 
 
-def _decoded(file: BinaryIO, name: str, form: Any) -> Iterator[tuple[Any, str]]:
+def _decode_lines(file: BinaryIO, name: str, form: Any) -> Iterator[tuple[Any, str]]:
     decode: Callable[[bytes], Any] = msgspec.json.Decoder(form).decode
     for number, line in enumerate(read_universal_lines(file), 1):
         if line.strip():
@@ -385,48 +399,56 @@ def _decoded(file: BinaryIO, name: str, form: Any) -> Iterator[tuple[Any, str]]:
                 raise BadSource(f"{place}: {problem}") from error
 
 
-def _in_time(lines: Iterable[_Line], tally: Tally) -> Iterator[Moment]:
-    """The observations of a stream, each as late as all the times that it has shown by then say."""
+def _timestamp_observations(lines: Iterable[_Line], tally: ReadTally) -> Iterator[TimedObservation]:
+    """Yield the observations of a stream, each at the newest time that the stream has shown so far."""
     at = 0
     for change, body, seen_at, place in lines:
-        api_group, kind, key = _identity(body, place)
-        at = max(at, _newest(_times_in(body, seen_at)))
-        if tally.count(api_group, kind, key):
-            yield Moment(at, Observation(change, api_group, kind, body), place)
+        api_group, kind, key = _group_kind_and_key(body, place)
+        at = max(at, _newest_time(_timestamps_in(body, seen_at)))
+        if tally.count_object(api_group, kind, key):
+            yield TimedObservation(at, Observation(change, api_group, kind, body), place)
 
 
-def _listed(saved: Saved, name: str, tally: Tally, namespace: str, asked: str) -> Source:
-    """Objects as they are at one moment, which is the newest time that stands in one of them."""
-    found: list[tuple[Observation, str, str, int]] = []
+def _object_list_source(
+    saved: SavedFiles, name: str, tally: ReadTally, namespace: str, asked: str
+) -> ObservationSource:
+    """Return the objects as of one moment: the newest time that one of them has."""
+    observations: list[tuple[Observation, str, str, int]] = []
     skipped: Counter[str] = Counter()
     times: set[str] = set()
     undeclared: list[tuple[ObjectName, ListedObject]] = []
 
-    def take(listed: ListedObject, api_group: str, kind: str, key: str, *, is_job: bool = False) -> None:
-        if tally.count(api_group, kind, key, is_job=is_job):
+    def add_if_read(
+        listed: ListedObject, api_group: str, kind: str, key: str, *, is_job: bool = False
+    ) -> None:
+        if tally.count_object(api_group, kind, key, is_job=is_job):
             seen = Observation("ADDED", api_group, kind, listed.text)
-            found.append((seen, listed.place, key, _version_of(listed.heading)))
+            observations.append((seen, listed.place, key, _resource_version_number(listed.heading)))
         else:
             skipped[kind] += 1
 
     def objects() -> Iterator[tuple[ListedObject, tuple[str, str, str]]]:
         for file in saved.files:
-            with saved.if_not_needed(file, asked):
-                yield from (each for each in _named_objects(file) if not tally.takes_declaration(each[0]))
+            with saved.skip_errors_if_unneeded(file, asked):
+                yield from (
+                    each for each in _objects_with_identity(file) if not tally.add_if_declaration(each[0])
+                )
 
-    for listed, (api_group, kind, key) in releasing(objects()):
-        times.update(_times_in(listed.heading))
-        if key.startswith("/") and (is_needed_kind(api_group, kind) or tally.declares(api_group, kind)):
-            listed = in_namespace(listed, namespace)
-            _, _, key = _identity(listed.heading, listed.place)
+    for listed, (api_group, kind, key) in with_page_release(objects()):
+        times.update(_timestamps_in(listed.heading))
+        if key.startswith("/") and (
+            is_needed_kind(api_group, kind) or tally.is_kind_declared(api_group, kind)
+        ):
+            listed = with_default_namespace(listed, namespace)
+            _, _, key = _group_kind_and_key(listed.heading, listed.place)
         if undeclared_job_kind(api_group, kind) and not key.startswith("/"):
             undeclared.append((ObjectName(api_group, kind, *key.split("/", 1)), listed))
         else:
-            take(listed, api_group, kind, key)
-    dumps = [each for file in saved.files for each in facts_in(file)]
+            add_if_read(listed, api_group, kind, key)
+    dumps = [each for file in saved.files for each in read_dump_facts(file)]
     asked_for = [KindListed(kind=one.kind, namespace=one.namespace) for each in dumps for one in each.listed]
     if undeclared:
-        read = (seen.object for seen, *_ in releasing(found))
+        read = (seen.object for seen, *_ in with_page_release(observations))
         for group, kind in sorted({each[:2] for each, _ in undeclared}):
             other = Kind(name=kind, group=group, versions=(), plural=f"{kind.lower()}s")
             tally.notes += filter(None, (describe_kind_mismatch(each, other) for each in tally.declarations))
@@ -437,17 +459,17 @@ def _listed(saved: Saved, name: str, tally: Tally, namespace: str, asked: str) -
         }
         parts = select_job_parts(texts, read, asked, jobs)
         for each, listed in undeclared:
-            take(listed, each.group, each.kind, f"{each.namespace}/{each.name}", is_job=each in parts)
-    at = _newest([*times, *(each.time for each in dumps)])
-    asked_for += (one for file in saved.files for one in empty_kinds_in(file))
-    asked_for += absent_kinds_among([each[0] for each in found])
+            add_if_read(listed, each.group, each.kind, f"{each.namespace}/{each.name}", is_job=each in parts)
+    at = _newest_time([*times, *(each.time for each in dumps)])
+    asked_for += (one for file in saved.files for one in kinds_listed_as_empty(file))
+    asked_for += infer_absent_device_classes([each[0] for each in observations])
     tally.notes += saved.notes
     others = ", ".join(f"{count} {kind}" for kind, count in sorted(skipped.items()))
     remarks = "; ".join(filter(None, [others and f"skipped: {others}", *saved.lacks[:1]]))
     if_empty = f"{name} has no Node, Pod or PodGroup{f' ({remarks})' if remarks else ''}: {SAVE_AGAIN}"
-    return Source(
+    return ObservationSource(
         "objects",
-        (Moment(at, *each) for each in found),
+        (TimedObservation(at, *each) for each in observations),
         [*saved.lacks, *(lack for each in dumps for lack in each.lacks)],
         cluster=next((each.cluster for each in dumps), ""),
         listed=list(dict.fromkeys(asked_for)),
@@ -456,30 +478,30 @@ def _listed(saved: Saved, name: str, tally: Tally, namespace: str, asked: str) -
     )
 
 
-def _named_objects(file: SavedFile) -> Iterator[tuple[ListedObject, tuple[str, str, str]]]:
+def _objects_with_identity(file: SavedFile) -> Iterator[tuple[ListedObject, tuple[str, str, str]]]:
     """The objects of `file`, each with its identity. In a folder or an archive, other data is passed over.
 
     Raises BadSource if a file is known to be something else, or to be cut off.
     """
     if not (file.path or file.parts or file.messages):
-        raise BadSource(f"{file.name} {problem_with(b'')}")
+        raise BadSource(f"{file.name} {describe_unreadable_file(b'')}")
     try:
         for listed in chain.from_iterable(map(listed_objects, file.objects())):
             try:
-                identity = _identity(listed.heading, listed.place)
+                identity = _group_kind_and_key(listed.heading, listed.place)
             except (BadRequest, BadSource):
-                if not file.path or _is_needed(listed.heading):
+                if not file.path or _is_damaged_needed_object(listed.heading):
                     raise
             else:
                 yield listed, identity
     except (BadRequest, BadSource) as error:
         part = file.parts[-1]
-        if not part.is_json and (problem := problem_with(file.content[part.start : part.end])):
+        if not part.is_json and (problem := describe_unreadable_file(file.content[part.start : part.end])):
             raise BadSource(f"{file.name} {problem}") from error
         raise
 
 
-def _is_needed(body: dict[str, Any]) -> bool:
+def _is_damaged_needed_object(body: dict[str, Any]) -> bool:
     """Whether data without a kind or a name is a damaged object that scheduling reads, or a cut list."""
     kind = body.get("kind")
     if kind is None:
@@ -488,13 +510,12 @@ def _is_needed(body: dict[str, Any]) -> bool:
     return "metadata" in body and is_needed_kind(*name) and not is_read_only_kind(*name)
 
 
-def _version_of(body: dict[str, Any]) -> int:
+def _resource_version_number(body: dict[str, Any]) -> int:
     version = str(body["metadata"].get("resourceVersion"))
-    return int(version) if version.isdecimal() and len(version) < _MOST_DIGITS else 0
+    return int(version) if version.isdecimal() and len(version) < _MAX_VERSION_DIGITS else 0
 
 
-def _identity(body: dict[str, Any], place: str) -> tuple[str, str, str]:
-    """The API group, the kind and the key of an object."""
+def _group_kind_and_key(body: dict[str, Any], place: str) -> tuple[str, str, str]:
     kind, metadata = body.get("kind"), body.get("metadata")
     if not isinstance(kind, str) or not kind:
         raise BadRequest(f"{place}: kind: Required value: an object says of which kind it is")
@@ -504,7 +525,7 @@ def _identity(body: dict[str, Any], place: str) -> tuple[str, str, str]:
     return api_group, kind, f"{metadata.get('namespace') or ''}/{metadata['name']}"
 
 
-def _times_in(body: Any, *more: str | None) -> list[str]:
+def _timestamps_in(body: Any, *more: str | None) -> list[str]:
     """The times that an object and its conditions show."""
     metadata, status = body.get("metadata") or {}, body.get("status") or {}
     texts = [*more, metadata.get("creationTimestamp"), body.get("eventTime"), body.get("lastTimestamp")]
@@ -515,10 +536,10 @@ def _times_in(body: Any, *more: str | None) -> list[str]:
     return [text for text in texts if isinstance(text, str)]
 
 
-def _newest(times: Iterable[str]) -> int:
+def _newest_time(times: Iterable[str]) -> int:
     """The newest of `times` in microseconds; 0 if there is none."""
     newest = 0
     for text in times:
-        with suppress(ValueError):  # the observer says what is wrong with the object
+        with suppress(ValueError):  # the observer reports what is wrong with the object
             newest = max(newest, parse_rfc3339(text))
     return newest

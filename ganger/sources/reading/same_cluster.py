@@ -8,7 +8,7 @@ import msgspec
 from ganger.domain.admission.priority import SYSTEM_CLASSES
 from ganger.domain.kube.kinds import NAMESPACE, NODE, POD, PRIORITY_CLASS
 from ganger.domain.workloads.trimming.trimmed_objects import Source
-from ganger.sources.reading.files import BadSource, Moment
+from ganger.sources.reading.files import BadSource, TimedObservation
 
 _MADE_ONCE: Final = frozenset(
     [
@@ -16,44 +16,44 @@ _MADE_ONCE: Final = frozenset(
         *((PRIORITY_CLASS.name, name) for name in SYSTEM_CLASSES),
     ]
 )
-"""Objects that an API server makes when it first starts. Their uids tell clusters apart."""
+"""Objects that an API server makes when it first starts. Their uids identify the cluster."""
 
 
-def check_same_cluster(moments: Iterable[Moment]) -> None:
+def check_same_cluster(moments: Iterable[TimedObservation]) -> None:
     """Raise BadSource if objects that every cluster has once have several uids."""
-    known: dict[tuple[str, str], tuple[str, str]] = {}
+    first_seen: dict[tuple[str, str], tuple[str, str]] = {}
     for moment in moments:
         if moment.seen.kind not in (NAMESPACE.name, PRIORITY_CLASS.name):
             continue
-        metadata = outline_of(moment.seen.object).metadata
+        metadata = parse_outline(moment.seen.object).metadata
         identity = (moment.seen.kind, metadata.name)
         if identity not in _MADE_ONCE or not metadata.uid:
             continue
-        uid, file = known.setdefault(identity, (metadata.uid, _file(moment)))
+        uid, file = first_seen.setdefault(identity, (metadata.uid, _file_name(moment)))
         if uid != metadata.uid:
-            raise BadSource(f"{file} and {_file(moment)} are of different clusters: give files of one")
+            raise BadSource(f"{file} and {_file_name(moment)} are of different clusters: give files of one")
 
 
-def check_pods_have_nodes(moments: Iterable[Moment]) -> None:
+def check_pods_have_nodes(moments: Iterable[TimedObservation]) -> None:
     """Raise BadSource if there are Nodes, and Pods that run, but all on other Nodes."""
     nodes: dict[str, str] = {}
     used: dict[str, str] = {}
     for moment in moments:
         if moment.seen.kind == NODE.name:
-            nodes[outline_of(moment.seen.object).metadata.name] = _file(moment)
-        elif moment.seen.kind == POD.name and (node := outline_of(moment.seen.object).node):
-            used[node] = _file(moment)
+            nodes[parse_outline(moment.seen.object).metadata.name] = _file_name(moment)
+        elif moment.seen.kind == POD.name and (node := parse_outline(moment.seen.object).node):
+            used[node] = _file_name(moment)
     if nodes and used and not nodes.keys() & used.keys():
         pods, others = next(iter(used.values())), next(iter(nodes.values()))
         raise BadSource(f"no Pod in {pods} runs on a Node in {others}: give files of one cluster")
 
 
-def _file(moment: Moment) -> str:
+def _file_name(moment: TimedObservation) -> str:
     """The name of the file that a moment is from."""
     return moment.place.partition(", ")[0]
 
 
-# The few fields that tell an observed object from others, without reading all of it.
+# The few fields that identify an observed object, without reading all of it.
 
 
 class _Metadata(msgspec.Struct, frozen=True):
@@ -81,6 +81,6 @@ class Outline(msgspec.Struct, frozen=True):
 _decode = msgspec.json.Decoder(Outline).decode
 
 
-def outline_of(source: Source) -> Outline:
+def parse_outline(source: Source) -> Outline:
     """The outline of an object with a name."""
     return msgspec.convert(source, Outline) if isinstance(source, dict) else _decode(source)

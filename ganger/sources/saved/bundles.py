@@ -1,4 +1,4 @@
-"""Which files of a folder or a support bundle have objects, and what their names say.
+"""Selects the files of a folder or a support bundle that have objects, and infers kinds from their names.
 
 Sources: kubectl, `cluster-info dump`; troubleshoot.sh, collector `clusterResources`; `oc adm inspect`.
 """
@@ -14,12 +14,12 @@ from ganger.sources.saved.mapped_text import Text
 from ganger.sources.saved.messages import KIND_NAMES
 from ganger.store.files.compression import MAX_FILE_BYTES
 
-CLUSTER_INFO: Final = (
+CLUSTER_INFO_NOTE: Final = (
     "`kubectl cluster-info dump` saves no PodGroups, PriorityClasses, budgets, volumes or devices, so they"
     " were not read from it. Without -A, it has the Pods of two namespaces at most"
 )
 
-_OF_OBJECTS: Final = re.compile(
+_OBJECT_FILE_NAME: Final = re.compile(
     r"(?:\.(?:jsonl?|ndjson|ya?ml)|dump[^/]*\.txt)(?:\.gz|\.zst)?$", re.IGNORECASE
 )
 _ARCHIVE: Final = re.compile(r"\.(?:zip|tgz|tar(?:\.\w+)?)$", re.IGNORECASE)
@@ -34,13 +34,13 @@ _SHORT: Final = {
     "resource-quota": "resourcequotas",
 }
 _CLUSTER_INFO: Final = (b"\nkind: ReplicationControllerList", b'"kind": "ReplicationControllerList"')
-_MOST_OF_MESSAGE: Final = 2000
+_MAX_MESSAGE_BYTES: Final = 2000
 """A `pods.json` without Pods that is shorter may have kubectl's reason for that."""
 
 
 def may_have_objects(path: str) -> bool:
-    """Whether a file is named like JSON or YAML. macOS keeps the attributes of `x` in `._x`."""
-    return _OF_OBJECTS.search(path) is not None and not path.rpartition("/")[2].startswith("._")
+    """Whether a file is named like JSON or YAML. macOS stores the attributes of `x` in `._x`."""
+    return _OBJECT_FILE_NAME.search(path) is not None and not path.rpartition("/")[2].startswith("._")
 
 
 def is_named_like_an_archive(path: str) -> bool:
@@ -49,10 +49,10 @@ def is_named_like_an_archive(path: str) -> bool:
 
 def is_about_scheduling(path: str, content: Text, asked: str = "") -> bool:
     """Whether the name or the text of a file has a kind that is read, or the one that is `asked` about."""
-    is_named = path.rpartition("/")[2].partition(".")[0] in KIND_NAMES and len(content) < _MOST_OF_MESSAGE
+    is_named = path.rpartition("/")[2].partition(".")[0] in KIND_NAMES and len(content) < _MAX_MESSAGE_BYTES
     return (
         is_named
-        or bool(implied_by_path(path))
+        or bool(type_meta_from_path(path))
         or len(content) > MAX_FILE_BYTES
         or bool(_NAMES_A_KIND.search(content))
         or bool(
@@ -61,37 +61,37 @@ def is_about_scheduling(path: str, content: Text, asked: str = "") -> bool:
     )
 
 
-def is_needed(path: str, content: Text, asked: str) -> bool:
+def is_needed_for_question(path: str, content: Text, asked: str) -> bool:
     """Whether a question about the `asked` kind, or about all jobs, can have no answer without a file.
 
-    Its path tells its kind. If not, it may have each kind that its text names.
+    Its path determines its kind. If not, it may have each kind that its text names.
     """
     folder, _, name = path.rpartition("/")
     words = (name.partition(".")[0], folder.rpartition("/")[2].partition(".")[0])
-    kind = implied_by_path(path).get("kind") or next(filter(None, map(KIND_NAMES.get, words)), None)
+    kind = type_meta_from_path(path).get("kind") or next(filter(None, map(KIND_NAMES.get, words)), None)
     jobs = [normalize_kind(asked)] if asked else [each.declared.kind.name for each in READERS]
     needed = "|".join(map(re.escape, [*(each.name for each in KINDS), *jobs])).encode()
     text = content if kind is None else f"kind: {kind}".encode()
     return re.search(rb"%b(?:%b)(?:List)?\b" % (_KIND_IS, needed), text, re.IGNORECASE) is not None
 
 
-def lists_errors(path: str) -> bool:
+def is_errors_file(path: str) -> bool:
     """Whether troubleshoot.sh has saved in this file why it could not list a kind."""
     return path.endswith("-errors.json")
 
 
-def implied_by_path(path: str) -> dict[str, Any]:
+def type_meta_from_path(path: str) -> dict[str, Any]:
     """The `apiVersion` and `kind` of the objects in a file. Older bundles have arrays without them."""
     found = _RESOURCE.search(path)
     kind = None if found is None else _BY_FILE.get(_SHORT.get(found[1], found[1].replace("-", "")))
     return {} if kind is None else {"apiVersion": kind.api_version, "kind": kind.name}
 
 
-def is_of_cluster_info(path: str) -> bool:
+def is_cluster_info_file_name(path: str) -> bool:
     """Whether only `kubectl cluster-info dump --output-directory` writes a file of this name."""
     return path.rpartition("/")[2] in ("replication-controllers.json", "replication-controllers.yaml")
 
 
-def is_cluster_info(content: Text, parts: int) -> bool:
+def is_cluster_info_output(content: Text, parts: int) -> bool:
     """Whether a text with so many `parts` is the output of `kubectl cluster-info dump`."""
     return parts > 1 and any(content.find(mark) >= 0 for mark in _CLUSTER_INFO)

@@ -13,11 +13,11 @@ from pathlib import Path
 from typing import IO, Any, BinaryIO, Final, NamedTuple, cast
 
 from ganger.domain.errors import BadRequest
-from ganger.sources.saved.limits import MOST_OF_INDEX, MOST_UNPACKED, Allowance
+from ganger.sources.saved.limits import MOST_OF_INDEX, MOST_UNPACKED, ReadBudget
 from ganger.store.errors import TooLarge
 from ganger.store.files.compression import open_decompressed
 
-BLOCK: Final = 512
+TAR_BLOCK_BYTES: Final = 512
 """Bytes of a header in a tar archive."""
 
 _ZIP: Final = (b"PK\x03\x04", b"PK\x05\x06")
@@ -36,7 +36,7 @@ def is_archive(beginning: bytes) -> bool:
     return beginning.startswith(_ZIP) or beginning[257:263] in (b"ustar\0", b"ustar ")
 
 
-def in_folder(folder: Path, allowance: Allowance, *, recursive: bool) -> Iterator[Member]:
+def walk_folder(folder: Path, allowance: ReadBudget, *, recursive: bool) -> Iterator[Member]:
     """The regular files in `folder`. Links to folders are not followed, nor are hidden folders entered."""
     waiting = [folder]
     while waiting:
@@ -50,7 +50,9 @@ def in_folder(folder: Path, allowance: Allowance, *, recursive: bool) -> Iterato
                     waiting.append(path)
 
 
-def in_archive(file: BinaryIO, name: str, allowance: Allowance, visit: Callable[[Member], None]) -> None:
+def visit_archive_files(
+    file: BinaryIO, name: str, allowance: ReadBudget, visit: Callable[[Member], None]
+) -> None:
     """Call `visit` for each regular file in the archive `file`. Raises BadRequest if it is damaged."""
     import tarfile
     import zipfile
@@ -58,7 +60,7 @@ def in_archive(file: BinaryIO, name: str, allowance: Allowance, visit: Callable[
     is_zip = file.read(len(_ZIP[0])) in _ZIP
     file.seek(0)
     try:
-        for member in (_in_zip if is_zip else _in_tar)(file, name, allowance):
+        for member in (_zip_members if is_zip else _tar_members)(file, name, allowance):
             visit(member)
     except (
         tarfile.TarError,
@@ -72,39 +74,39 @@ def in_archive(file: BinaryIO, name: str, allowance: Allowance, visit: Callable[
         raise BadRequest(f"{name} is a damaged archive ({error}): get it again") from error
 
 
-def _in_zip(file: BinaryIO, name: str, allowance: Allowance) -> Iterator[Member]:
+def _zip_members(file: BinaryIO, name: str, allowance: ReadBudget) -> Iterator[Member]:
     import zipfile
 
-    def opened(entry: zipfile.ZipInfo) -> IO[bytes]:
+    def open_entry(entry: zipfile.ZipInfo) -> IO[bytes]:
         # zipfile decompresses other methods without a limit on memory.
         if entry.flag_bits & 1 or entry.compress_type not in (zipfile.ZIP_STORED, zipfile.ZIP_DEFLATED):
             raise BadRequest(f"{name} has a password, or another compression than deflate: {_UNPACK}")
         return archive.open(entry)
 
-    with zipfile.ZipFile(cast(IO[bytes], _Guarded(file, name))) as archive:
+    with zipfile.ZipFile(cast(IO[bytes], _ReadLimitedFile(file, name))) as archive:
         for entry in archive.infolist():
             allowance.count_file()
             if not entry.is_dir():
-                yield Member(entry.filename.replace("\\", "/"), partial(opened, entry))
+                yield Member(entry.filename.replace("\\", "/"), partial(open_entry, entry))
 
 
-def _in_tar(file: BinaryIO, name: str, allowance: Allowance) -> Iterator[Member]:
+def _tar_members(file: BinaryIO, name: str, allowance: ReadBudget) -> Iterator[Member]:
     import tarfile
 
     with closing(open_decompressed(file)) as content:
-        stream = _Forward(content, name)
+        stream = _ForwardOnlyFile(content, name)
         with tarfile.open(fileobj=cast(IO[bytes], stream), mode="r:") as archive:
             for entry in archive:
                 allowance.count_file()
                 if entry.isreg():
                     opened = cast(Callable[[], IO[bytes]], partial(archive.extractfile, entry))
                     yield Member(entry.name.removeprefix("./"), opened)
-        if stream.last != bytes(BLOCK):  # tarfile takes a missing or damaged header for the end
+        if stream.last != bytes(TAR_BLOCK_BYTES):  # tarfile takes a missing or damaged header for the end
             raise EOFError("its end is missing")
         stream.seek(stream.tell() + MOST_OF_INDEX)  # the checksum of gzip follows the padding
 
 
-class _Guarded:
+class _ReadLimitedFile:
     """A file that refuses large reads: zipfile and tarfile read an index of any size at once."""
 
     def __init__(self, file: BinaryIO, name: str) -> None:
@@ -121,14 +123,14 @@ class _Guarded:
         return getattr(self._file, name)
 
 
-class _Forward(_Guarded):
+class _ForwardOnlyFile(_ReadLimitedFile):
     """A stream that seeks by reading, up to MOST_UNPACKED. `last` is what was read last."""
 
     last = b""
     _position = 0
 
     def read(self, size: int = -1) -> bytes:
-        self._check(self._position + size)
+        self._check_unpacked_size(self._position + size)
         self.last = super().read(size)
         self._position += len(self.last)
         return self.last
@@ -136,7 +138,7 @@ class _Forward(_Guarded):
     def seek(self, position: int, whence: int = SEEK_SET) -> int:
         if whence != SEEK_SET or position < self._position:
             raise ValueError("a file in it has a wrong size")
-        self._check(position)
+        self._check_unpacked_size(position)
         while self._position < position and self.read(min(position - self._position, 1 << 20)):
             pass
         return self._position
@@ -147,6 +149,6 @@ class _Forward(_Guarded):
     def tell(self) -> int:
         return self._position
 
-    def _check(self, position: int) -> None:
+    def _check_unpacked_size(self, position: int) -> None:
         if position > MOST_UNPACKED:
             raise TooLarge(f"{self._name} contains more than {MOST_UNPACKED >> 30} GiB, the limit: {_UNPACK}")

@@ -1,4 +1,4 @@
-"""What a saved list says beside its objects: when it was made, and which kinds were asked for."""
+"""The metadata of a saved list: when it was made, and which kinds were asked for."""
 
 import re
 from collections.abc import Sequence
@@ -13,13 +13,13 @@ from ganger.domain.kube.times import parse_rfc3339
 from ganger.domain.log.events import KindListed
 from ganger.domain.observing.observer import Observation
 from ganger.domain.workloads.read_kinds.field_selection import as_json
-from ganger.sources.saved.mapped_text import releasing
+from ganger.sources.saved.mapped_text import with_page_release
 from ganger.sources.saved.reader import SavedFile
 
-FIELD: Final = "ganger"
+DUMP_FIELD: Final = "ganger"
 """The field of a List in which `ganger dump` writes `DumpFacts`."""
 
-_MOST_OF_EMPTY: Final = 300
+_MAX_EMPTY_LIST_BYTES: Final = 300
 _EMPTY: Final = re.compile(rb"""\bitems"?\s*:\s*\[\s*\]""")
 _KIND: Final = re.compile(rb"""\bkind"?\s*:\s*"?(\w*)List\b""")
 _CLASS_NAME: Final = re.compile(rb'"deviceClassName":\s*"([^"]+)"')
@@ -44,34 +44,35 @@ class DumpFacts(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 class _Frame(msgspec.Struct):
-    facts: Any = msgspec.field(default=None, name=FIELD)
+    facts: Any = msgspec.field(default=None, name=DUMP_FIELD)
 
 
-def facts_in(file: SavedFile) -> list[DumpFacts]:
-    """Those of each list that `ganger dump` has written. Raises BadRequest."""
-    found = []
+def read_dump_facts(file: SavedFile) -> list[DumpFacts]:
+    """Return the DumpFacts of each list in `file` that `ganger dump` has written. Raises BadRequest."""
+    facts = []
     for part in (each for each in file.parts if each.is_json):
         text = memoryview(file.content)[part.start : part.end] if part.listed is None else part.listed.frame
         written = None
-        with suppress(msgspec.DecodeError, UnicodeError, RecursionError):  # reading its objects tells of that
+        with suppress(msgspec.DecodeError, UnicodeError, RecursionError):  # reading its objects reports that
             written = msgspec.json.decode(text, type=_Frame).facts
         if isinstance(written, dict):
             try:
-                found.append(msgspec.convert(written, DumpFacts))
-                parse_rfc3339(found[-1].time)
+                facts.append(msgspec.convert(written, DumpFacts))
+                parse_rfc3339(facts[-1].time)
             except ValueError as error:
-                raise BadRequest(f"{file.name}: {FIELD}: Invalid value: {error}") from error
-    return found
+                raise BadRequest(f"{file.name}: {DUMP_FIELD}: Invalid value: {error}") from error
+    return facts
 
 
-def empty_kinds_in(file: SavedFile) -> list[KindListed]:
+def kinds_listed_as_empty(file: SavedFile) -> list[KindListed]:
     """The cluster-wide kinds about volumes and devices of which an empty list shows that none exists.
 
-    kubectl calls every list `List`. Then only the name of the file tells, as `deviceclasses.yaml` does.
+    kubectl calls every list `List`. Then only the name of the file shows the kind, as `deviceclasses.yaml`
+    does.
     """
     stem = file.name.rpartition("/")[2].partition(".")[0].lower()
     found = []
-    for part in (each for each in file.parts if each.end - each.start < _MOST_OF_EMPTY):
+    for part in (each for each in file.parts if each.end - each.start < _MAX_EMPTY_LIST_BYTES):
         text = file.content[part.start : part.end]
         if _EMPTY.search(text) and (named := _KIND.search(text)):
             word = named[1].decode() or (stem if len(file.parts) == 1 else "")
@@ -80,15 +81,15 @@ def empty_kinds_in(file: SavedFile) -> list[KindListed]:
     return found
 
 
-def absent_kinds_among(objects: Sequence[Observation]) -> list[KindListed]:
-    """DeviceClasses are as good as listed if the scheduler says of each claimed one that it is missing."""
+def infer_absent_device_classes(objects: Sequence[Observation]) -> list[KindListed]:
+    """Count DeviceClasses as listed if the scheduler reports each claimed one as missing."""
 
-    def named(pattern: re.Pattern[bytes], *kinds: str) -> set[bytes]:
-        texts = (as_json(each.object) for each in releasing(objects) if each.kind in kinds)
+    def find_names(pattern: re.Pattern[bytes], *kinds: str) -> set[bytes]:
+        texts = (as_json(each.object) for each in with_page_release(objects) if each.kind in kinds)
         return {name for text in texts for name in pattern.findall(bytes(text))}
 
     if any(each.kind == DEVICE_CLASS.name for each in objects):
         return []
-    claimed = named(_CLASS_NAME, RESOURCE_CLAIM.name, RESOURCE_CLAIM_TEMPLATE.name)
-    is_absent = claimed and claimed <= named(_NO_CLASS, POD.name)
+    claimed = find_names(_CLASS_NAME, RESOURCE_CLAIM.name, RESOURCE_CLAIM_TEMPLATE.name)
+    is_absent = claimed and claimed <= find_names(_NO_CLASS, POD.name)
     return [KindListed(kind=DEVICE_CLASS.name, namespace="")] if is_absent else []

@@ -7,16 +7,16 @@ from typing import Final, NamedTuple
 
 import msgspec
 
-from ganger.sources.saved.limits import MOST_OF_OBJECT, Allowance
-from ganger.sources.saved.mapped_text import WINDOW, release
+from ganger.sources.saved.limits import MOST_OF_OBJECT, ReadBudget
+from ganger.sources.saved.mapped_text import WINDOW, release_mapped_pages
 
 _skip: Final = msgspec.json.Decoder(msgspec.Raw).decode
 _TRAILING: Final = "JSON is malformed: trailing characters (byte "
 _BYTE: Final = re.compile(r" \(byte (\d+)\)$")
 _EMPTY: Final = re.compile(rb"\s*\[\s*\]")
 _FIELD: Final = re.compile(rb'[ \t\r\n]{0,999}"(\w{1,99})"[ \t\r\n]{0,999}:[ \t\r\n]{0,999}')
-_MOST_FIELDS: Final = 10
-_MOST_OF_FRAME: Final = 4096
+_MAX_FIELDS: Final = 10
+_MAX_FRAME_BYTES: Final = 4096
 
 
 class NotJson(Exception):
@@ -28,7 +28,7 @@ class NotJson(Exception):
 
 
 def end_of_value(text: memoryview, start: int) -> int:
-    """Where the value at `start` and the blanks after it end. Raises NotJson.
+    """Return where the value at `start` and the blanks after it end. Raises NotJson.
 
     msgspec decodes only whole texts, but its error names the first byte after the value, from 1.
     """
@@ -63,61 +63,61 @@ class JsonList(NamedTuple):
     frame: bytes
 
 
-def list_at(text: memoryview, start: int, allowance: Allowance) -> JsonList | None:
+def scan_json_list(text: memoryview, start: int, allowance: ReadBudget) -> JsonList | None:
     """The array at `start`, or the object with an array `items`, found in one pass and in little memory.
 
     None if it is something else. Raises NotJson if an item is malformed, and TooLarge.
     """
     if text[start] == ord("["):
-        ends = _walked(text, start, allowance)
+        ends = _scan_item_offsets(text, start, allowance)
         return None if ends is None else JsonList(ends[-1] + 1, ends, b"")
     at = start
-    for _ in range(_MOST_FIELDS):
+    for _ in range(_MAX_FIELDS):
         field = _FIELD.match(text, at + 1)
         if field is None:
             return None
         at = field.end()
         if field[1] == b"items" and bytes(text[at : at + 1]) == b"[":
-            if (ends := _walked(text, at, allowance)) is None:
+            if (ends := _scan_item_offsets(text, at, allowance)) is None:
                 return None
             before, after = bytes(text[start:at]) + b"[]", ends[-1] + 1
-            frame = before + bytes(text[after : after + _MOST_OF_FRAME])
+            frame = before + bytes(text[after : after + _MAX_FRAME_BYTES])
             try:
                 size = end_of_value(memoryview(frame), 0)
             except NotJson as error:
-                if error.offset is None and after + _MOST_OF_FRAME < len(text):
+                if error.offset is None and after + _MAX_FRAME_BYTES < len(text):
                     return None
                 offset = None if error.offset is None else after + error.offset - len(before)
                 raise NotJson(str(error), offset) from error
             return JsonList(after + size - len(before), ends, frame[:size])
-        at = _end_of_small(text, at) or len(text)
+        at = _end_of_bounded_value(text, at) or len(text)
         if bytes(text[at : at + 1]) != b",":
             return None
     return None
 
 
-def _walked(text: memoryview, at: int, allowance: Allowance) -> "array[int] | None":
+def _scan_item_offsets(text: memoryview, at: int, allowance: ReadBudget) -> "array[int] | None":
     """`JsonList.ends` for the array at `at`; None if it is empty, or has an item beyond the limit."""
-    if _EMPTY.match(text, at, at + _MOST_OF_FRAME):
+    if _EMPTY.match(text, at, at + _MAX_FRAME_BYTES):
         return None
     ends, released = array("q", [at]), at
     while len(ends) == 1 or text[at] == ord(","):
-        end = _end_of_small(text, at + 1)
+        end = _end_of_bounded_value(text, at + 1)
         if end is None:
             return None
         if end == len(text):
             raise NotJson("it ends too early", None)
         ends.append(at := end)
-        allowance.check_objects(len(ends) - 1)
+        allowance.check_object_count(len(ends) - 1)
         if at - released > WINDOW:
-            release()
+            release_mapped_pages()
             released = at
     if text[at] != ord("]"):
         raise NotJson("JSON is malformed: expected ',' or ']'", at)
     return ends
 
 
-def _end_of_small(text: memoryview, start: int) -> int | None:
+def _end_of_bounded_value(text: memoryview, start: int) -> int | None:
     """As `end_of_value`; None if the value is larger than an object may be."""
     stop = start + MOST_OF_OBJECT
     try:

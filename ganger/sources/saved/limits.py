@@ -1,4 +1,4 @@
-"""The limits of what one `-f` may hold. They are checked before the first object is decoded."""
+"""The limits on the input of one `-f`. They are checked before the first object is decoded."""
 
 import mmap
 from functools import partial
@@ -38,8 +38,8 @@ _MARKS_OF_OBJECT: Final = 3
 _ASK_FOR_LESS: Final = "ask the cluster itself with --context, or save fewer namespaces with `kubectl get -n`"
 
 
-class Allowance:
-    """How much more may be read of the file, folder or archive `name`. Raises TooLarge at a limit."""
+class ReadBudget:
+    """The remaining limits for reading the file, folder or archive `name`. Raises TooLarge at a limit."""
 
     def __init__(self, name: str) -> None:
         self._name = name
@@ -49,7 +49,7 @@ class Allowance:
         """The rest of `file`."""
         content = BytesIO()  # hands out its bytes without a copy
         while piece := file.read(_PIECE):
-            self._bytes = self._within_limit(self._bytes + content.write(piece), "give a part of it")
+            self._bytes = self._check_text_size(self._bytes + content.write(piece), "give a part of it")
         return content.getvalue()
 
     def read_dump(self, file: IO[bytes]) -> Text:
@@ -59,7 +59,7 @@ class Allowance:
         """
         beginning = file.read(WINDOW)
         if len(beginning) < WINDOW:
-            self._bytes = self._within_limit(self._bytes + len(beginning))
+            self._bytes = self._check_text_size(self._bytes + len(beginning))
             return beginning
         marks = 0
         with TemporaryFile(prefix="ganger-") as copy:
@@ -68,8 +68,8 @@ class Allowance:
                 self.check_size(self._of_dump)
                 # What has too many objects for a dump, or too few, is refused before its end.
                 marks += piece.count(_MARK) or piece.count(b"\n- ")
-                self.check_objects(marks // _MARKS_OF_OBJECT)
-                self._bytes = self._within_limit(self._bytes + _beyond_objects(piece))
+                self.check_object_count(marks // _MARKS_OF_OBJECT)
+                self._bytes = self._check_text_size(self._bytes + _bytes_beyond_objects(piece))
             copy.flush()
             return MappedText(copy.fileno(), 0, access=mmap.ACCESS_READ)
 
@@ -82,19 +82,19 @@ class Allowance:
 
     def count_other_text(self, size: int) -> None:
         """Count bytes that are no lists or objects in JSON."""
-        self._of_others = self._within_limit(self._of_others + size)
+        self._of_others = self._check_text_size(self._of_others + size)
 
-    def _within_limit(self, size: int, advice: str = _ASK_FOR_LESS) -> int:
+    def _check_text_size(self, size: int, advice: str = _ASK_FOR_LESS) -> int:
         if size > MAX_FILE_BYTES:
             limit = f"{MAX_FILE_BYTES >> 20} MiB, the limit for JSON and YAML other than a large dump in JSON"
             raise TooLarge(f"{self._name} is larger than {limit}: {advice}")
         return size
 
     def count_objects(self, count: int = 1) -> None:
-        self.check_objects(count)
+        self.check_object_count(count)
         self._objects += count
 
-    def check_objects(self, more: int) -> None:
+    def check_object_count(self, more: int) -> None:
         """Refuse so many `more` objects if they are too many, without counting them."""
         if self._objects + more > MOST_OBJECTS:
             raise TooLarge(f"{self._name} has more than {MOST_OBJECTS:,} objects, the limit: {_ASK_FOR_LESS}")
@@ -105,9 +105,9 @@ class Allowance:
             raise TooLarge(f"{self._name} has more than {MOST_FILES:,} files, the limit: give a part of it")
 
 
-def _beyond_objects(piece: bytes) -> int:
+def _bytes_beyond_objects(piece: bytes) -> int:
     """The bytes of `piece` beyond what its different objects may have. No cluster has an object twice."""
     enough = len(piece) // _LARGE_OBJECT + 1
-    if len(set(piece.split(_MARK, enough + 1)[1:-1])) == enough:  # the first few tell it of a real cluster
+    if len(set(piece.split(_MARK, enough + 1)[1:-1])) == enough:  # the first few show it for a real cluster
         return 0
     return max(len(piece) - len(set(piece.split(_MARK)[1:])) * _LARGE_OBJECT, 0)

@@ -12,8 +12,7 @@ from weakref import WeakSet
 WINDOW: Final = 16 << 20
 """Bytes that are gone through between two releases."""
 
-_OBJECTS: Final = 500
-"""The same in objects."""
+_RELEASE_EVERY_OBJECTS: Final = 500
 
 _Item = TypeVar("_Item")
 
@@ -28,7 +27,7 @@ class MappedText(mmap.mmap):
         return self[start : start + len(prefix)] == prefix
 
     def count(self, sought: bytes, start: int, end: int) -> int:
-        """How often `sought` is there, which cannot overlap itself."""
+        """Count the occurrences of `sought`, which cannot overlap itself."""
         return sum(window.count(sought) for _, window in self._windows(sought, start, end))
 
     def find(self, sought: bytes, start: int = 0, end: int | None = None) -> int:  # type: ignore[override]
@@ -43,7 +42,7 @@ class MappedText(mmap.mmap):
     def _windows(self, sought: bytes, start: int, end: int) -> Iterator[tuple[int, bytes]]:
         for at in range(start, end, WINDOW):
             if at > start:
-                release()
+                release_mapped_pages()
             yield at, self[at : min(end, at + WINDOW + len(sought) - 1)]
 
 
@@ -52,15 +51,15 @@ Text: TypeAlias = bytes | MappedText
 _MAPPED: Final[WeakSet[MappedText]] = WeakSet()
 
 
-def release() -> None:
+def release_mapped_pages() -> None:
     """Give the pages of all mapped texts back to the system. They are read again when they are needed."""
     for text in _MAPPED:
         text.madvise(mmap.MADV_DONTNEED)
 
 
-def releasing(objects: Iterable[_Item]) -> Iterator[_Item]:
-    """The same `objects`, for a loop that reads their texts."""
+def with_page_release(objects: Iterable[_Item]) -> Iterator[_Item]:
+    """Yield `objects`, and release the mapped pages now and then. For a loop that reads their texts."""
     for number, each in enumerate(objects, 1):
-        if number % _OBJECTS == 0:
-            release()
+        if number % _RELEASE_EVERY_OBJECTS == 0:
+            release_mapped_pages()
         yield each

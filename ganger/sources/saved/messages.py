@@ -9,7 +9,7 @@ from ganger.domain.workloads.read_scope import describe_kubectl_refusal
 from ganger.domain.workloads.registry import READ_KINDS
 from ganger.sources.saved.mapped_text import Text
 
-MESSAGE: Final = (
+MESSAGE_PATTERN: Final = (
     rb"Warning: |Error from server|error: |No resources found|Unable to connect to the server"
     rb"|The connection to the server |Cluster info dumped to |[IWE]\d{4} \d\d:\d\d:\d\d"
     rb"|kubectl(?:\.exe)? : |\$ (?:kubectl|oc) |==== START logs for |```"
@@ -19,8 +19,8 @@ MESSAGE: Final = (
 KIND_NAMES: Final = {kind.plural: kind.name for kind in (*(each.kind for each in READ_KINDS), *KINDS, EVENT)}
 """The kinds that are read, by their plural. The gangs of other systems have the same names."""
 
-_BEGIN: Final = re.compile(MESSAGE)
-LOGS: Final = b"==== START logs for "
+_BEGIN: Final = re.compile(MESSAGE_PATTERN)
+LOGS_MARKER: Final = b"==== START logs for "
 _POWERSHELL: Final = re.compile(
     rb"kubectl(?:\.exe)? : (.{0,2000}?)\nAt .{0,2000}?FullyQualifiedErrorId[^\n]*", re.DOTALL
 )
@@ -28,10 +28,10 @@ _FORBIDDEN: Final = re.compile(
     r'cannot list resource \\?"([\w-]+)\\?"(?: in API group \S+ in the namespace \\?"([\w-]+))?'
 )
 _FAILED: Final = re.compile(r"error|Error|Unable|The connection")
-_LONGEST: Final = 2000
+_MAX_MESSAGE_BYTES: Final = 2000
 
 
-def message_at(content: Text, start: int) -> tuple[str, int] | None:
+def kubectl_message_at(content: Text, start: int) -> tuple[str, int] | None:
     """The message that begins at `start`, and its end; None if none does.
 
     The log of a container in `kubectl cluster-info dump` is one message without text. So are a
@@ -42,8 +42,8 @@ def message_at(content: Text, start: int) -> tuple[str, int] | None:
     if wrapped := _POWERSHELL.match(content, start):
         return " ".join(wrapped[1].decode(errors="replace").split()), wrapped.end()
     end = _end_of_line(content, start)
-    line = content[start : min(end, start + _LONGEST)].rstrip()
-    if not line.startswith(LOGS):
+    line = content[start : min(end, start + _MAX_MESSAGE_BYTES)].rstrip()
+    if not line.startswith(LOGS_MARKER):
         return "" if line.startswith((b"$", b"`")) else line.decode(errors="replace"), end
     last = content.find(line.replace(b"START", b"END", 1), end)
     if last < 0:
@@ -56,13 +56,13 @@ def _end_of_line(content: Text, start: int) -> int:
     return len(content) if end < 0 else end
 
 
-def is_failure(message: str) -> bool:
+def is_failure_message(message: str) -> bool:
     """Whether kubectl has left something out when it printed `message`."""
     return _FAILED.match(message) is not None
 
 
-def forbidden_in(messages: Iterable[str]) -> Iterator[str]:
-    """A sentence for each kind that `messages` say could not be listed."""
+def describe_forbidden_kinds(messages: Iterable[str]) -> Iterator[str]:
+    """Yield a sentence for each kind that could not be listed, according to `messages`."""
     for message in messages:
         for plural, namespace in _FORBIDDEN.findall(message):
             kind = KIND_NAMES.get(plural, "")
@@ -75,23 +75,23 @@ def forbidden_in(messages: Iterable[str]) -> Iterator[str]:
 
 
 SAVE_AGAIN: Final = "run `ganger dump-command` for the kubectl command that saves what is needed"
-CUT: Final = "ends in the middle of an object: save it again"
+TRUNCATED_MESSAGE: Final = "ends in the middle of an object: save it again"
 
 _FORMATS: Final = {b"\xfd7zXZ\0": "xz", b"BZh9": "bzip2", b"7z\xbc\xaf": "7-Zip", b"Rar!\x1a": "RAR"}
 _KIND: Final = re.compile(rb"^kind: ?\S", re.MULTILINE)
 _SHOWN: Final = 40
 
 
-def unknown_format(beginning: bytes) -> str | None:
-    """What to do about a file that is packed in a way that is not read; None for other files."""
+def unsupported_format_message(beginning: bytes) -> str | None:
+    """Return advice for a file that is packed in a format that is not read; None for other files."""
     for mark, name in _FORMATS.items():
         if beginning.startswith(mark):
             return f"is packed with {name}, which ganger does not read: unpack it first"
     return None
 
 
-def problem_with(content: bytes) -> str | None:
-    """What is wrong with a file that has no readable objects; None if that is not known.
+def describe_unreadable_file(content: bytes) -> str | None:
+    """Describe what is wrong with a file that has no readable objects; None if that is not known.
 
     The text goes on after the name of the file.
     """
@@ -102,14 +102,14 @@ def problem_with(content: bytes) -> str | None:
         return "is a web page, such as the login page of a proxy: log in, then save the objects again"
     if re.search(rb"^kind: ?Config$", text, re.MULTILINE):
         return "is a kubeconfig: give it with --kubeconfig"
-    if _is_cut(text):
-        return CUT
+    if _is_truncated_yaml(text):
+        return TRUNCATED_MESSAGE
     if text[:1] not in b"{[" and _KIND.search(text) is None:
         begin = text[:_SHOWN].decode(errors="replace").partition("\n")[0]
         return f"begins with {begin!r}, which is not an object: save objects with `kubectl get -o yaml`"
     return None
 
 
-def _is_cut(text: bytes) -> bool:
+def _is_truncated_yaml(text: bytes) -> bool:
     """Whether the end of what kubectl has printed is missing: the kind after all items."""
     return text.startswith(b"apiVersion:") and (_KIND.search(text) is None)

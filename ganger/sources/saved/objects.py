@@ -1,7 +1,7 @@
 """The objects in one document, one after the other.
 
 A large cluster has 100 MB of Pods. As plain data they need ten times as much memory. So the items of a list
-stay text, until the observer reads the few fields that it keeps.
+stay text, until the observer reads the few fields that it needs.
 """
 
 import re
@@ -15,9 +15,9 @@ import msgspec
 
 from ganger.domain.errors import BadRequest
 from ganger.sources.saved.json_values import ends_of_items
-from ganger.sources.saved.limits import MOST_OF_OBJECT, Allowance
+from ganger.sources.saved.limits import MOST_OF_OBJECT, ReadBudget
 from ganger.sources.saved.mapped_text import Text
-from ganger.sources.saved.parts import Part
+from ganger.sources.saved.parts import TextPart
 from ganger.store.errors import TooLarge
 
 LIST: Final = "List"
@@ -27,31 +27,31 @@ _PLACE: Final = re.compile(r"(?:, document \d+)?(?:, line (\d+))?")
 class SavedObject(msgspec.Struct, frozen=True, gc=False):
     """An object as JSON text or as plain data, in the document `part` of the file `source`.
 
-    `implied` has the `apiVersion` and `kind` that hold if it has none: those of a list such as `PodList`.
+    `implied` has the `apiVersion` and `kind` that apply if it has none: those of a list such as `PodList`.
     """
 
     content: memoryview | dict[str, Any]
     implied: dict[str, Any]
     source: str
-    part: Part
+    part: TextPart
     encoded: bytes | None = None
     """Plain data as JSON without its null fields, if that is at hand."""
 
     @property
     def place(self) -> str:
-        return _place(self.source, self.part.index, self.part.line)
+        return _format_place(self.source, self.part.index, self.part.line)
 
     def manifests(self) -> list[dict[str, Any]]:
         """The object as plain data, or its items if it is a list itself. Raises BadRequest."""
         if isinstance(self.content, dict):
             return [{**self.implied, **self.content}]
-        values = values_in(bytes(self.content).strip(), self.source, self.part)
+        values = parse_documents(bytes(self.content).strip(), self.source, self.part)
         return [{**self.implied, **value} for value in values]
 
 
 @lru_cache(maxsize=1)
-def _place(source: str, document: int, line: int) -> str:
-    """One text for all items of a list."""
+def _format_place(source: str, document: int, line: int) -> str:
+    """Cached, so that all items of a list share one text."""
     return f"{source}, document {document}, line {line}"
 
 
@@ -67,14 +67,14 @@ _frame: Final = msgspec.json.Decoder(_Frame).decode
 
 
 def objects_in_json(
-    content: Text, part: Part, source: str, allowance: Allowance, implied: dict[str, Any]
+    content: Text, part: TextPart, source: str, allowance: ReadBudget, implied: dict[str, Any]
 ) -> Iterator[SavedObject]:
     """The objects in `part` of `content`. They are counted at once, and decoded when they are asked for.
 
-    `implied` holds for the items of a bare array. Raises TooLarge, and later BadRequest.
+    `implied` applies to the items of a bare array. Raises TooLarge, and later BadRequest.
     """
     text = memoryview(content)
-    if part.listed is not None and (of_items := _implied_in(part.listed.frame, implied)) is not None:
+    if part.listed is not None and (of_items := _item_type_meta(part.listed.frame, implied)) is not None:
         allowance.count_objects(len(part.listed.ends) - 1)
         spans = pairwise(part.listed.ends)
         return (SavedObject(text[start + 1 : end], of_items, source, part) for start, end in spans)
@@ -89,19 +89,19 @@ def objects_in_json(
         listed = memoryview(frame.items)
         if not (frame.kind or "").endswith(LIST) or bytes(listed[:1]) not in (b"[", b"n"):
             if frame.kind:
-                check_size(len(items), source, part)
+                check_object_size(len(items), source, part)
             return iter([SavedObject(items, {}, source, part)])
-        items, implied = listed, implied_by(frame.api_version, frame.kind)  # an array, or null
+        items, implied = listed, type_meta_of_items(frame.api_version, frame.kind)  # an array, or null
     ends = array("q", [0])
     for end in ends_of_items(items) if items[0] == ord("[") else ():
         allowance.count_objects()
-        check_size(end - ends[-1], source, part)
+        check_object_size(end - ends[-1], source, part)
         ends.append(end)
     return (SavedObject(items[start + 1 : end], implied, source, part) for start, end in pairwise(ends))
 
 
-def _implied_in(frame: bytes, of_array: dict[str, Any]) -> dict[str, Any] | None:
-    """What holds for the items of a JsonList with `frame`; None if it is no list of objects."""
+def _item_type_meta(frame: bytes, of_array: dict[str, Any]) -> dict[str, Any] | None:
+    """Return the `apiVersion` and `kind` of the items of a JsonList; None if it is no list of objects."""
     if not frame:
         return of_array
     try:
@@ -109,10 +109,10 @@ def _implied_in(frame: bytes, of_array: dict[str, Any]) -> dict[str, Any] | None
     except (msgspec.ValidationError, UnicodeError):
         return None
     is_list = (found.kind or "").endswith(LIST) and bytes(found.items) == b"[]"
-    return implied_by(found.api_version, found.kind) if is_list else None
+    return type_meta_of_items(found.api_version, found.kind) if is_list else None
 
 
-def values_in(text: bytes, source: str, part: Part) -> list[dict[str, Any]]:
+def parse_documents(text: bytes, source: str, part: TextPart) -> list[dict[str, Any]]:
     """The objects in `text`, which begins `part`. Raises BadRequest with the place in the whole file."""
     from ganger.domain.admission.documents import read_documents  # it loads yaml
 
@@ -125,12 +125,12 @@ def values_in(text: bytes, source: str, part: Part) -> list[dict[str, Any]]:
         raise BadRequest(f"{source}, document {part.index}{line}{str(error)[place.end() :]}") from error
 
 
-def implied_by(api_version: Any, kind_of_list: Any) -> dict[str, Any]:
+def type_meta_of_items(api_version: Any, kind_of_list: Any) -> dict[str, Any]:
     kind = str(kind_of_list).removesuffix(LIST)
     return {"apiVersion": api_version, "kind": kind} if kind else {}
 
 
-def check_size(size: int, source: str, part: Part) -> None:
+def check_object_size(size: int, source: str, part: TextPart) -> None:
     if size > MOST_OF_OBJECT:
         limit = f"{MOST_OF_OBJECT >> 20} MiB, the limit for an object"
         raise TooLarge(f"{source}, document {part.index}: an object is larger than {limit}")

@@ -8,24 +8,24 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from ganger.domain.errors import BadRequest
-from ganger.sources.saved.json_values import JsonList, NotJson, end_of_value, list_at
-from ganger.sources.saved.limits import MOST_OF_OBJECT, Allowance
-from ganger.sources.saved.mapped_text import WINDOW, Text, release
-from ganger.sources.saved.messages import CUT, MESSAGE, message_at
+from ganger.sources.saved.json_values import JsonList, NotJson, end_of_value, scan_json_list
+from ganger.sources.saved.limits import MOST_OF_OBJECT, ReadBudget
+from ganger.sources.saved.mapped_text import WINDOW, Text, release_mapped_pages
+from ganger.sources.saved.messages import MESSAGE_PATTERN, TRUNCATED_MESSAGE, kubectl_message_at
 from ganger.store.files.compression import MAX_FILE_BYTES
 
 _BLANK: Final = re.compile(rb"(?>(?:[ \t\r\n]*\n|#[^\n]*+|%(?:YAML|TAG) [^\n]*+|[ \t\r]+\Z)*)")
 _MARKER: Final = re.compile(rb"(?:---|\.\.\.)(?=\s|\Z)[ \t]*")
 _JSON: Final = re.compile(rb"[ \t]*(?=[\[{])")
 _TOP: Final = re.compile(
-    rb"\n(?!\s|- )(?=(?:---|\.\.\.)(?:\s|\Z)|%b|(apiVersion|kind|metadata|items):|([\[{]))" % MESSAGE
+    rb"\n(?!\s|- )(?=(?:---|\.\.\.)(?:\s|\Z)|%b|(apiVersion|kind|metadata|items):|([\[{]))" % MESSAGE_PATTERN
 )
 _FIRST_KEY: Final = re.compile(rb"(apiVersion|kind|metadata|items):")
-_MOST_OF_FLOW: Final = 1 << 20
+_MAX_FLOW_YAML_BYTES: Final = 1 << 20
 """Bytes up to which a text that begins like JSON, and is none, is tried as YAML."""
 
 
-class Part(NamedTuple):
+class TextPart(NamedTuple):
     """The `index`-th document of a text, which begins in `line`; both count from 1."""
 
     start: int
@@ -37,15 +37,15 @@ class Part(NamedTuple):
     """Where its items are, if that was found with its end."""
 
 
-def parts_of(content: Text, name: str, allowance: Allowance) -> Iterator[Part | str]:
+def split_into_parts(content: Text, name: str, allowance: ReadBudget) -> Iterator[TextPart | str]:
     """The documents and messages in `content`, in order. Raises BadRequest for malformed JSON."""
     view = memoryview(content)
     start = counted = released = index = 0
     line = 1
     is_open = False  # a `---` has begun a document that has nothing yet
-    while (start := _after_blanks(content, start, allowance)) < len(content):
+    while (start := _skip_blanks(content, start, allowance)) < len(content):
         if start - released > WINDOW:
-            release()
+            release_mapped_pages()
             released = start
         allowance.count_objects(0 if is_open else 1)
         begins_json = _JSON.match(content, start, start + MOST_OF_OBJECT)
@@ -54,7 +54,7 @@ def parts_of(content: Text, name: str, allowance: Allowance) -> Iterator[Part | 
             index += is_open
             is_open, start = marker[0].startswith(b"-"), marker.end()
             continue
-        if begins_json is None and (message := message_at(content, start)):
+        if begins_json is None and (message := kubectl_message_at(content, start)):
             allowance.count_other_text(message[1] - start)
             is_open, (text, start) = False, message
             yield text
@@ -67,17 +67,17 @@ def parts_of(content: Text, name: str, allowance: Allowance) -> Iterator[Part | 
             else _end_of_json(content, view, begins_json.end(), name, index, allowance)
         )
         if begins_json is None or end is None:
-            part = Part(start, _end_of_yaml(content, start, allowance), index, line, is_json=False)
+            part = TextPart(start, _end_of_yaml(content, start, allowance), index, line, is_json=False)
             allowance.count_other_text(part.end - start)
         elif isinstance(end, JsonList):
-            part = Part(begins_json.end(), end.end, index, line, is_json=True, listed=end)
+            part = TextPart(begins_json.end(), end.end, index, line, is_json=True, listed=end)
         else:
-            part = Part(begins_json.end(), end, index, line, is_json=True)
+            part = TextPart(begins_json.end(), end, index, line, is_json=True)
         yield part
         start = part.end
 
 
-def _after_blanks(content: Text, start: int, allowance: Allowance) -> int:
+def _skip_blanks(content: Text, start: int, allowance: ReadBudget) -> int:
     found = _BLANK.match(content, start, start + MAX_FILE_BYTES + 1)
     end = start if found is None else found.end()
     allowance.count_other_text(end - start)
@@ -85,12 +85,12 @@ def _after_blanks(content: Text, start: int, allowance: Allowance) -> int:
 
 
 def _end_of_json(
-    content: Text, view: memoryview, start: int, name: str, index: int, allowance: Allowance
+    content: Text, view: memoryview, start: int, name: str, index: int, allowance: ReadBudget
 ) -> JsonList | int | None:
     """The list at `start`, or the end of another JSON value; None if it may be YAML in flow style."""
     stop = len(content)
     try:
-        if not isinstance(content, bytes) and (listed := list_at(view, start, allowance)):
+        if not isinstance(content, bytes) and (listed := scan_json_list(view, start, allowance)):
             return listed
         end = end_of_value(view[: (stop := start + MAX_FILE_BYTES + 1)], start)
         if end - start > MOST_OF_OBJECT:
@@ -100,8 +100,8 @@ def _end_of_json(
         if error.offset is None and stop < len(content):
             allowance.count_other_text(stop - start)
         if error.offset is None:
-            raise BadRequest(f"{name} {CUT}") from error
-        if len(content) - start <= _MOST_OF_FLOW or content.find(b'"', start, error.offset) < 0:
+            raise BadRequest(f"{name} {TRUNCATED_MESSAGE}") from error
+        if len(content) - start <= _MAX_FLOW_YAML_BYTES or content.find(b'"', start, error.offset) < 0:
             return None
         line = content.count(b"\n", 0, error.offset) + 1
         column = error.offset - _line_break_before(content, error.offset)
@@ -112,11 +112,11 @@ def _line_break_before(content: Text, offset: int) -> int:
     for end in range(offset, 0, -WINDOW):
         if (found := content.rfind(b"\n", max(end - WINDOW, 0), end)) >= 0:
             return found
-        release()
+        release_mapped_pages()
     return -1
 
 
-def _end_of_yaml(content: Text, start: int, allowance: Allowance) -> int:
+def _end_of_yaml(content: Text, start: int, allowance: ReadBudget) -> int:
     """The end of the YAML document at `start`.
 
     Without `---`, the next one begins where a whole object is followed by its first key again, or by JSON.

@@ -1,7 +1,7 @@
 """The one reader of what follows `-f`: a file, a pipe, a folder or an archive.
 
 It works in two steps. The first finds the files, cuts them into parts and counts their objects, so that input
-beyond a limit is refused early. The second hands out the objects one by one, and keeps none.
+beyond a limit is refused early. The second hands out the objects one by one, and retains none.
 """
 
 from collections.abc import Iterator
@@ -14,12 +14,22 @@ from typing import IO, Any, BinaryIO, cast
 from ganger.domain.errors import BadRequest, GangerError
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.sources.saved import bundles
-from ganger.sources.saved.containers import BLOCK, Member, in_archive, in_folder, is_archive
-from ganger.sources.saved.limits import Allowance
-from ganger.sources.saved.mapped_text import Text, release
-from ganger.sources.saved.messages import forbidden_in, is_failure, unknown_format
+from ganger.sources.saved.containers import (
+    TAR_BLOCK_BYTES,
+    Member,
+    is_archive,
+    visit_archive_files,
+    walk_folder,
+)
+from ganger.sources.saved.limits import ReadBudget
+from ganger.sources.saved.mapped_text import Text, release_mapped_pages
+from ganger.sources.saved.messages import (
+    describe_forbidden_kinds,
+    is_failure_message,
+    unsupported_format_message,
+)
 from ganger.sources.saved.objects import SavedObject, objects_in_json
-from ganger.sources.saved.parts import Part, parts_of
+from ganger.sources.saved.parts import TextPart, split_into_parts
 from ganger.store.errors import BadArchive, TooLarge
 from ganger.store.files.compression import as_utf8_stream, open_decompressed
 
@@ -31,17 +41,17 @@ class SavedFile:
     name: str
     path: str
     content: Text
-    parts: list[Part] = field(default_factory=list)
+    parts: list[TextPart] = field(default_factory=list)
     messages: list[str] = field(default_factory=list)
     documents: list[Iterator[SavedObject]] = field(default_factory=list)
 
     def objects(self) -> Iterator[SavedObject]:
-        """Its objects, to be read once. Raises BadRequest with the place."""
+        """Yield the file's objects, to be read once. Raises BadRequest with the place."""
         for document in self.documents:
             yield from document
 
-    def most_values(self) -> int:
-        """How many values it has at most, without aliases: each follows one of these marks."""
+    def max_value_count(self) -> int:
+        """Return an upper bound on the file's values, without aliases: each follows one of these marks."""
         of_json = (b",", b"[", b"{")
         return sum(
             self.content.count(mark, part.start, part.end)
@@ -51,84 +61,84 @@ class SavedFile:
 
 
 @dataclass
-class Saved:
-    """Files in the order of their paths. `lacks` says what they leave out, `notes` what else to know."""
+class SavedFiles:
+    """Files in the order of their paths. `lacks` lists what they leave out, `notes` what else to know."""
 
     files: list[SavedFile] = field(default_factory=list)
     lacks: list[str] = field(default_factory=list)
     notes: list[str] = field(default_factory=list)
 
     @contextmanager
-    def if_not_needed(self, file: SavedFile, asked: str) -> Iterator[None]:
+    def skip_errors_if_unneeded(self, file: SavedFile, asked: str) -> Iterator[None]:
         """Turn an error in one file of a bundle into a warning, unless the question needs that file."""
         try:
             yield
         except TooLarge:
             raise
         except GangerError as error:
-            if not file.path or bundles.is_needed(file.path, file.content, asked):
+            if not file.path or bundles.is_needed_for_question(file.path, file.content, asked):
                 raise
             self.lacks.append(f"a file cannot be read, so objects may be missing: {error}")
 
 
-def is_container(path: Path) -> bool:
-    """Whether `path` is a folder or an archive. Raises BadArchive."""
+def is_folder_or_archive(path: Path) -> bool:
+    """Raises BadArchive."""
     if path.is_dir():
         return True
     with path.open("rb") as file:
-        return is_archive(open_decompressed(file).read(BLOCK))
+        return is_archive(open_decompressed(file).read(TAR_BLOCK_BYTES))
 
 
-def read_saved(
+def read_saved_files(
     source: Path | BinaryIO,
     name: str,
     *,
     recursive: bool = True,
     only_scheduling: bool = False,
     asked: str = "",
-) -> Saved:
-    """What is in `source`, which messages call `name`. Raises BadRequest, BadArchive and TooLarge.
+) -> SavedFiles:
+    """Read the files in `source`, which messages call `name`. Raises BadRequest, BadArchive and TooLarge.
 
     With `only_scheduling`, the files of a folder or an archive are passed over that name no kind of use.
     `asked` is the kind in the user's question.
     """
-    reading = _Reading(name, only_scheduling=only_scheduling, asked=asked)
+    reading = _FileCollector(name, only_scheduling=only_scheduling, asked=asked)
     if not isinstance(source, Path):
-        reading.add_file(BytesIO(Allowance(name).read(source)))
+        reading.add_file(BytesIO(ReadBudget(name).read(source)))
     elif source.is_dir():
-        for member in in_folder(source, reading.allowance, recursive=recursive):
+        for member in walk_folder(source, reading.allowance, recursive=recursive):
             reading.add_member(member)
     else:
         with source.open("rb") as file:
-            reading.add_file(file if file.seekable() else BytesIO(Allowance(name).read(file)))
-    return reading.finished()
+            reading.add_file(file if file.seekable() else BytesIO(ReadBudget(name).read(file)))
+    return reading.split_and_finish()
 
 
-class _Reading:
-    """The first step."""
+class _FileCollector:
+    """The first step: finds the files, splits them into parts, and counts their objects."""
 
     def __init__(self, name: str, *, only_scheduling: bool, asked: str) -> None:
         self._asked = asked
-        self.allowance = Allowance(name)
+        self.allowance = ReadBudget(name)
         self._name = name
         self._only_scheduling = only_scheduling
-        self._saved = Saved()
+        self._saved = SavedFiles()
         self._archives: list[str] = []
         self._others = 0
 
     def add_file(self, file: BinaryIO) -> None:
         """Take a file that can seek."""
         with closing(open_decompressed(cast(BinaryIO, BytesIO(file.read(2 << 20))))) as first:
-            beginning = first.read(BLOCK)
+            beginning = first.read(TAR_BLOCK_BYTES)
         file.seek(0)
-        if problem := unknown_format(beginning):
+        if problem := unsupported_format_message(beginning):
             raise BadRequest(f"{self._name} {problem}")
         if is_archive(beginning):
-            in_archive(file, self._name, self.allowance, self.add_member)
+            visit_archive_files(file, self._name, self.allowance, self.add_member)
         else:
             self.allowance.check_size(file.seek(0, SEEK_END))
             file.seek(0)
-            self._saved.files.append(SavedFile(self._name, "", self._text_of(file)))
+            self._saved.files.append(SavedFile(self._name, "", self._read_text(file)))
 
     def add_member(self, member: Member) -> None:
         path, name = member.path, f"{self._name.rstrip('/')}/{member.path}"
@@ -140,20 +150,20 @@ class _Reading:
             return
         try:
             with member.open() as file:
-                content = self._text_of(file)
+                content = self._read_text(file)
         except BadArchive as error:
             raise BadRequest(f"{name}, {error}") from error
-        if bundles.is_of_cluster_info(path):
-            self._saved.lacks.append(bundles.CLUSTER_INFO)
-        if bundles.lists_errors(path):
-            self._saved.lacks += forbidden_in([content[: 1 << 20].decode(errors="replace")])
+        if bundles.is_cluster_info_file_name(path):
+            self._saved.lacks.append(bundles.CLUSTER_INFO_NOTE)
+        if bundles.is_errors_file(path):
+            self._saved.lacks += describe_forbidden_kinds([content[: 1 << 20].decode(errors="replace")])
         elif not self._only_scheduling or bundles.is_about_scheduling(path, content, self._asked):
             self._saved.files.append(SavedFile(name, path, content))
         else:
             self._others += 1
-        release()
+        release_mapped_pages()
 
-    def finished(self) -> Saved:
+    def split_and_finish(self) -> SavedFiles:
         saved = self._saved
         saved.files.sort(key=lambda file: file.path.split("/"))
         if self._archives:
@@ -164,8 +174,8 @@ class _Reading:
                 raise BadRequest(f"{inner}: give one of them")
             saved.notes.append(inner)
         for file in saved.files:
-            with saved.if_not_needed(file, self._asked) if self._only_scheduling else nullcontext():
-                self._cut(file)
+            with saved.skip_errors_if_unneeded(file, self._asked) if self._only_scheduling else nullcontext():
+                self._split_file(file)
         if self._others and self._only_scheduling:
             saved.notes.append(
                 f"{self._name}: passed over {count_noun(self._others, 'file')} of other content"
@@ -173,32 +183,32 @@ class _Reading:
         saved.lacks = list(dict.fromkeys(saved.lacks))
         return saved
 
-    def _text_of(self, file: IO[bytes]) -> Text:
+    def _read_text(self, file: IO[bytes]) -> Text:
         with as_utf8_stream(open_decompressed(cast(BinaryIO, file), is_dump=self._only_scheduling)) as text:
             return self.allowance.read_dump(text) if self._only_scheduling else self.allowance.read(text)
 
-    def _cut(self, file: SavedFile) -> None:
-        for part in parts_of(file.content, file.name, self.allowance):
-            if isinstance(part, Part):
+    def _split_file(self, file: SavedFile) -> None:
+        for part in split_into_parts(file.content, file.name, self.allowance):
+            if isinstance(part, TextPart):
                 file.parts.append(part)
             elif part:
                 file.messages.append(part)
-        implied = bundles.implied_by_path(file.path)
+        implied = bundles.type_meta_from_path(file.path)
         file.documents = [self._objects_in(file, part, implied) for part in file.parts]
-        release()
-        if not file.path and bundles.is_cluster_info(file.content, len(file.parts)):
-            self._saved.lacks.append(bundles.CLUSTER_INFO)
+        release_mapped_pages()
+        if not file.path and bundles.is_cluster_info_output(file.content, len(file.parts)):
+            self._saved.lacks.append(bundles.CLUSTER_INFO_NOTE)
         if file.path and self._only_scheduling and not file.parts and not file.messages:
             self._saved.lacks.append(f"{file.name} is empty, so the command that wrote it may have failed")
         for message in dict.fromkeys(file.messages):
-            if forbidden := list(forbidden_in([message])):
+            if forbidden := list(describe_forbidden_kinds([message])):
                 self._saved.lacks += forbidden
-            elif is_failure(message):
+            elif is_failure_message(message):
                 self._saved.lacks.append(f"{file.name} may lack objects, since kubectl said: {message}")
             else:
                 self._saved.notes.append(f"{file.name}: kubectl said: {message}")
 
-    def _objects_in(self, file: SavedFile, part: Part, implied: dict[str, Any]) -> Iterator[SavedObject]:
+    def _objects_in(self, file: SavedFile, part: TextPart, implied: dict[str, Any]) -> Iterator[SavedObject]:
         if part.is_json:
             return objects_in_json(file.content, part, file.name, self.allowance, implied)
         from ganger.sources.saved.yaml_objects import objects_in_yaml

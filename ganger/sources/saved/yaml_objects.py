@@ -10,17 +10,23 @@ import msgspec
 
 from ganger.domain.admission.documents import read_documents
 from ganger.domain.errors import BadRequest
-from ganger.sources.saved.limits import Allowance
+from ganger.sources.saved.limits import ReadBudget
 from ganger.sources.saved.mapped_text import Text
-from ganger.sources.saved.objects import LIST, SavedObject, check_size, implied_by, values_in
-from ganger.sources.saved.parts import Part
+from ganger.sources.saved.objects import (
+    LIST,
+    SavedObject,
+    check_object_size,
+    parse_documents,
+    type_meta_of_items,
+)
+from ganger.sources.saved.parts import TextPart
 
 _ITEMS: Final = re.compile(rb"^items: *\r?\n( *)(?=- )", re.MULTILINE)
 _END_OF_ITEMS: Final = re.compile(rb"\n[^\s#-]")
 
 
 def objects_in_yaml(
-    content: Text, part: Part, source: str, allowance: Allowance, implied: dict[str, Any]
+    content: Text, part: TextPart, source: str, allowance: ReadBudget, implied: dict[str, Any]
 ) -> Iterator[SavedObject]:
     """As `objects_in_json`. Each item of a list in block style is read as a document of its own."""
     if content.startswith(b"- ", part.start):
@@ -29,41 +35,41 @@ def objects_in_yaml(
         after = _END_OF_ITEMS.search(content, found.end(), part.end)
         first, last, dash = found.start(1), part.end if after is None else after.start() + 1, found[1] + b"- "
     else:
-        return _at_once(content, part, source)
+        return _parse_whole_document(content, part, source)
     allowance.count_objects(content.count(b"\n" + dash, first, last) + 1)
 
-    def one_by_one() -> Iterator[SavedObject]:
+    def parse_each_item() -> Iterator[SavedObject]:
         done = 0
         try:
-            kind = implied if first == part.start else _of_frame(content, part, first, last)
+            kind = implied if first == part.start else _item_type_meta(content, part, first, last)
             starts = re.compile(b"\n" + dash).finditer(content, first, last)
             for start, end in pairwise(chain([first], (each.start() + 1 for each in starts), [last])):
-                check_size(end - start, source, part)
+                check_object_size(end - start, source, part)
                 text = b" " * len(dash) + content[start + len(dash) : end]
-                if (quick := read_quickly(text)) is not None:
+                if (quick := try_fast_yaml_parse(text)) is not None:
                     yield SavedObject(quick[0], kind, source, part, quick[1])
                     done += 1
                     continue
                 for item in read_documents(text, ""):
                     yield SavedObject(item.value, kind, source, part)
                     done += 1
-        except BadRequest:  # an alias of another item, or an error: the whole document tells which
-            yield from islice(_at_once(content, part, source), done, None)
+        except BadRequest:  # an alias of another item, or an error: the whole document shows which
+            yield from islice(_parse_whole_document(content, part, source), done, None)
 
-    return one_by_one()
+    return parse_each_item()
 
 
-def _of_frame(content: Text, part: Part, first: int, last: int) -> dict[str, Any]:
-    """What a YAML list implies, whose items are between `first` and `last`. Raises BadRequest for no list."""
+def _item_type_meta(content: Text, part: TextPart, first: int, last: int) -> dict[str, Any]:
+    """Return the type of a YAML list's items, from `first` to `last`. Raises BadRequest for no list."""
     before = content[part.start : content.rfind(b"items:", part.start, first)]
     frames = [each.value for each in read_documents(before + b"items: 0\n" + content[last : part.end], "")]
     if not str(frames[0].get("kind")).endswith(LIST):
         raise BadRequest("kind: must be that of a list")
-    return implied_by(frames[0].get("apiVersion"), frames[0]["kind"])
+    return type_meta_of_items(frames[0].get("apiVersion"), frames[0]["kind"])
 
 
-def _at_once(content: Text, part: Part, source: str) -> Iterator[SavedObject]:
-    for value in values_in(content[part.start : part.end], source, part):
+def _parse_whole_document(content: Text, part: TextPart, source: str) -> Iterator[SavedObject]:
+    for value in parse_documents(content[part.start : part.end], source, part):
         if not (str(value.get("kind")).endswith(LIST) and value.get("items", ()) is None):
             yield SavedObject(value, {}, source, part)
 
@@ -75,8 +81,8 @@ def _at_once(content: Text, part: Part, source: str) -> Iterator[SavedObject]:
 # 52.
 
 
-_MOST_BYTES: Final = 256 << 10
-_MOST_WORDS: Final = 100_000
+_MAX_BYTES: Final = 256 << 10
+_MAX_CACHED_WORDS: Final = 100_000
 
 _DOUBTFUL_TEXT: Final = re.compile(rb"\\(?:x|u00|U000000)3[aA]|\xc2\x85|\xe2\x80[\xa8\xa9]|\xef\xbb\xbf")
 """Escapes of a colon, which would spoil the count of keys, and what ends a word for YAML alone."""
@@ -103,14 +109,14 @@ _SURE_WORD: Final = re.compile(rb"\.:|\d+\.\d+\.[\d.]+")
 
 _ANCHOR: Final = re.compile(rb"&(?<![^\s\[{,]&)[^\s&]")
 _BLOCK_OF_TEXT: Final = re.compile(rb"\n( *)[\w./-]+: \|[-+]?(?:\n\1 .*)+")
-_MOST_BRACKETS: Final = 90
+_MAX_BRACKETS: Final = 90
 _NULL_FIELD: Final = re.compile(rb',"\w+":null|(?<=\{)"\w+":null,?')
 
 _ENV: Final = re.compile(rb"\n    [- ] env:(\n      - .*+(?>(?:\n      [- ] .*+)*))(?=\n *[\w-])")
 """The variables of a container, where kubectl prints them for a Pod in a list."""
 
-_RECENT: Final = 64
-_MOST_OF_ENV: Final = 32 << 10
+_ENV_CACHE_SIZE: Final = 64
+_MAX_ENV_BYTES: Final = 32 << 10
 _MARK: Final = 738_190_264_551_000_000
 """This number and the next ones stand in for variables. The guards let no other spelling of them pass."""
 
@@ -118,14 +124,14 @@ _harmless: set[bytes] = set()
 """Words that were checked already. Most words of an item stand in earlier ones."""
 
 
-def read_quickly(text: bytes) -> tuple[dict[str, Any], bytes | None] | None:
+def try_fast_yaml_parse(text: bytes) -> tuple[dict[str, Any], bytes | None] | None:
     """The object in `text`, and its JSON without null fields if that is at hand; None in case of doubt."""
-    if len(text) > _MOST_BYTES:
+    if len(text) > _MAX_BYTES:
         return None
     try:
-        value = _with_shared_env(text) or _loaded(text)
+        value = _parse_pod_with_cached_env(text) or _load_if_plain(text)
         encoded = msgspec.json.encode(value)
-    except (ValueError, TypeError):  # the other reader says what is wrong, and where
+    except (ValueError, TypeError):  # the other reader reports what is wrong, and where
         return None
     if not isinstance(value, dict) or str(value.get("kind")).endswith("List"):
         return None
@@ -137,7 +143,7 @@ def read_quickly(text: bytes) -> tuple[dict[str, Any], bytes | None] | None:
     return value, None if b"null" in encoded.replace(b"/dev/null", b"") else encoded
 
 
-def _with_shared_env(text: bytes) -> Any:
+def _parse_pod_with_cached_env(text: bytes) -> Any:
     """The Pod in `text`, whose `env` is parsed only once for all replicas; None if it is something else.
 
     An `env` that was seen before is replaced by a number.
@@ -146,7 +152,11 @@ def _with_shared_env(text: bytes) -> Any:
     rest, cut, done = [], {}, 0
     for mark, found in enumerate(_ENV.finditer(text), _MARK):
         lines = found[1]
-        if len(lines) <= _MOST_OF_ENV and next(_sightings(lines)) and (env := _env_in(lines)):
+        if (
+            len(lines) <= _MAX_ENV_BYTES
+            and next(_occurrence_counter(lines))
+            and (env := _parse_env_list(lines))
+        ):
             rest += [text[done : found.start(1)], b" %d" % mark]
             cut[mark], done = env, found.end()
     if not cut:
@@ -155,7 +165,7 @@ def _with_shared_env(text: bytes) -> Any:
     if short.count(b"%d" % (_MARK // 1_000_000)) != len(cut):
         return None
     try:
-        pod = _loaded(short)
+        pod = _load_if_plain(short)
         for container in (*pod["spec"]["containers"], *pod["spec"].get("initContainers", ())):
             if isinstance(container.get("env"), int):
                 container["env"] = cut.pop(container["env"])
@@ -164,29 +174,29 @@ def _with_shared_env(text: bytes) -> Any:
     return None if cut else pod
 
 
-@lru_cache(maxsize=_RECENT)
-def _sightings(_lines: bytes) -> Iterator[int]:
+@lru_cache(maxsize=_ENV_CACHE_SIZE)
+def _occurrence_counter(_lines: bytes) -> Iterator[int]:
     """Counts from 0. Lines that no other Pod has are cheaper to parse where they stand."""
     return count()
 
 
-@lru_cache(maxsize=_RECENT)
-def _env_in(lines: bytes) -> Any:
+@lru_cache(maxsize=_ENV_CACHE_SIZE)
+def _parse_env_list(lines: bytes) -> Any:
     """The list in `lines`; None in case of doubt."""
     try:
-        return None if b"\r" in lines else _loaded(lines + b"\n")
+        return None if b"\r" in lines else _load_if_plain(lines + b"\n")
     except ValueError:  # the lines may be a part of a quoted text
         return None
 
 
-def _loaded(text: bytes) -> Any:
+def _load_if_plain(text: bytes) -> Any:
     """The value in `text`; None if that is not plain. Raises ValueError if it is malformed."""
     import ryaml
 
-    return ryaml.loads(text.decode()) if _is_plain(text) else None
+    return ryaml.loads(text.decode()) if _is_safe_for_ryaml(text) else None
 
 
-def _is_plain(text: bytes) -> bool:
+def _is_safe_for_ryaml(text: bytes) -> bool:
     if any(map(text.__contains__, _DEEP)):
         return False
     if (b"\\" in text or not text.isascii()) and _DOUBTFUL_TEXT.search(text):
@@ -194,7 +204,7 @@ def _is_plain(text: bytes) -> bool:
     if _has_harmless_words(text):
         return True
     # Scripts and JSON in a block of text have words that mean nothing there.
-    is_tame = text.count(b"[") + text.count(b"{") <= _MOST_BRACKETS and _ANCHOR.search(text) is None
+    is_tame = text.count(b"[") + text.count(b"{") <= _MAX_BRACKETS and _ANCHOR.search(text) is None
     return is_tame and b": |" in text and _has_harmless_words(_BLOCK_OF_TEXT.sub(b"", text))
 
 
@@ -202,7 +212,7 @@ def _has_harmless_words(text: bytes) -> bool:
     new = set(text.split()).difference(_harmless)
     if any(_DOUBTFUL_WORD.match(word) and not _SURE_WORD.fullmatch(word) for word in new):
         return False
-    if len(_harmless) > _MOST_WORDS:
+    if len(_harmless) > _MAX_CACHED_WORDS:
         _harmless.clear()
     _harmless.update(new)
     return True

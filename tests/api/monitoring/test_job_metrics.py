@@ -14,8 +14,8 @@ from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.metrics_port import metrics_app
 from ganger.domain.kube.times import SECOND
 from ganger.record.progress import RecorderProgress
-from ganger.sources.reading.files import Tally, opened_source
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.errors import StoreUnavailable
 from ganger.why.waiting.by_cause import JobsByCause
 from ganger.why.waiting.many_jobs import ManyJobs
@@ -39,8 +39,8 @@ def recorded(api, tmp_path):
         items += json.loads(text.replace(home, place).replace('"uid": "', f'"uid": "{place}'))
     file = tmp_path / "cluster.json"
     file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
-    with opened_source(file, file.name, Tally()) as source:
-        assert follow(api.served.cluster, api.clock, [source]) == []
+    with open_file_source(file, file.name, ReadTally()) as source:
+        assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
     api.clusters.metrics.jobs.patience_s, api.clusters.metrics.jobs.pause = 60, 0
     return api
 

@@ -18,8 +18,8 @@ from starlette.testclient import TestClient
 
 from ganger.api.monitoring.job_metrics import JobMetrics
 from ganger.api.monitoring.metrics_port import metrics_app
-from ganger.record.progress import KindFigures, RecorderProgress
-from ganger.schedule.figures import SchedulerFigures
+from ganger.record.progress import KindStats, RecorderProgress
+from ganger.schedule.scheduler_metrics import SchedulerMetrics
 from ganger.why.checks.outlook import Outlook
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -44,12 +44,12 @@ QUERIES = {
 }
 """Each query, with the text that shows its labels."""
 OF_THE_LEADER = ' and on (job, instance) leader_election_master_status{cluster="$cluster"} == 1'
-PODS = KindFigures(objects=2, behind_s=3, watched=True, lists=4, expired=5, silent_connections=6)
+PODS = KindStats(objects=2, behind_s=3, watched=True, lists=4, expired=5, silent_connections=6)
 
 
-def _client(pods: KindFigures | None = PODS, age_s: float = 0) -> TestClient:
+def _client(pods: KindStats | None = PODS, age_s: float = 0) -> TestClient:
     progress = RecorderProgress()
-    with progress.changing() as figures:
+    with progress.locked_figures() as figures:
         figures.counted_at = 1000
         figures.events, figures.bytes_read, figures.not_understood = 7, 8, 9
         figures.agreements["differs"] = 10
@@ -97,15 +97,15 @@ def test_a_recorder_that_hangs_falls_behind() -> None:
     [
         pytest.param(PODS, 0, 200, (200, "ok"), id="records"),
         pytest.param(None, 0, 200, (503, "[-]no kind is listed yet"), id="starts"),
-        pytest.param(KindFigures(behind_s=900), 0, 200, (503, "[-]pods are not watched"), id="no API server"),
+        pytest.param(KindStats(behind_s=900), 0, 200, (503, "[-]pods are not watched"), id="no API server"),
         pytest.param(
-            KindFigures(behind_s=900, watched=True), 0, 200, (503, "[-]pods are 900s behind"), id="no store"
+            KindStats(behind_s=900, watched=True), 0, 200, (503, "[-]pods are 900s behind"), id="no store"
         ),
         pytest.param(PODS, 600, 200, (503, "[-]pods are 603s behind"), id="a long step"),
         pytest.param(PODS, 601, 500, (503, "[-]pods are 604s behind"), id="hangs"),
     ],
 )
-def test_probes(pods: KindFigures | None, age_s: float, live: int, ready: tuple[int, str]) -> None:
+def test_probes(pods: KindStats | None, age_s: float, live: int, ready: tuple[int, str]) -> None:
     client = _client(pods, age_s)
     reply = client.get("/readyz")
     assert (reply.status_code, reply.text) == ready
@@ -118,7 +118,7 @@ def _about_jobs() -> list[Sample]:
     with case_of(report("taint"), "Job/any/tune") as case:
         jobs = JobMetrics([case.cluster])
         jobs.patience_s = 60
-        app = metrics_app("prod", RecorderProgress(), scheduler=SchedulerFigures(case.cluster), jobs=jobs)
+        app = metrics_app("prod", RecorderProgress(), scheduler=SchedulerMetrics(case.cluster), jobs=jobs)
         families = text_string_to_metric_families(TestClient(app).get("/metrics").text)
     samples = (each for family in families for each in family.samples)
     return [each for each in samples if re.search("unstarted|short|_gpus|job_wait", each.name)]
@@ -128,7 +128,7 @@ def _about_jobs() -> list[Sample]:
 def _of_a_scheduler() -> list[Sample]:
     """All that it exports for a cluster in which it decides."""
     with TemporaryDirectory() as folder, closing(open_new_store(Path(folder, "log.db"))) as store:
-        figures = SchedulerFigures(Cluster.open(store, "prod", clock=VirtualClock(0)))
+        figures = SchedulerMetrics(Cluster.open(store, "prod", clock=VirtualClock(0)))
         text = TestClient(metrics_app("prod", RecorderProgress(), scheduler=figures)).get("/metrics").text
     return [each for family in text_string_to_metric_families(text) for each in family.samples]
 
@@ -209,4 +209,4 @@ def test_the_docs_say_what_to_do_about_every_alert() -> None:
 def test_the_line_a_minute_counts_the_time_in_which_the_loop_hangs() -> None:
     figures = RecorderProgress().figures()
     figures.kinds["pods"] = PODS
-    assert figures.line(figures, 60, figures.counted_at + 40).endswith("43.0s behind")
+    assert figures.format_status_line(figures, 60, figures.counted_at + 40).endswith("43.0s behind")

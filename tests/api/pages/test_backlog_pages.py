@@ -15,8 +15,8 @@ from ganger.api.pages.paging import paginate
 from ganger.api.pages.routes import MEMBERS_PER_PAGE
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.report.projection import Unfinished, projection_of
-from ganger.sources.reading.files import Tally, opened_source
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.files.compression import open_archive
 from ganger.store.files.importing import import_log
 from ganger.why.waiting.overview import CheckTimeLimit
@@ -58,8 +58,8 @@ def _objects() -> list[dict]:
 def _read(api: Api, folder: Path, objects: list[dict], *, listed: bool = False) -> Api:
     file, changes = folder / "cluster.json", added(*objects)
     file.write_text(json.dumps(as_listed(changes)) if listed else "\n".join(map(json.dumps, changes)))
-    with opened_source(file, file.name, Tally()) as source:
-        assert follow(api.served.cluster, api.clock, [source]) == []
+    with open_file_source(file, file.name, ReadTally()) as source:
+        assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
     api.served.pages.patience_s = 600
     return api
 

@@ -14,8 +14,8 @@ from ganger.domain.findings.shown import ShownFinding
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import ClusterObserved, NodeAdded
-from ganger.sources.reading.files import Tally, opened_source
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.write_observations import write_sources_to_log
 from support.objects.build import group, node, pod
 from support.pages.html_pages import Page
 from support.paths import REPO
@@ -37,8 +37,8 @@ def _names(page: Page) -> list[str]:
 
 @pytest.mark.parametrize("dump", sample(DUMPS, every=4), ids=lambda each: each.stem)
 def test_the_counts_are_those_of_why_and_of_the_metrics(api: Api, dump: Path) -> None:
-    with opened_source(dump, dump.name, Tally()) as source:
-        assert follow(api.served.cluster, api.clock, [source]) == []
+    with open_file_source(dump, dump.name, ReadTally()) as source:
+        assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
     api.clusters.metrics.jobs.patience_s, api.clusters.metrics.jobs.pause = 60, 0
     told, page = api.get(f"{BOOK}/why")["items"], _page(api, "/ui")
     jobs, gpus = Counter[str](), 0

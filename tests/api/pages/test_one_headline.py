@@ -6,8 +6,8 @@ from ganger.api.pages.formatting import shorten_gpu_amounts
 from ganger.cli.main import run
 from ganger.domain.findings.phrase import Audience
 from ganger.domain.kube.kinds import POD_GROUP
-from ganger.sources.reading.files import Tally, opened_source
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.testing.manifests import priority_class
 from ganger.why.answer.headline import headline_of
 from ganger.why.checks.runner import headline_text_for
@@ -31,8 +31,8 @@ def test_all_views_have_one_headline_and_one_list_of_remedies(
         told = agent.ask("why", name=f"{kind}/{name}", namespace=namespace)
     run(["why", f"{kind}/{name}", "-n", namespace, "-f", str(file), "--level", "2"])
     terminal = capsys.readouterr().out
-    with opened_source(file, file.name, Tally()) as source:
-        follow(api.served.cluster, api.clock, [source])
+    with open_file_source(file, file.name, ReadTally()) as source:
+        write_sources_to_log(api.served.cluster, api.clock, [source])
     page = Page(api.client.get(f"/ui/namespaces/{namespace}/{kind}s/{name}").text).text
 
     assert " ".join(terminal.split()).startswith(told["summary"])

@@ -22,8 +22,8 @@ from ganger.domain.findings.phrase import Audience, Ref
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.sources.reading.files import Tally, opened_source
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.files.importing import import_log
 from ganger.testing.manifests import priority_class
 from ganger.why.counterfactuals import search_budget
@@ -290,8 +290,8 @@ def test_a_gang_that_has_finished_lacks_nothing(rejected: Api) -> None:
 def test_both_voices_of_an_observed_cluster_are_on_the_page(api: Api, tmp_path: Path) -> None:
     file = tmp_path / "observed.json"
     file.write_text("\n".join(map(json.dumps, recorded("coscheduling/gang-lacks-gpus")[:208])))
-    with opened_source(file, file.name, Tally()) as source:
-        assert follow(api.served.cluster, api.clock, [source]) == []
+    with open_file_source(file, file.name, ReadTally()) as source:
+        assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
     gang = "/namespaces/default/podgroups/train"
     told = api.get(f"{BOOK}{gang}/why")
     page = _page(api, f"/ui{gang}")

@@ -9,8 +9,8 @@ import pytest
 from axe_playwright_python.sync_playwright import Axe
 from playwright.sync_api import Browser, Page, expect
 
-from ganger.sources.reading.files import Tally, opened_source
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.engine import open_store
 from ganger.store.files.importing import import_log
 from ganger.worker.clocks import VirtualClock
@@ -74,8 +74,8 @@ def url(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
             with (INCIDENTS / f"{name}.jsonl").open("rb") as log:
                 import_log(store, name, log)
         clock = VirtualClock(0)
-        with opened_source(QUEUES, QUEUES.name, Tally()) as source:
-            assert follow(Cluster.open(store, "queues", clock=clock), clock, [source]) == []
+        with open_file_source(QUEUES, QUEUES.name, ReadTally()) as source:
+            assert write_sources_to_log(Cluster.open(store, "queues", clock=clock), clock, [source]) == []
     with serving(folder, "--no-worker") as server:
         yield server.url
 

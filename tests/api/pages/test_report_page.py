@@ -13,8 +13,8 @@ from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.report.gpus_in_time import series_of
 from ganger.report.rows import Capacity, JobRow, Period, Projection
-from ganger.sources.reading.files import Tally, opened_source
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.write_observations import write_sources_to_log
 from support.objects.build import node, pod
 from support.objects.job_objects import batch_job
 from support.pages.html_pages import Page
@@ -154,8 +154,8 @@ def test_a_long_wait_leads_to_the_waiting_job_which_had_no_pods_and_is_deleted(a
 
 def test_in_a_saved_cluster_only_a_job_that_still_waits_has_a_link(api: Api) -> None:
     dump = REPO / "examples" / "clusters" / "kueue-lent.json"
-    with opened_source(dump, dump.name, Tally()) as source:
-        assert follow(api.served.cluster, api.clock, [source]) == []
+    with open_file_source(dump, dump.name, ReadTally()) as source:
+        assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
     page = _page(api, "/ui/report")
     (link,) = (each for each in page.links if "/namespaces/" in each)
     assert "research/old" in page.text

@@ -6,8 +6,8 @@ import re
 import pytest
 
 from ganger.api.tenants.common_words import WORD, is_common_word
-from ganger.sources.reading.files import Tally, opened_source
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.write_observations import write_sources_to_log
 from support.pages.html_pages import Page
 from support.questions.asking import REPORTS, report
 from support.running.api_world import BOOK
@@ -23,8 +23,8 @@ def _serve(api, tmp_path, objects, namespace):
     require_tokens(api, tmp_path, ada={"namespaces": [namespace]}, root={"namespaces": ["*"]})
     file = tmp_path / "cluster.json"
     file.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": objects}))
-    with opened_source(file, file.name, Tally()) as source:
-        assert follow(api.served.cluster, api.clock, [source]) == []
+    with open_file_source(file, file.name, ReadTally()) as source:
+        assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
 
 
 def _of_another_tenant(objects, namespace):

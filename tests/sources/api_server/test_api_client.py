@@ -10,7 +10,7 @@ import pytest
 
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.errors import ClusterError, CredentialsFailed, RequestRefused, Unreachable
-from ganger.sources.api_server.kubeconfig import Access, ClusterEntry
+from ganger.sources.api_server.kubeconfig import ClusterAccess, ClusterEntry
 from support.api_servers.scripted_api_server import (
     Reply,
     ScriptedApiServer,
@@ -27,7 +27,7 @@ PODS = "/api/v1/pods"
 
 @contextmanager
 def _client(url: str, pause: Callable[[float], None] = lambda seconds: None) -> Iterator[ApiClient]:
-    access = Access(name="prod", cluster=ClusterEntry(server=url), user_name="alice")
+    access = ClusterAccess(name="prod", cluster=ClusterEntry(server=url), user_name="alice")
     with closing(ApiClient(access, environment={}, pause=pause, patience_s=0.2)) as client:
         yield client
 
@@ -50,7 +50,7 @@ def test_what_passes_is_asked_again(
     with _client(server.url, waited.append) as client:
         client.get("/api")
         server.answer(PODS, *first, "list/pages-1")
-        assert len(client.read(PODS, dict[str, Any])["items"]) == 2
+        assert len(client.get_as(PODS, dict[str, Any])["items"]) == 2
     assert waited == pauses
     assert len(server.asked(PODS)) == len(first) + 1
 
@@ -64,7 +64,7 @@ def test_a_server_that_stays_busy_is_given_up(server: ScriptedApiServer) -> None
 def test_a_compressed_answer_is_read(server: ScriptedApiServer) -> None:
     server.answer(PODS, "list/gzip")
     with _client(server.url) as client:
-        assert client.read(PODS, dict[str, Any])["kind"] == "PodList"
+        assert client.get_as(PODS, dict[str, Any])["kind"] == "PodList"
     assert server.requests[0].headers["accept-encoding"] == "gzip"
 
 
@@ -103,7 +103,7 @@ def test_what_does_not_pass_is_one_line(
 ) -> None:
     server.answer(PODS, reply)
     with _client(server.url) as client, pytest.raises(kind) as raised:
-        client.read(PODS, dict[str, Any])
+        client.get_as(PODS, dict[str, Any])
     assert text in str(raised.value)
     assert str(raised.value).startswith(f"the API server {server.url} (context 'prod') ")
     assert "\n" not in str(raised.value)
@@ -133,7 +133,7 @@ def test_every_request_that_could_store_is_a_dry_run(server: ScriptedApiServer) 
     with _client(server.url) as client:
         assert client.dry_run("POST", PODS, {}, {"dryRun": ""}).warnings == ('a "b", c', "d")
         client.dry_run("PATCH", PODS, {}, {})
-        client.review(PODS, b"{}", dict[str, Any])
+        client.post_review(PODS, b"{}", dict[str, Any])
     assert [each.query for each in server.requests] == [{"dryRun": "All"}, {"dryRun": "All"}, {}]
 
 

@@ -12,14 +12,14 @@ from ganger.domain.workloads.needed_kinds import (
 )
 from ganger.sources.api_server.client import ApiClient
 from ganger.sources.api_server.discovery import served_kinds
-from ganger.sources.api_server.kubeconfig import Access, ClusterEntry
+from ganger.sources.api_server.kubeconfig import ClusterAccess, ClusterEntry
 from support.api_servers.scripted_api_server import ScriptedApiServer, made
 
 SCHEDULING = "/apis/scheduling.k8s.io"
 
 
 def _served(server: ScriptedApiServer, groups=GROUPS) -> dict[str, Kind]:
-    client = ApiClient(Access(name="prod", cluster=ClusterEntry(server=server.url)), environment={})
+    client = ApiClient(ClusterAccess(name="prod", cluster=ClusterEntry(server=server.url)), environment={})
     try:
         return {kind.qualified_name: kind for kind in served_kinds(client, groups)}
     finally:

@@ -7,8 +7,8 @@ import pytest
 import yaml
 
 from ganger.sources.api_server.errors import BadKubeconfig, NoKubeconfig
-from ganger.sources.api_server.kubeconfig import access_by, kubeconfig_files
-from ganger.sources.api_server.opening import find_access, service_account
+from ganger.sources.api_server.kubeconfig import kubeconfig_files, load_context
+from ganger.sources.api_server.opening import find_access, in_cluster_access
 
 
 def _write(path: Path, **content: Any) -> Path:
@@ -35,7 +35,7 @@ def test_several_files_are_one_and_the_first_entry_counts(tmp_path: Path) -> Non
     )
     files = kubeconfig_files(None, {"KUBECONFIG": f"{first}:{tmp_path / 'missing'}::{second}"})
     assert files == [first, second]
-    access = access_by(files)
+    access = load_context(files)
     assert (access.cluster.server, access.name, access.namespace) == ("https://first", "dev", "research")
 
 
@@ -47,7 +47,7 @@ def test_paths_start_at_the_folder_of_their_file(tmp_path: Path) -> None:
         contexts=[_context("dev", cluster="c", user="u")],
         users=[{"name": "u", "user": {"client-key": "/etc/key", "tokenFile": "token", "exec": plugin}}],
     )
-    access = access_by([file], "dev")
+    access = load_context([file], "dev")
     assert access.cluster.certificate_authority == str(tmp_path / "sub" / "ca.crt")
     assert (access.user.client_key, access.user.token_file) == ("/etc/key", str(tmp_path / "sub" / "token"))
     assert access.user.exec is not None
@@ -71,7 +71,7 @@ def test_what_is_missing_is_named(tmp_path: Path, context: str | None, text: str
     ]
     file = _write(tmp_path / "config", clusters=[_cluster("c", "https://c")], contexts=contexts)
     with pytest.raises(BadKubeconfig, match=text):
-        access_by([file], context)
+        load_context([file], context)
 
 
 @pytest.mark.parametrize(
@@ -85,7 +85,7 @@ def test_what_is_missing_is_named(tmp_path: Path, context: str | None, text: str
 def test_a_file_that_cannot_be_read_is_named(tmp_path: Path, content: str, text: str) -> None:
     (tmp_path / "config").write_text(content)
     with pytest.raises(BadKubeconfig, match=text) as raised:
-        access_by([tmp_path / "config"])
+        load_context([tmp_path / "config"])
     assert str(raised.value).startswith(f"{tmp_path / 'config'}")
 
 
@@ -109,8 +109,8 @@ def test_without_a_kubeconfig_nothing_is_meant(tmp_path: Path) -> None:
 def test_a_pod_uses_its_service_account(tmp_path: Path, host: str, server: str) -> None:
     for name, content in (("token", "t"), ("ca.crt", "c"), ("namespace", "research\n")):
         (tmp_path / name).write_text(content)
-    access = service_account({"KUBERNETES_SERVICE_HOST": host, "KUBERNETES_SERVICE_PORT": "443"}, tmp_path)
+    access = in_cluster_access({"KUBERNETES_SERVICE_HOST": host, "KUBERNETES_SERVICE_PORT": "443"}, tmp_path)
     assert access is not None
     assert (access.cluster.server, access.namespace) == (server, "research")
     assert access.user.token_file == str(tmp_path / "token")
-    assert service_account({}, tmp_path) is None
+    assert in_cluster_access({}, tmp_path) is None

@@ -13,7 +13,7 @@ from ganger.domain.kube.messages import fit_error_text
 from ganger.sources.api_server import lists
 from ganger.sources.api_server.errors import CredentialsFailed
 from ganger.sources.api_server.opening import open_cluster
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -55,7 +55,7 @@ def living(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[tuple[_Se
 def test_what_a_cluster_has_gets_into_a_log(
     living: tuple[_Server, Path], sqlite_store: Store, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(lists, "PAGE", 2)
+    monkeypatch.setattr(lists, "PAGE_SIZE", 2)
     server, kubeconfig = living
     server.post("/api/v1/nodes", *(node(f"n{number}") for number in range(5)))
     gang = None if isinstance(server, RealApiServer) and not server.serves_pod_groups else "g"
@@ -66,7 +66,7 @@ def test_what_a_cluster_has_gets_into_a_log(
     cluster = Cluster.open(sqlite_store, "default", clock=clock)
     with open_cluster(kubeconfig=kubeconfig) as source:
         assert source.lacks == []
-        assert follow(cluster, clock, [source]) == []
+        assert write_sources_to_log(cluster, clock, [source]) == []
     assert sorted(cluster.state.nodes.names()) == ["n0", "n1", "n2", "n3", "n4"]
     assert {key: each.group for key, each in cluster.state.pods.items()} == {
         "default/a": gang and "default/g",

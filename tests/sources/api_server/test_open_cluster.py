@@ -9,8 +9,8 @@ from ganger.domain.workloads.needed_kinds import BUILT_IN
 from ganger.sources.api_server.errors import RequestRefused
 from ganger.sources.api_server.lists import Collection
 from ganger.sources.api_server.opening import open_cluster
-from ganger.sources.reading.files import Source, Tally
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.files import ObservationSource, ReadTally
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.engine import Store
 from ganger.whatif.whatif import whatif
 from ganger.worker.clocks import VirtualClock
@@ -23,14 +23,14 @@ POD_GROUPS = "/apis/scheduling.k8s.io/v1beta1/podgroups"
 ALL_PODS = ["train-0", "train-1", "web-0", "web-1", "web-2"]
 
 
-def _names(source: Source, kind: str, change: str = "ADDED") -> list[str]:
+def _names(source: ObservationSource, kind: str, change: str = "ADDED") -> list[str]:
     """The names of the objects of `kind` that `source` tells of."""
     seen = [moment for moment in source.moments if moment.seen.kind == kind and moment.seen.change == change]
     return [moment.place.split()[-1].rpartition("/")[2] for moment in seen]
 
 
 def test_a_cluster_is_read_page_by_page(server: ScriptedApiServer, tmp_path: Path) -> None:
-    tally = Tally()
+    tally = ReadTally()
     with open_cluster(kubeconfig=write_kubeconfig(tmp_path, server.url), tally=tally) as source:
         assert _names(source, "Pod") == ALL_PODS
     assert (source.kind, source.lacks) == ("api", [])
@@ -104,7 +104,7 @@ def test_pods_of_one_namespace_are_all_if_all_were_listed(
     server.answer("/api/v1/namespaces/research/pods", "list/pages-3")
     cluster = Cluster.open(sqlite_store, "default", clock=(clock := VirtualClock(0)))
     with open_cluster(kubeconfig=write_kubeconfig(tmp_path, server.url), namespace="research") as source:
-        follow(cluster, clock, [source])
+        write_sources_to_log(cluster, clock, [source])
     assert len(cluster.state.pods) == 1
     assert whatif(cluster, lambda _: []).unread_pods is not lists_all
 

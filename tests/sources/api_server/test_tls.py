@@ -153,4 +153,4 @@ def test_a_review_is_sent_again_if_the_server_has_closed_the_idle_connection(
     trust = {"certificate-authority-data": _data(authority.cert_pem)}
     access = find_access(kubeconfig=write_kubeconfig(tmp_path, secured.url, cluster=trust))
     with closing(ApiClient(access)) as client:
-        assert all(client.review("/review", b"{}", bool) for _ in range(5))
+        assert all(client.post_review("/review", b"{}", bool) for _ in range(5))

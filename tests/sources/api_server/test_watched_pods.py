@@ -9,7 +9,7 @@ import pytest
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.events import Keep, NotUnderstood, Payload, PodAdded
 from ganger.domain.observing.observer import Observation, Observer
-from ganger.sources.api_server.watches import pod_in
+from ganger.sources.api_server.watches import parse_pod_watch_line
 from support.api_servers.scripted_api_server import recorded_body
 from support.running.observed import FOREIGN, RECORDINGS, read_changes
 from support.running.record_writing import listed_pod
@@ -26,7 +26,7 @@ def _told_both_ways(lines: Iterable[bytes], keep: Keep = "scheduling") -> list[P
     fast, plain = Observer(keep=keep), Observer(keep=keep)
     told = []
     for line in lines:
-        sent, found = json.loads(line), pod_in(line)
+        sent, found = json.loads(line), parse_pod_watch_line(line)
         assert found is not None
         version, seen = found
         assert version == sent["object"]["metadata"]["resourceVersion"]
@@ -100,5 +100,5 @@ def test_parts_in_bytes_are_checked(spec: dict[str, Any]) -> None:
     ],
 )
 def test_other_lines_are_left_to_the_plain_way(old: bytes, new: bytes) -> None:
-    assert pod_in(LINE) is not None
-    assert pod_in(LINE.replace(old, new)) is None
+    assert parse_pod_watch_line(LINE) is not None
+    assert parse_pod_watch_line(LINE.replace(old, new)) is None

@@ -27,9 +27,9 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.history.history import history
 from ganger.history.times.moments import moment_of
-from ganger.sources.reading.audit_logs import opened_audit_log
-from ganger.sources.reading.files import Tally, opened_source
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.audit_logs import open_audit_log
+from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.engine import Store
 from ganger.why.question import why
 from ganger.worker.clocks import VirtualClock
@@ -124,12 +124,12 @@ def settled(log: Path) -> Iterator[Settled]:
 
 
 def _audited(lines: Iterable[bytes]) -> list[tuple[int, Observation]]:
-    with opened_audit_log(lines, "log") as log:
+    with open_audit_log(lines, "log") as log:
         return [(at, seen) for at, _, seen in log.observations]
 
 
 def _watched(path: Path) -> Iterator[tuple[int, Observation]]:
-    with opened_source(path, path.name, Tally()) as source:
+    with open_file_source(path, path.name, ReadTally()) as source:
         for moment in source.moments:
             assert isinstance(moment.seen.object, dict)
             yield int(moment.seen.object["metadata"]["resourceVersion"]), moment.seen
@@ -149,8 +149,8 @@ def test_a_log_says_what_the_watch_says_at_every_moment(path: Path) -> None:
 def imported(store: Store, name: str, path: Path) -> Cluster:
     clock = VirtualClock(0)
     cluster = Cluster.open(store, name, clock=clock)
-    with opened_source(path, path.name, Tally()) as source:
-        assert follow(cluster, clock, [source]) == []
+    with open_file_source(path, path.name, ReadTally()) as source:
+        assert write_sources_to_log(cluster, clock, [source]) == []
     return cluster
 
 
@@ -214,7 +214,7 @@ def _created(cluster: Cluster) -> Iterator[tuple[Kind, str]]:
 
 @pytest.mark.parametrize("path", GKE, ids=_name)
 def test_what_gke_leaves_out_is_said_and_nothing_else_is_missing(path: Path) -> None:
-    with opened_audit_log(path.read_bytes().splitlines(), path.name) as log:
+    with open_audit_log(path.read_bytes().splitlines(), path.name) as log:
         assert [sentence for sentence in log.lacks if "existed before" not in sentence] == [NO_STATUS]
         (*_, by_log) = views((at, seen) for at, _, seen in log.observations)[1]
     (*_, by_watch) = views(_watched(watch_beside(path)))[1]
@@ -253,7 +253,7 @@ def test_line_ends_do_not_matter(tmp_path: Path, stream: str, end: bytes) -> Non
 
     def read(content: bytes) -> list[Any]:
         (tmp_path / "saved").write_bytes(content)
-        with opened_source(tmp_path / "saved", "saved", Tally()) as source:
+        with open_file_source(tmp_path / "saved", "saved", ReadTally()) as source:
             assert source.kind == stream
             return list(source.moments)
 

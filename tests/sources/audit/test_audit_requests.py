@@ -11,9 +11,9 @@ import pytest
 from ganger.domain.errors import BadRequest
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
 from ganger.sources.audit.entries import AuditedRequest, is_audit_log
-from ganger.sources.audit.followed_objects import patched
-from ganger.sources.reading.audit_logs import RequestsByTime, opened_audit_log
-from ganger.sources.reading.files import Tally, opened_source
+from ganger.sources.audit.followed_objects import apply_strategic_merge
+from ganger.sources.reading.audit_logs import RequestsByTime, open_audit_log
+from ganger.sources.reading.files import ReadTally, open_file_source
 from ganger.store.files.compression import open_archive
 from support.objects.build import Manifest, group, node, pod
 
@@ -70,7 +70,7 @@ def created(name: str = "a", **spec: Any) -> Line:
 
 def read(*lines: Line) -> tuple[list[str], Sequence[str]]:
     """What is observed, as `MODIFIED a on n1 Running`, and what the log lacks."""
-    with opened_audit_log(map(msgspec.json.encode, lines), "log") as log:
+    with open_audit_log(map(msgspec.json.encode, lines), "log") as log:
         return [
             _text(seen.change, msgspec.json.decode(seen.object)) for _, _, seen in log.observations
         ], log.lacks
@@ -319,8 +319,8 @@ def test_a_log_is_known_by_its_content_in_whatever_wraps_it(
 ) -> None:
     with open_archive(tmp_path / name, "w") as file:
         file.write(content)
-    tally = Tally()
-    with opened_source(tmp_path / name, name, tally) as source:
+    tally = ReadTally()
+    with open_file_source(tmp_path / name, name, tally) as source:
         assert source.kind == "audit"
         assert len(list(source.moments)) == 2
     assert tally.read == {"Pod": 2}
@@ -371,11 +371,13 @@ BODY = {"a": 1, "b": {"c": 2}, "conditions": [{"type": "x", "status": "False"}],
     ],
 )
 def test_patches(patch: dict[str, Any], expected: dict[str, Any]) -> None:
-    assert patched(BODY, patch) == BODY | expected
+    assert apply_strategic_merge(BODY, patch) == BODY | expected
 
 
 def test_null_removes_a_field() -> None:
-    assert patched(BODY, {"a": None}) == {key: value for key, value in BODY.items() if key != "a"}
+    assert apply_strategic_merge(BODY, {"a": None}) == {
+        key: value for key, value in BODY.items() if key != "a"
+    }
 
 
 def unnamed(**spec: Any) -> Line:

@@ -2,7 +2,7 @@
 
 import socket
 
-from ganger.sources.http_client.bursts import Bursts
+from ganger.sources.http_client.bursts import BurstReader
 
 
 def test_it_pauses_only_when_it_has_read_all_and_holds_nothing_back() -> None:
@@ -10,7 +10,7 @@ def test_it_pauses_only_when_it_has_read_all_and_holds_nothing_back() -> None:
     client.settimeout(5)
     stream = client.makefile("rb")
     pauses: list[float] = []
-    with server, client, Bursts(stream, pauses.append) as bursts:
+    with server, client, BurstReader(stream, pauses.append) as bursts:
         server.sendall(b"head\nfirst")
         stream.readline()
         assert (bursts.read(1 << 16), len(pauses)) == (b"first", 1)

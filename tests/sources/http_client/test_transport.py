@@ -10,7 +10,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from ganger.sources.http_client.transport import NoAnswer, NoWay, Transport, body_of, pieces_of
+from ganger.sources.http_client.transport import NoAnswer, NoRoute, Transport, read_body, stream_body
 from support.api_servers.mock_proxy import proxy
 from support.api_servers.scripted_api_server import (
     Reply,
@@ -36,7 +36,7 @@ def _transport(url: str, through: str | None = None, connections: int = 1) -> It
 
 
 def _ask(transport: Transport, method: str = "GET", body: bytes | None = None) -> bytes:
-    return body_of(transport.request(method, "/a", TOKEN, body, patience_s=10))
+    return read_body(transport.request(method, "/a", TOKEN, body, patience_s=10))
 
 
 def _to(location: str, status: int = 307) -> Reply:
@@ -86,7 +86,7 @@ def test_other_redirects_are_refused(
     told: str,
 ) -> None:
     tls_server.answer("/a", _to(location.format(port=server.port), status))
-    with _transport(tls_server.url) as transport, pytest.raises(NoWay, match=told) as raised:
+    with _transport(tls_server.url) as transport, pytest.raises(NoRoute, match=told) as raised:
         _ask(transport, method)
     assert "SECRET" not in str(raised.value)
     assert server.requests == tls_server.asked("/b") == []
@@ -129,7 +129,7 @@ def test_another_thread_ends_a_stream(
     has_read = Event()
 
     def read(transport: Transport) -> None:
-        for piece in pieces_of(transport.request("GET", "/a", [], patience_s=600), in_bursts=True):
+        for piece in stream_body(transport.request("GET", "/a", [], patience_s=600), in_bursts=True):
             assert piece == b"a\n"
             has_read.set()
 
@@ -142,5 +142,5 @@ def test_another_thread_ends_a_stream(
         assert has_read.wait(10)
         transport.abort()
         assert isinstance(reading.exception(10), NoAnswer)
-        with pytest.raises(NoWay, match="not asked any more"):
+        with pytest.raises(NoRoute, match="not asked any more"):
             _ask(transport)

@@ -10,7 +10,7 @@ from typing import NamedTuple
 
 from ganger.domain.admission.pods import DEFAULT_GRACE_SECONDS
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.schedule.requests import ServerAnswer, no_answer
+from ganger.schedule.api_requests import ServerAnswer, no_answer
 from ganger.worker.clocks import VirtualClock
 from support.objects.build import VIRTUAL_START_US
 from support.running.record_writing import seen

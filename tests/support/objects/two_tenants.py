@@ -11,8 +11,8 @@ from typing import Any
 
 from ganger.domain.kube.kinds import POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
-from ganger.sources.reading.files import Tally, opened_source
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.testing.manifests import budget, priority_class
 from ganger.worker.cycle_worker import Worker
 from support.objects.build import Manifest, composite, group, node, pod
@@ -49,8 +49,8 @@ def observe(api: Api, folder: Path, system: str) -> None:
         lines.append(line)
     file = folder / "observed.json"
     file.write_text("\n".join(lines))
-    with opened_source(file, file.name, Tally()) as source:
-        assert follow(api.served.cluster, api.clock, [source]) == []
+    with open_file_source(file, file.name, ReadTally()) as source:
+        assert write_sources_to_log(api.served.cluster, api.clock, [source]) == []
 
 
 def _steps(api: Api) -> Iterator[object]:

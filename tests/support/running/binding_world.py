@@ -10,9 +10,9 @@ from ganger.record.writer import RecordWriter
 from ganger.schedule.actuator import TurnContext
 from ganger.schedule.binder import Binder
 from ganger.schedule.claims.readiness import ClaimsReady
-from ganger.schedule.disruptions import is_victim
+from ganger.schedule.disruptions import awaits_eviction
 from ganger.schedule.evictor import Evictor
-from ganger.schedule.reconcile import Reconciling
+from ganger.schedule.reconcile import BatchReconciler
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import earliest
 from support.api_servers.unreliable_api_server import UnreliableApiServer, key_of
@@ -48,7 +48,7 @@ class BindingWorld:
     def restart(self):
         """A new process takes over. The requests of the old one are still on their way."""
         self.cluster = Cluster.open(self.log.store, self.log.stream, clock=self.clock)
-        self._writer = RecordWriter(self.cluster, "uid", reconciler=Reconciling)
+        self._writer = RecordWriter(self.cluster, "uid", reconciler=BatchReconciler)
         self._versions, self._told = {}, None
         self._actuators = [Evictor(), Binder(lambda _, pod: self.readiness.get(pod.key, ClaimsReady()))]
         self.commit(
@@ -153,7 +153,7 @@ class BindingWorld:
     def has_open_work(self):
         """Whether a binding or an eviction is not finished, so that an actuator may repeat a request."""
         state = self.state
-        return bool(state.assumed) or any(is_victim(state.pods[key]) for key in state.evicted)
+        return bool(state.assumed) or any(awaits_eviction(state.pods[key]) for key in state.evicted)
 
     def end_deleted_pods(self):
         for key, pod in self.server.pods().items():

@@ -7,8 +7,8 @@ from pathlib import Path
 from tempfile import mkdtemp
 from typing import Any, NamedTuple
 
-from ganger.sources.reading.files import Tally, opened_source
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.files.compression import open_archive
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -73,8 +73,8 @@ def observed(folder: Path, changes: Iterable[Change], *, listed: bool = False) -
     clock = VirtualClock(0)
     with closing(open_new_store(folder / "log.db")) as store:
         cluster = Cluster.open(store, "observed", clock=clock)
-        with opened_source(file, file.name, tally := Tally()) as source:
-            assert follow(cluster, clock, [source], declarations=tally.declarations) == []
+        with open_file_source(file, file.name, tally := ReadTally()) as source:
+            assert write_sources_to_log(cluster, clock, [source], declarations=tally.declarations) == []
         yield cluster
 
 

@@ -9,8 +9,8 @@ from ganger.cli.main import run
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.history.lookup.named_jobs import JobFinder
-from ganger.sources.reading.files import Tally, opened_source
-from ganger.sources.reading.following import follow
+from ganger.sources.reading.files import ReadTally, open_file_source
+from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.why.question import why_job
 from support.commands.serving import serving
 from support.objects import build
@@ -178,8 +178,8 @@ def test_exit_codes(tmp_path, name, code):
 def test_the_route_answers_for_a_job_of_its_namespace_only(store, tmp_path):
     api, file = Api(store), tmp_path / "changes.json"
     file.write_text("\n".join(map(json.dumps, added(NODE, batch_job(suspend=True)))))
-    with opened_source(file, file.name, Tally()) as source:
-        follow(api.served.cluster, api.clock, [source])
+    with open_file_source(file, file.name, ReadTally()) as source:
+        write_sources_to_log(api.served.cluster, api.clock, [source])
     for query in ("", f"?at={api.served.cluster.position}"):
         told = api.get(f"/ganger/v1/namespaces/team/jobs/train/why{query}")
         assert (told["started"], told["findings"][0]["code"]) == (False, "controller.suspended")

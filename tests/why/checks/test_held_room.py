@@ -125,7 +125,7 @@ def test_the_service_for_which_room_is_kept_is_named(ask):
     cluster.submit(job("other", 8), replica("new", gates=["a.b/c"])).end("old")
     said = "the next Pod of Deployment web, until 2026-01-01T00:02:00Z"
     assert f"capacity on n0 is reserved for {said}" in texts(ask(cluster, "Pod/other"))["heldForAnother"]
-    ((about, what, note),) = NewReservations().notes(cluster.state, cluster.now)
+    ((about, what, note),) = NewReservations().new_events(cluster.state, cluster.now)
     assert (about.name, what.reason, note) == ("new", "RoomKept", f"Reserving capacity on 1 node for {said}.")
 
 

@@ -10,8 +10,8 @@ from ganger.domain.workloads.jobs.operators import OPERATORS, WATCHED
 from ganger.domain.workloads.jobs.readers.apps import DeploymentReader
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fields
-from ganger.sources.reading.dumping import write_dump
-from ganger.sources.reading.files import Tally, opened_source
+from ganger.sources.reading.dump_writer import write_dump
+from ganger.sources.reading.files import ReadTally, open_file_source
 from ganger.why.question import why_job
 from support.objects.job_objects import NODE, TEMPLATE, made, replicated, subject
 from support.questions.asking import answer, case_of
@@ -138,7 +138,7 @@ def test_a_tenant_sees_neither_the_operator_nor_its_namespaces():
 def test_a_record_and_a_dump_keep_only_the_watched_namespaces(operator, watched, tmp_path):
     listed, dumped = tmp_path / "list.json", tmp_path / "dump.json"
     listed.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": [operator]}))
-    with opened_source(listed, listed.name, Tally()) as source, dumped.open("wb") as file:
+    with open_file_source(listed, listed.name, ReadTally()) as source, dumped.open("wb") as file:
         write_dump(source, file)
     for manifest in (operator, json.loads(dumped.read_text())["items"][0]):
         kept = pick_declared_fields(DeploymentReader.declared, manifest).body

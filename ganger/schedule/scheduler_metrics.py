@@ -1,4 +1,4 @@
-"""The figures of a running scheduler that its log does not have."""
+"""The metrics of a running scheduler that its log does not have."""
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
@@ -9,8 +9,8 @@ from ganger.worker.cluster import Cluster
 
 
 @dataclass
-class SchedulerFigures:
-    """Only the loop writes the numbers. Any thread reads them, and adds `timers`."""
+class SchedulerMetrics:
+    """The scheduler's metrics. Only the loop writes the numbers. Any thread reads them, and adds `timers`."""
 
     cluster: Cluster
     leads: Callable[[], bool] = lambda: False
@@ -23,7 +23,7 @@ class SchedulerFigures:
     dropped_events: int = 0
     timers: list[Callable[[GroupAttempted, float], None]] = field(default_factory=list)
 
-    def timed(self, attempt: GroupAttempted, seconds: float) -> None:
-        """Tell the `timers` that `attempt` took `seconds` until it was committed."""
+    def record_attempt_duration(self, attempt: GroupAttempted, seconds: float) -> None:
+        """Pass to the `timers` that `attempt` took `seconds` until it was committed."""
         for timer in self.timers:
             timer(attempt, seconds)

@@ -6,12 +6,12 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from ganger.domain.workloads.needed_kinds import kind_read_order
-from ganger.sources.reading.files import BadSource, Moment, Source
-from ganger.sources.reading.same_cluster import check_same_cluster, outline_of
-from ganger.sources.saved.mapped_text import releasing
+from ganger.sources.reading.files import BadSource, ObservationSource, TimedObservation
+from ganger.sources.reading.same_cluster import check_same_cluster, parse_outline
+from ganger.sources.saved.mapped_text import with_page_release
 
 
-def one_moment(lists: Sequence[Source]) -> list[Moment]:
+def merge_object_lists(lists: Sequence[ObservationSource]) -> list[TimedObservation]:
     """The objects of `lists`, each once, and groups before the Pods that name them.
 
     Of two copies the one with the higher resourceVersion counts, else the later one. Raises BadSource if
@@ -21,7 +21,7 @@ def one_moment(lists: Sequence[Source]) -> list[Moment]:
     if not moments:
         raise BadSource(lists[0].if_empty)
     check_same_cluster(moments)
-    newest: dict[tuple[str, str, str | int], Moment] = {}
+    newest: dict[tuple[str, str, str | int], TimedObservation] = {}
     for number, moment in enumerate(moments):
         identity = moment.seen.api_group, moment.seen.kind, moment.key or number
         other = newest.get(identity)
@@ -35,44 +35,48 @@ def one_moment(lists: Sequence[Source]) -> list[Moment]:
 # Two lists of one cluster, as what happened between them.
 
 
-class TwoLists(NamedTuple):
+class ListDiff(NamedTuple):
     """The first list and the changes to the second, in the order of time.
 
     `before` and `after` are the times of the lists in microseconds. The second can be the older one: what it
-    changes is still told after `before`.
+    changes is still dated after `before`.
     """
 
-    source: Source
+    source: ObservationSource
     before: int
     after: int
 
 
-def two_lists(first: Sequence[Source], second: Sequence[Source]) -> TwoLists:
+def diff_object_lists(first: Sequence[ObservationSource], second: Sequence[ObservationSource]) -> ListDiff:
     """`first`, then what is different in `second`. Both are lists, and are read at once.
 
     Raises BadSource if they are of different clusters.
     """
-    old, new = one_moment(first), one_moment(second)
+    old, new = merge_object_lists(first), merge_object_lists(second)
     check_same_cluster((*old, *new))
     before, after = (max((moment.at for moment in moments), default=0) for moments in (old, new))
     later = max(after, before + 1)
-    kept = {_identity(moment) for moment in releasing(new)}
-    gone = [moment for moment in releasing(reversed(old)) if _identity(moment) not in kept]
+    remaining = {_object_identity(moment) for moment in with_page_release(new)}
+    gone = [
+        moment for moment in with_page_release(reversed(old)) if _object_identity(moment) not in remaining
+    ]
 
-    def moments() -> Iterator[Moment]:
+    def moments() -> Iterator[TimedObservation]:
         for moment in old:
-            yield Moment(before, moment.seen, moment.place)
+            yield TimedObservation(before, moment.seen, moment.place)
         for moment in gone:
-            yield Moment(later, replace(moment.seen, change="DELETED"), moment.place)
+            yield TimedObservation(later, replace(moment.seen, change="DELETED"), moment.place)
         for moment in new:
-            yield Moment(later, moment.seen, moment.place)
+            yield TimedObservation(later, moment.seen, moment.place)
 
     lacks = tuple(dict.fromkeys(lack for source in (*first, *second) for lack in source.lacks))
-    return TwoLists(
-        Source("watch", moments(), lacks, minor=max(source.minor for source in second)), before, after
+    return ListDiff(
+        ObservationSource("watch", moments(), lacks, minor=max(source.minor for source in second)),
+        before,
+        after,
     )
 
 
-def _identity(moment: Moment) -> tuple[str, str, str | None, str]:
-    metadata = outline_of(moment.seen.object).metadata
+def _object_identity(moment: TimedObservation) -> tuple[str, str, str | None, str]:
+    metadata = parse_outline(moment.seen.object).metadata
     return moment.seen.api_group, moment.seen.kind, metadata.namespace, metadata.name

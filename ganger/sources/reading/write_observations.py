@@ -18,29 +18,29 @@ from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.needed_kinds import kind_read_order
 from ganger.domain.workloads.own_kinds import declaration_events
 from ganger.domain.workloads.trimming.trimmed_objects import decode_whole
-from ganger.sources.reading.files import Moment, Source
-from ganger.sources.reading.one_moment import one_moment
+from ganger.sources.reading.files import ObservationSource, TimedObservation
+from ganger.sources.reading.merge_lists import merge_object_lists
 from ganger.sources.reading.same_cluster import check_pods_have_nodes
-from ganger.sources.saved.mapped_text import releasing
+from ganger.sources.saved.mapped_text import with_page_release
 from ganger.store.errors import StreamNotEmpty
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 
-AT_A_TIME: Final = 1000
+BATCH_SIZE: Final = 1000
 """Observations of one moment that are written as one batch."""
 
 
-def follow(
+def write_sources_to_log(
     cluster: Cluster,
     clock: VirtualClock,
-    sources: Sequence[Source],
+    sources: Sequence[ObservationSource],
     on_progress: Callable[[int], None] = lambda _: None,
     declarations: Sequence[JobKind] = (),
 ) -> list[NotUnderstood]:
-    """Write all that `sources` say into an empty cluster, in the order of time; what could not be read.
+    """Write all of `sources` into an empty cluster, in the order of time. Return what could not be read.
 
-    Several are of one cluster: lists are taken as one moment of it. `on_progress` is told how many
-    observations are written. Raises StreamNotEmpty.
+    Several are of one cluster: lists are taken as one moment of it. `on_progress` gets the number of
+    observations written. Raises StreamNotEmpty.
     """
     if cluster.state.position:
         raise StreamNotEmpty(cluster.log.stream, cluster.state.position)
@@ -49,9 +49,9 @@ def follow(
     kinds = " and ".join(dict.fromkeys(source.kind for source in sources))
     lacks = tuple(dict.fromkeys(chain.from_iterable(source.lacks for source in sources)))
     uid = next((source.cluster for source in sources if source.cluster), "")
-    moments = releasing(_in_order(sources))
+    moments = with_page_release(_merge_by_time(sources))
     done = 0
-    first = list(islice(moments, AT_A_TIME))
+    first = list(islice(moments, BATCH_SIZE))
     clock.advance_to(first[0].at if first else clock.now())
     inference = VersionInference(max((source.minor for source in sources), default=0))
     minor, evidence = inference.note(moment.seen for moment in first)
@@ -59,10 +59,10 @@ def follow(
     cluster.append_observed([observed, *declaration_events(cluster.state, declarations)])
     for at, together in groupby(chain(first, moments), key=lambda moment: moment.at):
         clock.advance_to(max(at, clock.now()))
-        while part := list(islice(together, AT_A_TIME)):
+        while part := list(islice(together, BATCH_SIZE)):
             upgrade = observed.version_change_events(inference.note(moment.seen for moment in part))
             observed = upgrade[0] if upgrade else observed
-            payloads = [*upgrade, *_told(observer, part, clock.now())]
+            payloads = [*upgrade, *_observe_all(observer, part, clock.now())]
             unread += [payload for payload in payloads if isinstance(payload, NotUnderstood)]
             if payloads:
                 cluster.append_observed(payloads)
@@ -72,8 +72,8 @@ def follow(
     return unread
 
 
-def _in_order(sources: Sequence[Source]) -> Iterator[Moment]:
-    """What `sources` say in the order of time. Of lists, groups come before the Pods that name them."""
+def _merge_by_time(sources: Sequence[ObservationSource]) -> Iterator[TimedObservation]:
+    """Merge `sources` in the order of time. Of lists, groups come before the Pods that name them."""
     lists = [source for source in sources if source.kind == "objects"]
     if len(lists) < len(sources):
         changes = heapq.merge(
@@ -81,18 +81,20 @@ def _in_order(sources: Sequence[Source]) -> Iterator[Moment]:
         )
         first = list(islice(changes, 1))
         begin = max((moment.at for moment in first), default=0)
-        listed = [_since_created(moment, begin) for source in lists for moment in releasing(source.moments)]
+        listed = [
+            _backdate_node(moment, begin) for source in lists for moment in with_page_release(source.moments)
+        ]
         listed.sort(key=lambda moment: (moment.at, kind_read_order(moment.seen.api_group, moment.seen.kind)))
         return heapq.merge(listed, chain(first, changes), key=lambda moment: moment.at)
-    moments = one_moment(sources)
+    moments = merge_object_lists(sources)
     if len(sources) > 1:
-        check_pods_have_nodes(releasing(moments))
+        check_pods_have_nodes(with_page_release(moments))
     newest = max(moment.at for moment in moments)
-    return (Moment(newest, moment.seen, moment.place) for moment in moments)
+    return (TimedObservation(newest, moment.seen, moment.place) for moment in moments)
 
 
-def _since_created(moment: Moment, begin: int) -> Moment:
-    """A Node that was listed beside a log which starts at `begin`: it was there since it was created.
+def _backdate_node(moment: TimedObservation, begin: int) -> TimedObservation:
+    """Date a Node that was listed beside a log back to its creation, but not before `begin`.
 
     So questions about the past know the Nodes that the log does not describe.
     """
@@ -104,5 +106,5 @@ def _since_created(moment: Moment, begin: int) -> Moment:
     return moment
 
 
-def _told(observer: Observer, moments: Iterable[Moment], now: int) -> list[Payload]:
+def _observe_all(observer: Observer, moments: Iterable[TimedObservation], now: int) -> list[Payload]:
     return [payload for moment in moments for payload in observer.observe(moment.seen, now)]

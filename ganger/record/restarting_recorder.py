@@ -1,4 +1,4 @@
-"""What a recorder does when its store has gone back: it ends, and a new one lists the cluster again.
+"""Restarts the recorder when its store has lost events: a new one lists the cluster again.
 
 Its watches are ahead of the log. If it went on, the log would never get the changes in between.
 """
@@ -21,7 +21,7 @@ from ganger.worker.cluster import Cluster
 log = logging.getLogger("ganger.recorder")
 
 
-def has_gone_back(cluster: Cluster, error: GangerError) -> bool:
+def has_store_gone_back(cluster: Cluster, error: GangerError) -> bool:
     """Whether a store that went back is the cause of `error`, which may be about a lease or a lost event."""
     with suppress(StoreError):  # the log remembers a loss
         cluster.log.head()
@@ -32,7 +32,7 @@ def has_gone_back(cluster: Cluster, error: GangerError) -> bool:
     return cluster.log.seen.loss is not None
 
 
-class LastingRecorder:
+class RestartingRecorder:
     """A Recorder, and a new one each time that the store goes back. Raises as a Recorder."""
 
     def __init__(
@@ -65,10 +65,10 @@ class LastingRecorder:
                 try:
                     return self._recorder.run()
                 except GangerError as error:
-                    if not has_gone_back(self._cluster, error):
+                    if not has_store_gone_back(self._cluster, error):
                         raise
                 clients.close()  # a recorder aborts its client in the end
-                if not self._start_over(clients.enter_context(closing(self._client.another()))):
+                if not self._replace_recorder(clients.enter_context(closing(self._client.clone()))):
                     return None
 
     def stop(self) -> None:
@@ -77,10 +77,10 @@ class LastingRecorder:
         self._recorder.stop()
 
     def has_listed(self) -> bool:
-        """As `Recorder.has_listed`."""
-        return self._recorder.has_listed()
+        """As `Recorder.has_listed_all_kinds`."""
+        return self._recorder.has_listed_all_kinds()
 
-    def _start_over(self, client: ApiClient) -> bool:
+    def _replace_recorder(self, client: ApiClient) -> bool:
         """Make the next recorder as soon as the store allows it; False after `stop`."""
         has_warned = False
         while not self._stopped.is_set():

@@ -43,12 +43,12 @@ from ganger.domain.workloads.trimming.trimmed_objects import (
     TrimmedNode,
     TrimmedPod,
 )
-from ganger.sources.reading.files import Source
-from ganger.sources.saved.dumps import FIELD, AskedKind, DumpFacts
+from ganger.sources.reading.files import ObservationSource
+from ganger.sources.saved.dumps import DUMP_FIELD, AskedKind, DumpFacts
 
 
 def write_dump(
-    source: Source, file: BinaryIO, declarations: Sequence[JobKind] = ()
+    source: ObservationSource, file: BinaryIO, declarations: Sequence[JobKind] = ()
 ) -> tuple[Counter[str], list[str]]:
     """Write what ganger reads of `source`, an object a line. Raises what reading `source` raises.
 
@@ -66,7 +66,7 @@ def write_dump(
                 texts.pop(name, None)
                 continue
             try:
-                if (part := read_part(moment.seen, readers)) is not None:
+                if (part := trim_for_dump(moment.seen, readers)) is not None:
                     texts[name] = msgspec.json.encode(part)
             except PARSE_ERRORS as error:
                 lacks.append(f"{name} could not be read: {error}")
@@ -81,22 +81,22 @@ def write_dump(
         listed=tuple(AskedKind(each.kind, each.namespace) for each in source.listed),
         lacks=tuple(lacks),
     )
-    file.write(b'\n],"metadata":{},"%b":%b}\n' % (FIELD.encode(), msgspec.json.encode(facts)))
+    file.write(b'\n],"metadata":{},"%b":%b}\n' % (DUMP_FIELD.encode(), msgspec.json.encode(facts)))
     return saved, lacks
 
 
 # The part of an object that an observer reads. A dump has this part and no more.
 #
 # The lists of fields are those by which the observer reads, so a field that a log gains is in dumps, too. A
-# log keeps what is computed from some fields, such as the counted requests of a resized Pod. A dump keeps
+# log stores what is computed from some fields, such as the counted requests of a resized Pod. A dump retains
 # those fields, since it is observed later.
 
 
-_OF_JOB: Final = fields(status=fields("completionTime"))
+_EXTRA_JOB_FIELDS: Final = fields(status=fields("completionTime"))
 """Read of a Job, but not logged: `plan` needs to know when it ended."""
 
 
-def read_part(seen: Observation, readers: Readers = READER_OF) -> dict[str, Any] | None:
+def trim_for_dump(seen: Observation, readers: Readers = READER_OF) -> dict[str, Any] | None:
     """Return the manifest of `seen` with only the fields that are read; None for an Event that is not read.
 
     Raises one of UNREADABLE, as an observer of the same object does.
@@ -104,14 +104,14 @@ def read_part(seen: Observation, readers: Readers = READER_OF) -> dict[str, Any]
     name, text = (seen.api_group, seen.kind), as_json(seen.object)
     reader = readers.get(f"{seen.kind}.{seen.api_group}")
     declared = reader.declared if reader else DECLARED.get(name) or undeclared_job_kind(*name)
-    body, kept = decode_exactly(text), _fields_read(*name, declared)
+    body, read_fields = decode_exactly(text), _fields_to_dump(*name, declared)
     if name in EVENTS and verdict_from_event(event := decode_as(text, TrimmedEvent)) is None:
         if not may_be_worth_storing(event):
             return None
-        kept = {**kept, "message": Value.TEXT, "note": Value.TEXT}
+        read_fields = {**read_fields, "message": Value.TEXT, "note": Value.TEXT}
     if declared is not None and declared.narrow_status is not None and isinstance(body.get("status"), dict):
         body["status"] = declared.narrow_status(body["status"])
-    part = select_fields(body, kept, () if declared is None else declared.annotations)
+    part = select_fields(body, read_fields, () if declared is None else declared.annotations)
     if declared is not None and declared.derive is not None:
         part = declared.derive(body["metadata"]["name"], text) | part
     if OWN.get(name) is POD:
@@ -120,25 +120,25 @@ def read_part(seen: Observation, readers: Readers = READER_OF) -> dict[str, Any]
 
 
 @cache
-def _fields_read(api_group: str, kind: str, declared: ReadKind | None) -> Fields:
+def _fields_to_dump(api_group: str, kind: str, declared: ReadKind | None) -> Fields:
     """Return the fields of a kind. Of one that nothing reads, such as an owner, these are the metadata."""
     name, adapter = (api_group, kind), adapter_for_kind(api_group, kind)
     own_annotations = () if declared is None else (*declared.annotations, ADMISSION_GATES, INFER_GANG)
     lists = [
-        *(_lists_of_own_kind(OWN[name]) if name in OWN else ()),
+        *(_builtin_field_lists(OWN[name]) if name in OWN else ()),
         fields_of(TrimmedEvent) if name in EVENTS else {},
         {} if declared is None else declared.kept,
         {} if adapter is None else fields_of(adapter.form),
-        _OF_JOB if declared is BatchJobReader.declared else {},
+        _EXTRA_JOB_FIELDS if declared is BatchJobReader.declared else {},
     ]
     annotations = dict.fromkeys((*RETAINED_ANNOTATIONS, *own_annotations), Value.PLAIN)
     metadata = {**fields_of(TrimmedMetadata), **fields("resourceVersion", annotations=annotations)}
     in_templates = () if declared is None else declared.annotations
-    body = reduce(lambda first, second: _union(first, second, in_templates), lists)
+    body = reduce(lambda first, second: _union_of_fields(first, second, in_templates), lists)
     return {**body, **fields("apiVersion kind", metadata=metadata)}
 
 
-def _lists_of_own_kind(kind: Kind) -> list[Fields]:
+def _builtin_field_lists(kind: Kind) -> list[Fields]:
     if kind is POD:
         return [fields_of(TrimmedPod), fields_of(SizedPod), TROUBLE_FIELDS]
     if kind is NODE:
@@ -149,8 +149,8 @@ def _lists_of_own_kind(kind: Kind) -> list[Fields]:
     return [CLAIM_FIELDS.get(kind, whole)]
 
 
-def _union(first: Fields, second: Fields, annotations: tuple[str, ...]) -> Fields:
-    """Return the fields that either list keeps. Pod templates keep `annotations`."""
+def _union_of_fields(first: Fields, second: Fields, annotations: tuple[str, ...]) -> Fields:
+    """Return the fields that are in either list. Pod templates retain `annotations`."""
     union: dict[str, Fields | Value] = {}
     for name in {**first, **second}:
         found = (each.get(name, each.get("*")) for each in (first, second))
@@ -163,5 +163,5 @@ def _union(first: Fields, second: Fields, annotations: tuple[str, ...]) -> Field
         if isinstance(one, Value) or isinstance(other, Value):
             union[name] = one if one is other else Value.PLAIN
         else:
-            union[name] = _union(one, other, annotations)
+            union[name] = _union_of_fields(one, other, annotations)
     return union

@@ -16,19 +16,19 @@ from typing import Any, Final, Literal, NamedTuple, Protocol
 
 import msgspec
 
-from ganger.sources.api_server.client import seconds_to_wait
+from ganger.sources.api_server.client import retry_after_seconds
 from ganger.sources.api_server.credentials import Credentials
-from ganger.sources.api_server.errors import ClusterError, problem_with
-from ganger.sources.api_server.kubeconfig import Access
+from ganger.sources.api_server.errors import ClusterError, describe_connection_error
+from ganger.sources.api_server.kubeconfig import ClusterAccess
 from ganger.sources.api_server.proxies import proxy_for
 from ganger.sources.api_server.tls import tls_context
-from ganger.sources.http_client.transport import NoAnswer, NoWay, Transport, body_of
+from ganger.sources.http_client.transport import NoAnswer, NoRoute, Transport, read_body
 from ganger.sources.http_client.urls import parse_url
 
 CONNECTIONS: Final = 16
-PATIENCE_S: Final = 40
+REQUEST_TIMEOUT_S: Final = 40
 """Longer than the 34 seconds after which an API server gives up a write by itself."""
-LONGEST_WAIT_S: Final = 600
+MAX_RETRY_AFTER_S: Final = 600
 """A longer `Retry-After` is taken for a mistake of a gateway."""
 JSON: Final = "application/json"
 MERGE_PATCH: Final = "application/merge-patch+json"
@@ -40,7 +40,7 @@ _TRANSIENT: Final = (HTTPStatus.UNAUTHORIZED, HTTPStatus.REQUEST_TIMEOUT, HTTPSt
 class WriteRequest(NamedTuple):
     """`path` has its query. `body` is sent as JSON; a PATCH is a strategic one unless `content_type` is set.
 
-    `urgent` requests go before all others. Otherwise the `lane`s take turns, and each keeps its order.
+    `urgent` requests go before all others. Otherwise the `lane`s take turns, and each preserves its order.
     """
 
     method: Literal["GET", "POST", "PATCH", "DELETE"]
@@ -71,20 +71,19 @@ class ServerAnswer(NamedTuple):
 
     @property
     def message(self) -> str:
-        """Why the request has failed, in one line."""
+        """Return why the request has failed, in one line."""
         return " ".join(str(self.body.get("message") or f"status {self.code}").split())
 
     @property
-    def version(self) -> str | None:
-        """The resourceVersion of the object in the answer."""
+    def resource_version(self) -> str | None:
         return (self.body.get("metadata") or {}).get("resourceVersion")
 
 
-class Requests(Protocol):
+class RequestSender(Protocol):
     """Sends requests to the API server."""
 
     def send(self, request: WriteRequest) -> Future[ServerAnswer]:
-        """Never waits. Cancelling the future succeeds for as long as the request has not been sent."""
+        """Queue `request` without blocking. The future can be cancelled until the request is sent."""
 
 
 def pod_path(key: str) -> str:
@@ -108,7 +107,7 @@ class RequestPool:
 
     def __init__(
         self,
-        access: Access,
+        access: ClusterAccess,
         *,
         leads: Callable[[], bool],
         wake: Callable[[], None],
@@ -121,7 +120,7 @@ class RequestPool:
         self._credentials = Credentials(access, secured=url.scheme == "https")
         proxy, name = proxy_for(url, access.cluster.proxy_url, environment), access.cluster.tls_server_name
         self._transports = [
-            Transport(url, proxy=proxy, tls=self._context, server_name=name or None)
+            Transport(url, proxy=proxy, tls=self._tls_context, server_name=name or None)
             for _ in range(connections)
         ]
         self._changed = Condition()
@@ -134,7 +133,7 @@ class RequestPool:
         self._threads: list[Thread] = []
 
     def send(self, request: WriteRequest) -> Future[ServerAnswer]:
-        """Never waits. Cancelling the future succeeds for as long as the request has not been sent."""
+        """Queue `request` without blocking. The future can be cancelled until the request is sent."""
         future: Future[ServerAnswer] = Future()
         with self._changed:
             if self._is_closed:
@@ -146,17 +145,19 @@ class RequestPool:
             lanes.setdefault(request.lane, deque()).append((request, future))
             if len(self._threads) < len(self._transports):
                 transport = self._transports[len(self._threads)]
-                self._threads.append(Thread(target=self._work, args=[transport], name="send", daemon=True))
+                self._threads.append(
+                    Thread(target=self._run_sender_loop, args=[transport], name="send", daemon=True)
+                )
                 self._threads[-1].start()
             self._changed.notify()
         return future
 
-    def settle(self, timeout_s: float) -> bool:
+    def drain(self, timeout_s: float) -> bool:
         """Drop the queued requests, and wait for the requests in flight. Returns whether all have ended."""
         with self._changed:
             for lanes in (self._urgent, self._others):
                 while lanes:
-                    _, future = _take_turn(lanes, next(iter(lanes)))
+                    _, future = _pop_and_rotate_lane(lanes, next(iter(lanes)))
                     if future.set_running_or_notify_cancel():
                         future.set_result(no_answer("the request was not sent"))
         return not wait(self._unanswered.copy(), timeout_s).not_done
@@ -171,22 +172,22 @@ class RequestPool:
         for thread in self._threads:
             thread.join()
 
-    def _context(self) -> ssl.SSLContext:
+    def _tls_context(self) -> ssl.SSLContext:
         return tls_context(self._access.cluster, self._credentials.certificate())
 
-    def _work(self, transport: Transport) -> None:
-        while (queued := self._next()) is not None:
+    def _run_sender_loop(self, transport: Transport) -> None:
+        while (queued := self._wait_for_next_request()) is not None:
             request, future = queued
             if not future.set_running_or_notify_cancel():
                 continue
             try:
-                future.set_result(self._answer(transport, request))
+                future.set_result(self._send_with_auth_retry(transport, request))
             except Exception as error:  # noqa: BLE001 — raised in the loop, by `result`
                 future.set_exception(error)
             self._wake()
         transport.close()
 
-    def _next(self) -> _Queued | None:
+    def _wait_for_next_request(self) -> _Queued | None:
         """Wait for the next request of a lane that is not paused; None when the pool is closed and empty."""
         with self._changed:
             while True:
@@ -197,49 +198,49 @@ class RequestPool:
                 for lanes in (self._urgent, self._others):
                     for name in lanes:
                         if name not in paused or self._is_closed:
-                            return _take_turn(lanes, name)
+                            return _pop_and_rotate_lane(lanes, name)
                 if self._is_closed:
                     return None
                 self._changed.wait(min(paused.values()) - now if paused else None)
 
     def _pause_lane(self, lane: str, seconds: float) -> None:
         with self._changed:
-            until = time.monotonic() + min(seconds, LONGEST_WAIT_S)
+            until = time.monotonic() + min(seconds, MAX_RETRY_AFTER_S)
             self._paused_until_s[lane] = max(until, self._paused_until_s.get(lane, 0))
             self._changed.notify_all()  # idle threads learn when to wake
 
-    def _answer(self, transport: Transport, request: WriteRequest) -> ServerAnswer:
+    def _send_with_auth_retry(self, transport: Transport, request: WriteRequest) -> ServerAnswer:
         try:
-            answer = self._exchange(transport, request)
+            answer = self._send_once(transport, request)
             if answer.code == HTTPStatus.UNAUTHORIZED and self._credentials.renew():
                 transport.close()  # a client certificate belongs to the connection
-                answer = self._exchange(transport, request)
+                answer = self._send_once(transport, request)
         except NoAnswer as error:
-            return no_answer(f"the API server {problem_with(error.cause)}")
-        except NoWay as error:
+            return no_answer(f"the API server {describe_connection_error(error.cause)}")
+        except NoRoute as error:
             return no_answer(f"the API server {error}")
         except ClusterError as error:
             return no_answer(str(error))
         return answer
 
-    def _exchange(self, transport: Transport, request: WriteRequest) -> ServerAnswer:
+    def _send_once(self, transport: Transport, request: WriteRequest) -> ServerAnswer:
         kind = request.content_type or (STRATEGIC_PATCH if request.method == "PATCH" else JSON)
         headers = [("Accept", JSON), ("Content-Type", kind), *self._credentials.headers()]
         if self._is_closed or not self._leads():
             return no_answer("this replica does not lead")
         document = None if request.body is None else msgspec.json.encode(request.body)
-        patience_s = self._access.request_timeout_s or PATIENCE_S
-        response = transport.request(request.method, request.path, headers, document, patience_s=patience_s)
-        if seconds := seconds_to_wait(response):
+        timeout_s = self._access.request_timeout_s or REQUEST_TIMEOUT_S
+        response = transport.request(request.method, request.path, headers, document, patience_s=timeout_s)
+        if seconds := retry_after_seconds(response):
             self._pause_lane(request.lane, seconds)
-        body = body_of(response)
+        body = read_body(response)
         try:
             return ServerAnswer(response.status, msgspec.json.decode(body, type=dict[str, Any]))
         except (msgspec.DecodeError, UnicodeDecodeError):
             return ServerAnswer(response.status, {"message": body[:200].decode(errors="replace")})
 
 
-def _take_turn(lanes: OrderedDict[str, deque[_Queued]], name: str) -> _Queued:
+def _pop_and_rotate_lane(lanes: OrderedDict[str, deque[_Queued]], name: str) -> _Queued:
     """Take the first request of the lane `name`, and move that lane behind the other lanes."""
     lane = lanes.pop(name)
     queued = lane.popleft()

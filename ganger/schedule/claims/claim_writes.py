@@ -29,9 +29,9 @@ from ganger.domain.volumes.facts import (
     volume_facts,
     with_claim_ref,
 )
-from ganger.schedule.requests import MERGE_PATCH, ServerAnswer, WriteRequest
+from ganger.schedule.api_requests import MERGE_PATCH, ServerAnswer, WriteRequest
 
-Steps: TypeAlias = Generator[WriteRequest, ServerAnswer, None]
+WriteSteps: TypeAlias = Generator[WriteRequest, ServerAnswer, None]
 _Exchange: TypeAlias = Generator[WriteRequest, ServerAnswer, Json]
 
 
@@ -43,8 +43,8 @@ class WriteFailed(GangerError):
         self.may_pass = may_pass
 
 
-def set_volume_aside(name: str, uid: str, claim: VolumeClaimFacts) -> Steps:
-    volume = yield from _read(PERSISTENT_VOLUME, name, uid)
+def prebind_volume(name: str, uid: str, claim: VolumeClaimFacts) -> WriteSteps:
+    volume = yield from _get_object(PERSISTENT_VOLUME, name, uid)
     facts = volume_facts(name, volume)
     if facts.refers_to_claim(claim):
         return
@@ -52,29 +52,33 @@ def set_volume_aside(name: str, uid: str, claim: VolumeClaimFacts) -> Steps:
         raise WriteFailed(f"PersistentVolume {name} was taken by another claim")
     reference = with_claim_ref(volume, claim)["spec"]["claimRef"]
     annotations = {BOUND_BY_CONTROLLER: "yes"}
-    yield from _patch(PERSISTENT_VOLUME, volume, {"annotations": annotations}, spec={"claimRef": reference})
+    yield from _patch_object(
+        PERSISTENT_VOLUME, volume, {"annotations": annotations}, spec={"claimRef": reference}
+    )
 
 
-def select_node(key: str, uid: str, node: str) -> Steps:
-    claim = yield from _read(PERSISTENT_VOLUME_CLAIM, key, uid)
+def annotate_selected_node(key: str, uid: str, node: str) -> WriteSteps:
+    claim = yield from _get_object(PERSISTENT_VOLUME_CLAIM, key, uid)
     selected = (claim["metadata"].get("annotations") or {}).get(SELECTED_NODE)
     if selected not in (None, node):
         raise WriteFailed(f"PersistentVolumeClaim {key} has the selected node {selected} already")
     if selected is None and not claim["spec"].get("volumeName"):
-        yield from _patch(PERSISTENT_VOLUME_CLAIM, claim, {"annotations": {SELECTED_NODE: node}})
+        yield from _patch_object(PERSISTENT_VOLUME_CLAIM, claim, {"annotations": {SELECTED_NODE: node}})
 
 
-def reserve(wanted: ResourceClaimFacts, uid: str, users: Sequence[ClaimConsumer], *, is_new: bool) -> Steps:
+def reserve_claim(
+    wanted: ResourceClaimFacts, uid: str, users: Sequence[ClaimConsumer], *, is_new: bool
+) -> WriteSteps:
     """Reserve a claim for `users`. If its allocation `is_new`, write that too, after the finalizer."""
     assert wanted.allocation is not None
-    claim = yield from _read(RESOURCE_CLAIM, wanted.key, uid)
+    claim = yield from _get_object(RESOURCE_CLAIM, wanted.key, uid)
     status = claim.get("status") or {}
     consumers = status.get("reservedFor") or []
     known = {each["uid"] for each in consumers}
     missing = [msgspec.to_builtins(each) for each in users if each.uid not in known]
     change: dict[str, Any] = {"reservedFor": consumers + missing}
     if allocation := status.get("allocation"):
-        if _ids(allocation) != _ids(dump_allocation(wanted.allocation)):
+        if _allocated_device_ids(allocation) != _allocated_device_ids(dump_allocation(wanted.allocation)):
             raise WriteFailed(f"ResourceClaim {wanted.key} has got other devices meanwhile")
         if not missing:
             return
@@ -84,78 +88,80 @@ def reserve(wanted: ResourceClaimFacts, uid: str, users: Sequence[ClaimConsumer]
         allocation = dump_allocation(wanted.allocation)
         classes = {}
         for name in sorted(
-            {each["deviceClassName"] for each in _served_requests(claim, allocation).values()}
+            {each["deviceClassName"] for each in _allocated_requests(claim, allocation).values()}
         ):
-            classes[name] = yield from _read(DEVICE_CLASS, name)
+            classes[name] = yield from _get_object(DEVICE_CLASS, name)
         change["allocation"] = _with_driver_config(allocation, claim, classes)
         if DELETE_PROTECTION not in (finalizers := claim["metadata"].get("finalizers") or []):
-            claim = yield from _patch(RESOURCE_CLAIM, claim, {"finalizers": [*finalizers, DELETE_PROTECTION]})
-    yield from _patch(RESOURCE_CLAIM, claim, {}, status=change)
+            claim = yield from _patch_object(
+                RESOURCE_CLAIM, claim, {"finalizers": [*finalizers, DELETE_PROTECTION]}
+            )
+    yield from _patch_object(RESOURCE_CLAIM, claim, {}, status=change)
 
 
-def take_back(key: str, uid: str, users: Collection[str]) -> Steps:
+def unreserve_claim(key: str, uid: str, users: Collection[str]) -> WriteSteps:
     """End the reservations of the Pods with the uids `users`, and free the devices if no consumer is left.
 
     The removal of the finalizer changes the resourceVersion, so an allocation that is still in flight fails.
     """
-    claim = yield from _read(RESOURCE_CLAIM, key, uid)
+    claim = yield from _get_object(RESOURCE_CLAIM, key, uid)
     status, finalizers = claim.get("status") or {}, claim["metadata"].get("finalizers") or []
     consumers = status.get("reservedFor") or []
     others = [each for each in consumers if each["uid"] not in users]
     if others or DELETE_PROTECTION not in finalizers:  # a scheduler's allocation has this finalizer
         if others != consumers:
-            yield from _patch(RESOURCE_CLAIM, claim, {}, status={"reservedFor": others})
+            yield from _patch_object(RESOURCE_CLAIM, claim, {}, status={"reservedFor": others})
         return
     if status.get("allocation"):
         nothing = dict.fromkeys(("allocation", "devices", "reservedFor"))
-        claim = yield from _patch(RESOURCE_CLAIM, claim, {}, status=nothing)
+        claim = yield from _patch_object(RESOURCE_CLAIM, claim, {}, status=nothing)
     rest = [each for each in finalizers if each != DELETE_PROTECTION]
-    yield from _patch(RESOURCE_CLAIM, claim, {"finalizers": rest})
+    yield from _patch_object(RESOURCE_CLAIM, claim, {"finalizers": rest})
 
 
-def _ids(allocation: Json) -> list[tuple[str, str]]:
+def _allocated_device_ids(allocation: Json) -> list[tuple[str, str]]:
     return [(each.request, str(each.device_id)) for each in parse_allocation(allocation).devices]
 
 
-def _read(kind: Kind, key: str, uid: str | None = None) -> _Exchange:
-    answer = yield WriteRequest("GET", _path(kind, key), urgent=True, lane="claims")
+def _get_object(kind: Kind, key: str, uid: str | None = None) -> _Exchange:
+    answer = yield WriteRequest("GET", _object_path(kind, key), urgent=True, lane="claims")
     if answer.code == HTTPStatus.NOT_FOUND:
         raise WriteFailed(f"{kind.name} {key} is gone, or the API server does not serve {kind.api_version}")
     if not answer.ok:
-        raise _failure(f"reading {kind.name} {key}: {answer.message}", answer)
+        raise _write_error(f"reading {kind.name} {key}: {answer.message}", answer)
     if uid not in (None, answer.body["metadata"]["uid"]):
         raise WriteFailed(f"{kind.name} {key} was deleted and created again")
     return answer.body
 
 
-def _patch(kind: Kind, read: Json, metadata: Json, **parts: Json) -> _Exchange:
+def _patch_object(kind: Kind, read: Json, metadata: Json, **parts: Json) -> _Exchange:
     old = read["metadata"]
     key = kind.key_of(old.get("namespace"), old["name"])
     body = {"metadata": {**metadata, "uid": old["uid"], "resourceVersion": old["resourceVersion"]}, **parts}
-    path = _path(kind, key) + ("/status" if "status" in parts else "")
+    path = _object_path(kind, key) + ("/status" if "status" in parts else "")
     answer = yield WriteRequest("PATCH", path, body, MERGE_PATCH, urgent=True, lane="claims")
     if answer.ok:
         return answer.body
     # The reason goes into the log, and a complaint about an allocation can quote the driver's config.
     may_quote = kind is RESOURCE_CLAIM and answer.code and " cannot patch resource " not in answer.message
     reason = f"status {answer.code} {answer.body.get('reason', '')}".strip() if may_quote else answer.message
-    raise _failure(f"patching {kind.name} {key}: {reason}", answer)
+    raise _write_error(f"patching {kind.name} {key}: {reason}", answer)
 
 
-def _failure(reason: str, answer: ServerAnswer) -> WriteFailed:
+def _write_error(reason: str, answer: ServerAnswer) -> WriteFailed:
     return WriteFailed(reason, may_pass=answer.code == HTTPStatus.CONFLICT or not answer.is_refusal)
 
 
-def _path(kind: Kind, key: str) -> str:
+def _object_path(kind: Kind, key: str) -> str:
     namespace, _, name = key.rpartition("/")
     scope = f"/namespaces/{namespace}" if namespace else ""
     return f"/{'apis' if kind.group else 'api'}/{kind.api_version}{scope}/{kind.plural}/{name}"
 
 
-def _served_requests(claim: Json, allocation: Json) -> dict[str, Json]:
+def _allocated_requests(claim: Json, allocation: Json) -> dict[str, Json]:
     """The requests of `claim` which have devices, by name; an alternative as `request/alternative`."""
     requests = {}
-    for request in _devices(claim).get("requests") or ():
+    for request in _devices_spec(claim).get("requests") or ():
         requests[request["name"]] = request.get("exactly") or {}
         requests |= {f"{request['name']}/{one['name']}": one for one in request.get("firstAvailable") or ()}
     return {each["request"]: requests[each["request"]] for each in allocation["devices"]["results"]}
@@ -164,9 +170,9 @@ def _served_requests(claim: Json, allocation: Json) -> dict[str, Json]:
 def _with_driver_config(allocation: Json, claim: Json, classes: Mapping[str, Json]) -> dict[str, Any]:
     """`allocation` with the config of the classes, then that of the claim: drivers let the later one win.
 
-    The log does not keep this config. Source: kube-scheduler's allocator.
+    The log does not store this config. Source: kube-scheduler's allocator.
     """
-    served = _served_requests(claim, allocation)
+    served = _allocated_requests(claim, allocation)
     by_class: dict[str, list[str]] = {}
     for name, request in served.items():
         by_class.setdefault(request["deviceClassName"], []).append(name)
@@ -178,7 +184,7 @@ def _with_driver_config(allocation: Json, claim: Json, classes: Mapping[str, Jso
     named = {*served, *(name.partition("/")[0] for name in served)}
     config += (
         {**entry, "source": "FromClaim"}
-        for entry in _devices(claim).get("config") or ()
+        for entry in _devices_spec(claim).get("config") or ()
         if not entry.get("requests") or named.intersection(entry["requests"])
     )
     results = [
@@ -190,5 +196,5 @@ def _with_driver_config(allocation: Json, claim: Json, classes: Mapping[str, Jso
     return {**allocation, "devices": {"results": results, "config": config}}
 
 
-def _devices(claim: Json) -> Json:
+def _devices_spec(claim: Json) -> Json:
     return claim["spec"].get("devices") or {}
