@@ -25,7 +25,7 @@ from ganger.store.errors import StoreUnavailable, StoreWentBack
 from ganger.store.health import HealthChecker, check_readable, check_writable
 from ganger.store.log import EventLog
 from ganger.store.verify import verify_log
-from ganger.whatif.tried_help import HelpTrials
+from ganger.whatif.remedy_simulation import RemedySimulator
 from ganger.why.help_cache import HelpCache
 from ganger.worker.clocks import Clock, steady_us, wall_us
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
@@ -51,7 +51,7 @@ class ServedCluster:
     tail: Tail
     broadcast: Broadcast
     help: HelpCache
-    trials: HelpTrials
+    trials: RemedySimulator
     pages: PageCache
     names: NameIndex = field(default_factory=NameIndex)
     user: str | None = None
@@ -180,7 +180,9 @@ class Clusters:
         tail = Tail(self.store, cluster.log.stream)
         kept = HelpCache(cluster)
         broadcast, pages = Broadcast(cluster, tail), PageCache(cluster)
-        return ServedCluster(cluster, cluster.log, requests, tail, broadcast, kept, HelpTrials(kept), pages)
+        return ServedCluster(
+            cluster, cluster.log, requests, tail, broadcast, kept, RemedySimulator(kept), pages
+        )
 
     def _raise_if_closed(self, _position: int) -> None:
         """Raise StoreUnavailable at shutdown, so that it need not wait for the check of a long log."""

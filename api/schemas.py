@@ -30,7 +30,7 @@ from ganger.history.log_pages import LoggedEvent, LogItem, LogPage
 from ganger.history.timeline import Timeline
 from ganger.replay.replay import ReplayResult
 from ganger.report.totals import Report
-from ganger.whatif.tried_help import TriedHelp
+from ganger.whatif.remedy_simulation import TriedHelp
 from ganger.whatif.whatif import WhatIf
 from ganger.why.answer.explanation import Brief, Explanation
 from ganger.why.disagreements.listing import DisagreementList

@@ -14,10 +14,10 @@ from ganger.domain.errors import BadRequest, Expired
 from ganger.domain.log.events import PAYLOADS
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
-from ganger.history.times.moments import FORMS, Moment, moment_of, time_of
+from ganger.history.times.moments import MOMENT_FORMS, Moment, parse_time_us, resolve_moment
 from ganger.worker.cluster import Cluster
 
-AT_HELP = f"as of {FORMS}; now if left out"
+AT_HELP = f"as of {MOMENT_FORMS}; now if left out"
 
 TYPES_HELP = "only events of this type, such as `GroupAttempted`; repeatable"
 
@@ -38,7 +38,7 @@ def parse_moment(cluster: Cluster, at: str, field: str = "at", *, may_precede: b
     Raises Expired for a time before the log begins, too, unless it `may_precede` it.
     """
     try:
-        return moment_of(cluster, at, may_precede=may_precede)
+        return resolve_moment(cluster, at, may_precede=may_precede)
     except ValueError as error:
         raise bad_value_error(field, at, str(error)) from error
 
@@ -110,7 +110,7 @@ def parse_time(cluster: Cluster, field: str, text: str | None) -> int | None:
     if text is None:
         return None
     try:
-        return time_of(cluster, text)
+        return parse_time_us(cluster, text)
     except ValueError as error:
         raise bad_value_error(field, text, str(error)) from error
 

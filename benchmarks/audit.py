@@ -23,8 +23,8 @@ from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.log.envelope import Draft
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.snapshots.codec import FORMAT
-from ganger.history.history import history
-from ganger.history.timeline import DAY, timeline
+from ganger.history.history import object_history
+from ganger.history.timeline import DAY, build_timeline
 from ganger.history.times.moments import Moment
 from ganger.store.engine import Store, open_store
 from ganger.store.log import EventLog
@@ -74,7 +74,7 @@ def _asked(cluster: Cluster) -> Iterator[tuple[str, list[Question]]]:
     yield "get --at, right before the next", [_get_at(cluster, next(far)) for _ in range(RUNS)]
     yield "queue --at, right after a snapshot", [_queue_at(cluster, next(near)) for _ in range(RUNS)]
     yield "queue --at, right before the next", [_queue_at(cluster, next(far)) for _ in range(RUNS)]
-    yield "timeline of the last day", [lambda: timeline(cluster)] * RUNS
+    yield "timeline of the last day", [lambda: build_timeline(cluster)] * RUNS
     yield "timeline of a day that ended before", [_day_until(cluster, hours) for hours in range(1, RUNS + 1)]
 
 
@@ -107,11 +107,11 @@ def _day_until(cluster: Cluster, hours: int) -> Question:
     end = cluster.state.at - hours * 3600 * SECOND
     begin = end - DAY
     moments = [Moment(cluster.log.position_at(time), time) for time in (begin, end)]
-    return lambda: timeline(cluster, *moments)
+    return lambda: build_timeline(cluster, *moments)
 
 
 def _page(cluster: Cluster, kind: Kind, key: str) -> object:
-    return list(history(cluster, kind, key, limit=PAGE))
+    return list(object_history(cluster, kind, key, limit=PAGE))
 
 
 def _row(what: str, questions: Sequence[Question]) -> Row:

@@ -12,7 +12,7 @@ from ganger.domain.log.events import DevicesAllocated
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.domain.state.state import State
-from ganger.testing.manifests import Manifest, group, node, within
+from ganger.testing.manifests import Manifest, group, node, topology_constraint
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
 
@@ -30,7 +30,7 @@ def measure() -> list[Row]:
     gangs = {
         f"decide for {PODS} Pods with a claim each, on {NODES:,} nodes of {GPUS} GPUs": _waiting_gang(),
         "the same, each also with a device that all nodes can use": _waiting_gang(with_channel=True),
-        f"the same in one of {RACKS} racks": _waiting_gang(**within("rack")),
+        f"the same in one of {RACKS} racks": _waiting_gang(**topology_constraint("rack")),
     }
     return [row for what, state in gangs.items() for row in _cold_and_warm(what, state)]
 

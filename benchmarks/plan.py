@@ -17,7 +17,7 @@ from benchmarks.policies import traces
 from benchmarks.startup import GANGER, usage_of
 from ganger.cli.policies import default_policy_config
 from ganger.domain.kube.policy import GPU, KUBE_SCHEDULER
-from ganger.plan.load import QueueChange, Workload, load_of_trace
+from ganger.plan.load import KueueChange, LoadWorkload, load_of_trace
 from ganger.plan.run import run_load
 from ganger.simulate.trace_jobs import QUEUE
 from ganger.simulate.traces import Trace
@@ -59,14 +59,14 @@ def _with_queues(trace: Trace) -> list[Row]:
             quotas[team] += int(node["status"]["allocatable"].get(gpu, 0))
     if not quotas:
         return []
-    changes = [QueueChange(0, "ResourceFlavor", "any", b'{"metadata": {"name": "any"}}')]
+    changes = [KueueChange(0, "ResourceFlavor", "any", b'{"metadata": {"name": "any"}}')]
     for team, quota in quotas.items():
         flavor = {"name": "any", "resources": [{"name": gpu, "nominalQuota": quota}]}
         spec = {"cohortName": "all", "resourceGroups": [{"coveredResources": [gpu], "flavors": [flavor]}]}
         manifest = json.dumps({"metadata": {"name": team}, "spec": {"namespaceSelector": {}, **spec}})
-        changes.append(QueueChange(0, "ClusterQueue", team, manifest.encode()))
+        changes.append(KueueChange(0, "ClusterQueue", team, manifest.encode()))
     plain = load_of_trace(trace)
-    jobs = tuple(replace(job, workload=Workload()) for job in plain.jobs)
+    jobs = tuple(replace(job, workload=LoadWorkload()) for job in plain.jobs)
     queued = replace(plain, queues=tuple(changes), jobs=jobs)
     run = partial(run_load, nodes=plain.nodes, config=default_policy_config(GPU), policy=GPU, count=0)
     cost = 1 / median_ratio(lambda: run(queued), lambda: run(plain), runs=1)

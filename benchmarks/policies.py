@@ -28,7 +28,7 @@ def measure() -> list[Row]:
     with tempfile.TemporaryDirectory() as name:
         loads = {trace.name: load_of_trace(trace) for trace in traces(Path(name))}
         loads["5 nodes"] = load_of_trace(made_up_trace(Path(name) / "small", jobs=1_000, nodes=5))
-    loads["the demo"] = load_of_trace(Trace(demo.name, demo.nodes[:160], demo.jobs)).sped_up(4)
+    loads["the demo"] = load_of_trace(Trace(demo.name, demo.nodes[:160], demo.jobs)).with_speedup(4)
     return [row for name, load in loads.items() for row in _compared(name, load)]
 
 

@@ -16,8 +16,8 @@ from pathlib import Path
 from benchmarks.harness import THE_COST, Row
 from benchmarks.sample_logs import folded, gpu_jobs
 from ganger.domain.state.snapshots.codec import FORMAT, encode_state
-from ganger.report.projection import projection_of
-from ganger.report.report import report_of
+from ganger.report.projection import build_projection
+from ganger.report.report import build_report
 from ganger.store.engine import open_store
 from ganger.store.log import EventLog
 from ganger.store.snapshots import Snapshots
@@ -45,7 +45,7 @@ def measure() -> list[Row]:
 
         def report() -> None:
             cluster = Cluster.open(store, log.stream, clock=VirtualClock(0))
-            assert report_of(projection_of(cluster)).total.jobs == jobs
+            assert build_report(build_projection(cluster)).total.jobs == jobs
 
         add(JOBS)
         began = time.process_time()

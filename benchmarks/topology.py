@@ -16,7 +16,7 @@ from ganger.domain.nodes.node_table import NodeTable
 from ganger.domain.scheduling.group_to_try import GroupToTry
 from ganger.domain.scheduling.group_tree import schedule_tree
 from ganger.store.engine import Store
-from ganger.testing.manifests import Manifest, composite, group, pod, within
+from ganger.testing.manifests import Manifest, composite, group, pod, topology_constraint
 from ganger.testing.memory_log import MemoryLog
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
@@ -74,7 +74,7 @@ def _wanted() -> GroupToTry:
     """The gang with its members, all of the same shape."""
     amounts = {"cpu": CPU, "memory": f"{MEMORY // 2**20}Mi"}
     pods = [pod(f"gang-{number:02}", group="gang", **amounts) for number in range(PODS)]
-    state = MemoryLog(group("gang", PODS, **within(RACK)), *pods).state
+    state = MemoryLog(group("gang", PODS, **topology_constraint(RACK)), *pods).state
     members = tuple((each, each.spec.shape) for each in state.pods.values())
     return GroupToTry(state.groups["default/gang"], members=members)
 
@@ -167,7 +167,11 @@ def _waiting_gangs(store: Store) -> Cluster:
     cluster.apply(hosts)
     Worker(cluster).step()  # as a server's worker does when nodes have come
     cluster.apply(
-        [each for number in range(GANGS) for each in gang(f"gang-{number:03}", SMALL, **within(RACK))]
+        [
+            each
+            for number in range(GANGS)
+            for each in gang(f"gang-{number:03}", SMALL, **topology_constraint(RACK))
+        ]
     )
     return cluster
 

@@ -13,9 +13,9 @@ from ganger.api.kubernetes.reading import View
 from ganger.api.kubernetes.resource import Resource
 from ganger.api.replies import json_reply
 from ganger.domain.kube.kinds import Kind
-from ganger.tables.printer_columns import Header, table_of
+from ganger.tables.printer_columns import Header, build_table
 from ganger.tables.status_words import Shown, key_of
-from ganger.tables.table_facts import Facts, facts_in, has_facts
+from ganger.tables.table_facts import TableFacts, collect_table_facts, needs_table_facts
 from ganger.worker.cluster import Cluster
 
 _META: Final = "meta.k8s.io/v1"
@@ -62,7 +62,7 @@ class TableFormat:
         self, cluster: Cluster, resource: Resource, objects: Sequence[Shown], view: View
     ) -> dict[str, Any]:
         facts = _table_facts(cluster, resource.kind, objects, view)
-        table = table_of(resource.kind.name, objects, facts)
+        table = build_table(resource.kind.name, objects, facts)
         return {
             "kind": "Table",
             "apiVersion": _META,
@@ -85,15 +85,15 @@ class TableFormat:
                 return {"object": {"kind": kind, "apiVersion": _META, "metadata": shown["metadata"]}}
 
 
-def _table_facts(cluster: Cluster, kind: Kind, objects: Sequence[Shown], view: View) -> Facts:
+def _table_facts(cluster: Cluster, kind: Kind, objects: Sequence[Shown], view: View) -> TableFacts:
     now = cluster.clock.now() if view.now is None else view.now
-    if not has_facts(kind):
-        return Facts(now)
+    if not needs_table_facts(kind):
+        return TableFacts(now)
     keys = list(map(key_of, objects))
     if view.state is not None:
-        return facts_in(view.state, kind, keys, now)
+        return collect_table_facts(view.state, kind, keys, now)
     with cluster.lock:
-        return facts_in(cluster.state, kind, keys, now)
+        return collect_table_facts(cluster.state, kind, keys, now)
 
 
 def _column_definition(header: Header) -> Mapping[str, Any]:

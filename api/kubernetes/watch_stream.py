@@ -18,7 +18,7 @@ from ganger.api.kubernetes.listing import Selection, matches_selection
 from ganger.api.kubernetes.resource import Resource
 from ganger.api.log_stream import RETRY_S, TRANSIENT_ERRORS, Tail
 from ganger.domain.errors import Expired, GangerError
-from ganger.history.changes import Changes, ObjectVersions
+from ganger.history.changes import ChangeReader, ObjectVersions
 from ganger.store.errors import StoreWentBack
 from ganger.worker.cluster import Cluster
 from ganger.worker.error_status import status_body
@@ -50,7 +50,7 @@ class Broadcast:
         self._tail = tail
         self._watching = 0
         self._behind = 0
-        self._changes: Changes | None = None
+        self._changes: ChangeReader | None = None
         self._reading: asyncio.Future[None] | None = None
         self._kept: list[ObjectVersions] = []
         self._begins = self._ends = 0
@@ -138,16 +138,16 @@ class Broadcast:
             first = bisect_right(self._kept, self._begins, key=lambda change: change.position)
             del self._kept[:first]
 
-    def _open_reader(self, position: int) -> Changes:
+    def _open_reader(self, position: int) -> ChangeReader:
         """A reader at `position`, but not far from the head: no client should wait for one far behind."""
-        return Changes(self._cluster, max(position, self._cluster.log.head().position - PAGE))
+        return ChangeReader(self._cluster, max(position, self._cluster.log.head().position - PAGE))
 
     async def _catch_up(self, position: int) -> AsyncGenerator["ChangeBatch"]:
         if self._behind >= MAX_LAGGING_CLIENTS:
             raise version_too_old_error(position, self._begins)
         self._behind += 1
         try:
-            changes = await run_in_threadpool(Changes, self._cluster, position)
+            changes = await run_in_threadpool(ChangeReader, self._cluster, position)
             while changes.position < self._begins and not self._tail.closed:
                 new = await run_in_threadpool(changes.read, min(PAGE, self._begins - changes.position))
                 yield ChangeBatch(tuple(new), changes.position)

@@ -27,7 +27,7 @@ from ganger.domain.gpus.cards import Gpus, to_card_count
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.report.projection import with_claims_divided
-from ganger.report.rows import JobRow, Period
+from ganger.report.rows import GpuPeriod, JobRow
 from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
@@ -113,10 +113,10 @@ class GpuUsage:
             }
         elif after == head:
             return
-        self._tracker.follow(
+        self._tracker.fold_events(
             EVENT_READER.decode_event(each.type, each.line) for each in log.read(after, head)
         )
-        (closed, steps), rows = self._tracker.take_closed(), self._tracker.open_rows()
+        (closed, steps), rows = self._tracker.pop_closed_rows(), self._tracker.open_rows()
         self._record_waits([*closed, *rows])
         self._counted = {row.id: self._counted[row.id] for row in rows if row.id in self._counted}
         on_nodes = self._on_nodes | {step.node: step.gpus for step in steps}
@@ -144,7 +144,7 @@ def _job_key(row: JobRow) -> _JobKey:
     return row.kind, row.namespace, row.name, row.created
 
 
-def _current_gpus(periods: Iterable[Period]) -> Gpus:
+def _current_gpus(periods: Iterable[GpuPeriod]) -> Gpus:
     return sum(period.gpus for period in periods if period.end is None)
 
 

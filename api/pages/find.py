@@ -15,7 +15,7 @@ from ganger.api.url_parameters import state_as_of
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.history.lookup.named_like import similar_objects
-from ganger.history.lookup.search import search
+from ganger.history.lookup.search import search_objects
 from ganger.history.times.moments import is_moment
 from ganger.history.times.written_times import AGE
 from ganger.store.catalog import stream_names, stream_summaries
@@ -60,7 +60,7 @@ def find(request: Request, served: ExistingCluster, text: SearchText = "", at: A
     with state_as_of(cluster, at) as (current, now):
         state = copy_state(current)  # the scheduler must not wait for a search
     sees = visibility_check(request)
-    results = search(cluster, state, name, limit=MAX_RESULTS + 1, sees=sees)
+    results = search_objects(cluster, state, name, limit=MAX_RESULTS + 1, sees=sees)
     allowed = filter(user_access_of(request).can_access_cluster, stream_names(cluster.log.store))
     clusters = [each for each in allowed if name in each.lower()]
     if len(results) == 1 and not clusters:

@@ -32,16 +32,18 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE
 from ganger.domain.workloads.read_scope import summarize_missing_rights
-from ganger.history.gaps import not_watched_at
+from ganger.history.gaps import describe_gaps_at
 from ganger.history.group_titles import GroupTitles
 from ganger.history.timeline import DAY
-from ganger.history.times.moments import FORMS, Moment, is_moment, written_in_utc
+from ganger.history.times.moments import MOMENT_FORMS, Moment, human_time_to_rfc3339, is_moment
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.quota.tree import has_queues
 from ganger.worker.cluster import Cluster
 from ganger.worker.error_status import status_code
 
-At = Annotated[str | None, BeforeValidator(lambda text: text or None), Query(description=f"as of {FORMS}")]
+At = Annotated[
+    str | None, BeforeValidator(lambda text: text or None), Query(description=f"as of {MOMENT_FORMS}")
+]
 """An empty form field means now."""
 
 _VIEW_PARAMETERS = ("since", "until", "from", "to", "resource", "namespace", "cause", "sort", "check")
@@ -86,7 +88,7 @@ async def _redirect_to_exact_time(request: Request) -> Response | None:
     exact = await run_in_threadpool(resolve_human_time, (await get_existing_cluster(request)).cluster, at)
     if exact is None:
         raise bad_value_error(
-            "at", at, f"must be a time (yesterday 14:30, 14 Jan 06:43, 2 hours ago), {FORMS}"
+            "at", at, f"must be a time (yesterday 14:30, 14 Jan 06:43, 2 hours ago), {MOMENT_FORMS}"
         )
     return RedirectResponse(
         f"{_current_page_url(request)}?{request.url.include_query_params(at=exact).query}"
@@ -94,9 +96,12 @@ async def _redirect_to_exact_time(request: Request) -> Response | None:
 
 
 def resolve_human_time(cluster: Cluster, text: str) -> str | None:
-    """Convert `text` with `written_in_utc`. Raises BadRequest for a day or time that does not exist."""
+    """Convert `text` with `human_time_to_rfc3339`.
+
+    Raises BadRequest for a day or time that does not exist.
+    """
     try:
-        return written_in_utc(cluster, text)
+        return human_time_to_rfc3339(cluster, text)
     except ValueError as error:
         raise bad_value_error("at", text, str(error)) from error
 
@@ -178,7 +183,7 @@ class PageFrame:
 
     def render(self, template: str, **values: object) -> Response:
         """Render the whole page."""
-        gaps = () if self._record is None else not_watched_at(self._record, self.moment.now)
+        gaps = () if self._record is None else describe_gaps_at(self._record, self.moment.now)
         return html_response(
             template, self._values | filter_page_values(self._request, {**values, "gaps": gaps})
         )
@@ -278,7 +283,7 @@ class Names:
 
     def renamed(self, text: str, namespace: str | None = None) -> str:
         """Name groups in `text` by their kinds. A bare name is in `namespace`, or in that of the page."""
-        return self.titles.in_text(text, namespace or Ref.parse(self.own).namespace)
+        return self.titles.replace_kinds_in(text, namespace or Ref.parse(self.own).namespace)
 
     def sentence(self, text: str, subjects: Iterable[str] = (), namespace: str | None = None) -> Markup:
         """As `linked`, with `8 GPUs` for `8 nvidia.com/gpu`."""

@@ -16,10 +16,10 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import format_gpus, gpu_noun
-from ganger.history.holding import SCHEDULED, NodesHeld, next_start
-from ganger.history.timeline import DAY, LEAST_POINTS, TimeWindow, timeline, until_now
+from ganger.history.node_users import SCHEDULED, NodesHeld, next_start
+from ganger.history.timeline import DAY, MIN_POINTS, TimeWindow, build_timeline, queryable_window
 from ganger.history.times.moments import Moment
-from ganger.report.projection import Unfinished
+from ganger.report.projection import ProjectionStopped
 from ganger.report.rows import JobRow
 from ganger.why.answer.explanation import Explanation
 from ganger.worker.cluster import Cluster
@@ -50,7 +50,7 @@ def _gantt_values(cluster: Cluster, page: PageFrame, answer: Explanation) -> Map
         until = Moment(page.position, parse_rfc3339(answer.since))
     else:
         until = page.moment
-    history = timeline(cluster, until=until, points=LEAST_POINTS, about=about)
+    history = build_timeline(cluster, until=until, points=MIN_POINTS, about=about)
     if history.waiting_since is None or not history.held:
         return {"chart": None}
     since, last = parse_rfc3339(history.waiting_since), history.attempts[-1] if history.attempts else None
@@ -107,13 +107,13 @@ def longest_waits_values(
     cluster: Cluster, kept: PageCache, page: PageFrame, is_shown: Callable[[str], bool]
 ) -> dict[str, object]:
     """The values of `longest_waits.html`. Only the end of a log that has a past gets any waits."""
-    head, begin = cluster.log.head(), until_now(cluster).begin
+    head, begin = cluster.log.head(), queryable_window(cluster).begin
     if page.position < head.position or head.at <= begin:
         return {"longest": None}
     since = max(begin, head.at - _DAYS * DAY)
     try:
         projection = kept.job_projection(since, page.time_budget_s(kept))
-    except Unfinished:
+    except ProjectionStopped:
         return {"longest": None, "is_left_out": True}
     jobs = (
         job

@@ -13,7 +13,7 @@ from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
-from ganger.history.job_progress import JobProgress
+from ganger.history.job_progress import PodSetProgress
 from ganger.why.answer.explanation import Explanation
 
 
@@ -33,7 +33,7 @@ def ended_pod_figures(phases: Counter[str]) -> Iterator[KeyFigure]:
         )
 
 
-def describe_job_size(progress: JobProgress) -> Sequence[str]:
+def describe_job_size(progress: PodSetProgress) -> Sequence[str]:
     """Return texts such as `128 Pods`, and their request of the scarcest resource."""
     asked = [
         shorten_gpu_amounts(f"{format_amount(name, amount)} {name}")
@@ -61,11 +61,11 @@ def figures_of_wait(answer: Explanation) -> Iterator[KeyFigure]:
         yield KeyFigure(jobs, "came later and started first")
 
 
-def figures_of_run(answer: Explanation, progress: JobProgress, ended: int | None) -> Iterator[KeyFigure]:
+def figures_of_run(answer: Explanation, progress: PodSetProgress, ended: int | None) -> Iterator[KeyFigure]:
     """The numbers of an object that has started, and perhaps has `ended` (microseconds)."""
     if progress.started is None:
         return
-    yield KeyFigure(format_duration(progress.waited), "waited, until", rfc3339(progress.started))
+    yield KeyFigure(format_duration(progress.waited_us), "waited, until", rfc3339(progress.started))
     yield from _attempt_count_figure(answer)
     nodes = count_noun(progress.nodes, "node")
     if ended is not None:

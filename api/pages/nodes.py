@@ -24,7 +24,7 @@ from ganger.domain.kube.wording import by_count, format_gpus
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import is_extended_resource
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
-from ganger.tables.node_use import STATES, NodeUse, use_of_nodes
+from ganger.tables.node_use import STATES, NodeUse, gpu_use_of_nodes
 from ganger.worker.cluster import Cluster
 
 NODES_PER_PAGE: Final = 100
@@ -34,7 +34,7 @@ _ORDERS: Final[Mapping[str, Callable[[NodeUse], Any]]] = {
     "state": lambda node: STATES.index(node.state),
     "model": lambda node: node.model,
     "used": lambda node: -node.used,
-    "free": lambda node: -node.free,
+    "free": lambda node: -node.free_gpus,
     "pods": lambda node: -node.pods,
     CPU: lambda node: -node.left.get(CPU, 0),
     MEMORY: lambda node: -node.left.get(MEMORY, 0),
@@ -85,7 +85,7 @@ def nodes_page(request: Request, cluster: Cluster, query: NodesQuery) -> Respons
     page.follow_events(WHOLE_CLUSTER)
     page.preserve_parameters("search", "state", "model")
     is_found = _node_search_filter(state, query.search.strip())
-    every = sorted(use_of_nodes(cluster, state, now), key=_ORDERS["name"])
+    every = sorted(gpu_use_of_nodes(cluster, state, now), key=_ORDERS["name"])
     matching = [each for each in every if is_found(each.name)]
     of_model = [each for each in matching if query.model in ("", each.model)]
     in_state = [each for each in matching if query.state in ("", each.state)]
@@ -130,14 +130,14 @@ def _key_figures(nodes: Sequence[NodeUse], *, is_partial: bool) -> Iterator[KeyF
     if not any(each.gpus or each.failed for each in nodes):
         return
     least, most = (", at least", ", at most") if is_partial else ("", "")
-    gpus, free = sum(each.gpus for each in nodes), sum(each.free for each in nodes)
+    gpus, free = sum(each.gpus for each in nodes), sum(each.free_gpus for each in nodes)
     yield KeyFigure(
         _format_gpus(sum(each.used for each in nodes)), f"of {_format_gpus(gpus)} GPUs in use{least}"
     )
     yield KeyFigure(_format_gpus(free), f"free{most}")
-    empty = sum(0 < each.free == each.gpus for each in nodes)
+    empty = sum(0 < each.free_gpus == each.gpus for each in nodes)
     yield KeyFigure(str(empty), f"{by_count(empty, 'node has', 'nodes have')} all GPUs free{most}")
-    if closed := sum(each.idle for each in nodes) - free:
+    if closed := sum(each.idle_gpus for each in nodes) - free:
         yield KeyFigure(_format_gpus(closed), "idle on nodes that are cordoned or not ready")
     if failed := sum(each.failed for each in nodes):
         yield KeyFigure(_format_gpus(failed), "failed: in the capacity, but not allocatable")
@@ -146,7 +146,12 @@ def _key_figures(nodes: Sequence[NodeUse], *, is_partial: bool) -> Iterator[KeyF
 def _node_row(state: State, node: NodeUse, largest: Gpus) -> _Row:
     """Build a node's row. All bars have one scale, on which the `largest` node is 100 percent."""
     failed = max(min(node.failed, node.gpus + node.failed - node.used), 0)
-    amounts = {"used": node.used, "free": node.free, "closed": node.idle - node.free, "failed": failed}
+    amounts = {
+        "used": node.used,
+        "free": node.free_gpus,
+        "closed": node.idle_gpus - node.free_gpus,
+        "failed": failed,
+    }
     bar, left = [], 0
     for name, amount in amounts.items():
         if amount:
@@ -161,7 +166,7 @@ def _node_row(state: State, node: NodeUse, largest: Gpus) -> _Row:
         model=node.model,
         bar=bar,
         use=f"{use}, {_format_gpus(node.failed)} failed" if node.failed else use,
-        free=_format_gpus(node.free) if bar else "",
+        free=_format_gpus(node.free_gpus) if bar else "",
         pods=node.pods,
         cpu=format_amount(CPU, node.left.get(CPU, 0)),
         memory=format_amount(MEMORY, node.left.get(MEMORY, 0)),

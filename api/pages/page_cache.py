@@ -4,7 +4,7 @@ import time
 from collections.abc import Callable
 from typing import Any, Final
 
-from ganger.report.projection import projection_of
+from ganger.report.projection import build_projection
 from ganger.report.rows import Projection
 from ganger.why.bounded_store import BoundedStore
 from ganger.worker.cluster import Cluster
@@ -35,6 +35,6 @@ class PageCache:
         position = self._cluster.log.head().position
         if (kept := self._projection) is not None and kept[0] == position and kept[1] <= since:
             return kept[2]
-        found = projection_of(self._cluster, since, stop=make_timeout_check(within_s))
+        found = build_projection(self._cluster, since, stop=make_timeout_check(within_s))
         self._projection = (position, since, found) if len(found.jobs) <= _MAX_CACHED_JOBS else None
         return found

@@ -14,10 +14,10 @@ from msgspec.structs import replace
 from ganger.api.pages.templating import render_template
 from ganger.api.pages.time_axis import MAX_TICKS, Tick, axis_percent
 from ganger.domain.kube.ages import format_seconds
-from ganger.plan.goal import Goal
-from ganger.plan.plan import Plan
-from ganger.plan.run import Run
-from ganger.plan.verdict import Enough
+from ganger.plan.goal import WaitGoal
+from ganger.plan.plan import CapacityPlan
+from ganger.plan.run import RunFigures
+from ganger.plan.verdict import GoalVerdict
 
 _TITLES: Final = {"mean": "mean", "p95": "p95", "max": "longest", "gpu_weighted": "GPU-weighted"}
 _LINEAR_S: Final = 5
@@ -40,7 +40,7 @@ class PlanSeries(NamedTuple):
     """The runs under one policy and one set of queues, and the nodes that are `enough` for the goal."""
 
     name: str
-    runs: list[Run]
+    runs: list[RunFigures]
     enough: int | None
     verdict: str = ""
 
@@ -64,11 +64,11 @@ class Panel(NamedTuple):
     goal: float | None
 
 
-def render_plan_chart(plan: Plan, goal: Goal | None) -> str:
+def render_plan_chart(plan: CapacityPlan, goal: WaitGoal | None) -> str:
     """Return the chart as SVG. `plan` must have a run."""
     # A run whose nodes came and went is no point on the line of those with a fixed number.
     plan = replace(plan, runs=tuple(run for run in plan.runs if not run.nodes_as_recorded) or plan.runs)
-    whole, plan = plan, plan.of_counted_jobs()
+    whole, plan = plan, plan.with_counted_job_figures()
     fewest, most = plan.runs[0].nodes, plan.runs[-1].nodes
     left, right = (fewest, most) if fewest < most else (fewest - 1, most + 1)
     step = next(
@@ -81,7 +81,7 @@ def render_plan_chart(plan: Plan, goal: Goal | None) -> str:
         Tick(axis_percent(each, left, right), str(each))
         for each in range(fewest + -fewest % step, most + 1, step)
     ]
-    series: dict[tuple[str, str | None], list[Run]] = {}
+    series: dict[tuple[str, str | None], list[RunFigures]] = {}
     for run in plan.runs:
         series.setdefault((run.policy, run.queues), []).append(run)
     answers = {(each.policy, each.queues): each.nodes for each in plan.enough}
@@ -108,7 +108,7 @@ def render_plan_chart(plan: Plan, goal: Goal | None) -> str:
     )
 
 
-def _verdict_text(answer: Enough) -> str:
+def _verdict_text(answer: GoalVerdict) -> str:
     if answer.doubts:
         return answer.sentence
     if answer.nodes is None:
@@ -120,9 +120,9 @@ def _verdict_text(answer: Enough) -> str:
 
 
 def _build_panel(
-    figure: str, lines: Sequence[PlanSeries], nodes: tuple[int, int], goal: Goal | None
+    figure: str, lines: Sequence[PlanSeries], nodes: tuple[int, int], goal: WaitGoal | None
 ) -> Panel:
-    def wait_seconds(run: Run) -> float:
+    def wait_seconds(run: RunFigures) -> float:
         return max(float(getattr(run.wait_seconds, figure)), run.pod_waits.max if figure == "max" else 0)
 
     limit = goal.seconds if goal is not None and goal.figure == figure else None
@@ -132,7 +132,7 @@ def _build_panel(
     def y_percent(seconds: float) -> float:
         return round(100 - 100 * log1p(seconds / _LINEAR_S) / log1p(top / _LINEAR_S), 2)
 
-    def point(line: PlanSeries, run: Run) -> Point:
+    def point(line: PlanSeries, run: RunFigures) -> Point:
         text = f"{line.name}, {run.nodes} nodes: {format_seconds(wait_seconds(run))}"
         return Point(
             axis_percent(run.nodes, *nodes),
@@ -150,5 +150,5 @@ def _build_panel(
     )
 
 
-def _all_jobs_got_nodes(run: Run) -> bool:
+def _all_jobs_got_nodes(run: RunFigures) -> bool:
     return not run.never_started and not run.pod_waits.stranded

@@ -26,14 +26,22 @@ from ganger.api.routers.report import PARTIAL_REPORT_NOTE
 from ganger.api.url_parameters import parse_time, state_as_of
 from ganger.domain.kube.ages import format_duration, format_seconds
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
-from ganger.history.timeline import TimeWindow, round_step, until_now
-from ganger.history.times.moments import FORMS, is_moment, written_in_utc
-from ganger.report.gpus_in_time import series_of
-from ganger.report.projection import Unfinished, projection_of
-from ganger.report.report import report_of
+from ganger.history.timeline import TimeWindow, choose_round_step, queryable_window
+from ganger.history.times.moments import MOMENT_FORMS, human_time_to_rfc3339, is_moment
+from ganger.report.gpu_time_series import mean_gpu_series
+from ganger.report.projection import ProjectionStopped, build_projection
+from ganger.report.report import build_report
 from ganger.report.rows import Projection
-from ganger.report.summary import percent, readable_hours, summary_of
-from ganger.report.totals import BY_LABEL, GROUPINGS, GroupBy, Report, ReportGroup, check_grouping, label_in
+from ganger.report.summary import format_hours, format_percent, summary_sentences
+from ganger.report.totals import (
+    BY_LABEL,
+    GROUPINGS,
+    GroupBy,
+    Report,
+    ReportGroup,
+    check_grouping,
+    grouping_label_key,
+)
 from ganger.worker.cluster import Cluster
 
 _PRESETS: Final = {"hour": 1, "24 hours": 24, "7 days": 7 * 24, "30 days": 30 * 24}
@@ -91,12 +99,12 @@ def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Q
     # The route's rule checks it.
     sees = cache(query.namespace.__eq__ if query.namespace else access.can_see_namespace)
     try:
-        projection = projection_of(
+        projection = build_projection(
             cluster, since, until, make_timeout_check(page.time_budget_s(served.pages))
         )
-    except Unfinished:
+    except ProjectionStopped:
         return page.render("unfinished.html", title="Report")
-    found = report_of(projection, since=since, until=until, by=by, is_shown=sees)
+    found = build_report(projection, since=since, until=until, by=by, is_shown=sees)
     window = range(EARLIEST if since is None else since, LATEST if until is None else until)
     begin, end = max(window.start, projection.begin), min(window.stop, projection.end)
     jobs = [each for each in projection.jobs if each.created in window and sees(each.namespace)]
@@ -111,16 +119,18 @@ def report(request: Request, served: ExistingCluster, query: Annotated[_Query, Q
         presets=list(
             _time_range_presets(projection.begin, min(now, projection.end), None if query.at else now)
         ),
-        summary=summary_of(found) if begin < end or found.groups else ["There is nothing to report."],
+        summary=summary_sentences(found) if begin < end or found.groups else ["There is nothing to report."],
         notes=[*found.notes, *([] if access.sees_all or query.namespace else [PARTIAL_REPORT_NOTE])],
         figures=list(_key_figures(found)),
         chart=gpu_chart(projection, begin, end, sees) if begin < end else None,
-        longest=longest_waits_chart(jobs, TimeWindow(until_now(cluster).begin, projection.end), page.now),
+        longest=longest_waits_chart(
+            jobs, TimeWindow(queryable_window(cluster).begin, projection.end), page.now
+        ),
         as_json=[
             (f"by {each}", page.now.api("/report", **asked, by=each))
             for each in dict.fromkeys((*GROUPINGS, by))
         ],
-        label=label_in(by) or "",
+        label=grouping_label_key(by) or "",
         **report_table_values(found, by, query.sort, query.after, page),
     )
 
@@ -130,12 +140,12 @@ def _parse_time_field(cluster: Cluster, field: str, text: str | None) -> int | N
     if text is None or is_moment(text):
         return parse_time(cluster, field, text)
     try:
-        exact = written_in_utc(cluster, text)
+        exact = human_time_to_rfc3339(cluster, text)
     except ValueError as error:
         raise bad_value_error(field, text, str(error)) from error
     if exact is None:
         raise bad_value_error(
-            field, text, f"must be a time (yesterday 14:30, 14 Jan 06:43, 2 hours ago), {FORMS}"
+            field, text, f"must be a time (yesterday 14:30, 14 Jan 06:43, 2 hours ago), {MOMENT_FORMS}"
         )
     return parse_time(cluster, field, exact)
 
@@ -151,8 +161,10 @@ def _time_range_presets(begin: int, end: int, now: int | None) -> Iterator[tuple
 def _key_figures(totals: Report) -> Iterator[KeyFigure]:
     hours, waits = totals.gpu_hours, totals.total.wait_seconds
     if hours.allocatable and totals.knows_free_gpus:
-        yield KeyFigure(percent(hours.allocated, hours.allocatable), "of the GPU-hours allocated")
-        yield KeyFigure(percent(hours.idle_while_jobs_waited, hours.allocatable), "idle while jobs waited")
+        yield KeyFigure(format_percent(hours.allocated, hours.allocatable), "of the GPU-hours allocated")
+        yield KeyFigure(
+            format_percent(hours.idle_while_jobs_waited, hours.allocatable), "idle while jobs waited"
+        )
     if totals.total.jobs:
         yield KeyFigure(f"{totals.total.jobs:,}", "job created" if totals.total.jobs == 1 else "jobs created")
         yield KeyFigure(format_seconds(waits.median), "is the median wait")
@@ -189,10 +201,10 @@ class GpuChart(NamedTuple):
 
 def gpu_chart(projection: Projection, since: int, until: int, sees: Callable[[str], bool]) -> GpuChart | None:
     """Return None if no node had GPUs and no job asked for any. `since` must be before `until`."""
-    step = round_step(since, until, _CHART_COLUMNS)
+    step = choose_round_step(since, until, _CHART_COLUMNS)
     edges = [since, *range(since - since % step + step, until, step), until]
     places = [axis_percent(each, since, until) for each in edges]
-    series = series_of(projection, edges, sees)
+    series = mean_gpu_series(projection, edges, sees)
     if not (series.allocated or any(series.waiting) or any(series.allocatable)):
         return None
     parts = list(series.allocated.items())
@@ -270,8 +282,8 @@ def _mean_wait_part_s(part: str, group: ReportGroup) -> float:
 
 
 _COLUMNS: Final[Mapping[str, _Column]] = {
-    "gpuHours": _Column("GPU-hours", attrgetter("gpu_hours"), readable_hours),
-    "allocatable": _Column("allocatable", lambda group: group.allocatable_gpu_hours or 0, readable_hours),
+    "gpuHours": _Column("GPU-hours", attrgetter("gpu_hours"), format_hours),
+    "allocatable": _Column("allocatable", lambda group: group.allocatable_gpu_hours or 0, format_hours),
     "jobs": _Column("jobs", attrgetter("jobs")),
     "notStarted": _Column("not started", attrgetter("not_started")),
     "preemptions": _Column("preemptions", attrgetter("preemptions")),

@@ -51,10 +51,10 @@ from ganger.domain.kube.kinds import (
     find_kind,
     not_found_error,
 )
-from ganger.history.history import Entry, decision_of, entries, events_of
-from ganger.history.job_progress import JobProgress, last_phases, progress_of
+from ganger.history.history import HistoryEntry, decode_decision, stored_events_of, to_history_entries
+from ganger.history.job_progress import PodSetProgress, count_last_phases, progress_of
 from ganger.history.lookup.named_jobs import JobFinder
-from ganger.history.timeline import gang_in_time
+from ganger.history.timeline import gang_timeline_of
 from ganger.store.catalog import stream_names
 from ganger.why.answer.explanation import LEVELS, Explanation
 from ganger.why.case.case import SCHEDULED_KINDS
@@ -204,7 +204,7 @@ def _render_job_page(request: Request, served: ServedCluster, named: Ref, query:
     with state_as_of(cluster, query.at) as (state, now):
         page = PageFrame(request, cluster, query.at, state, now)
         page.follow_events(WHOLE_CLUSTER)
-        job = JobFinder(cluster, state, named.namespace, only=True).here(named.kind, named.name)
+        job = JobFinder(cluster, state, named.namespace, only=True).find_in_namespace(named.kind, named.name)
     if not isinstance(job, Ref):
         return _render_object_page(request, served, job[0].kind, job[0].key, query)
     query.configure_page(page, job.subject)
@@ -264,7 +264,7 @@ def _render_object_page(
     sees, position = visibility_check(request), None if at is None else page.position
     explanation = why(cluster, kind, key, position=position, now=now, level=level, sees=sees)
     stored = list(
-        events_of(cluster.log, kind, key, after=after, until=page.position, limit=ROWS_PER_PAGE + 1)
+        stored_events_of(cluster.log, kind, key, after=after, until=page.position, limit=ROWS_PER_PAGE + 1)
     )
     if not stored and after == 0:
         raise not_found_error(kind, key.rpartition("/")[2])
@@ -280,7 +280,7 @@ def _render_object_page(
         level=level,
         after=after,
         members=members,
-        history=_group_similar_entries(entries(stored[:ROWS_PER_PAGE], subject, cluster.event)),
+        history=_group_similar_entries(to_history_entries(stored[:ROWS_PER_PAGE], subject, cluster.event)),
         more=stored[ROWS_PER_PAGE - 1].position if len(stored) > ROWS_PER_PAGE else None,
         **_page_header_values(cluster, explanation, progress),
     )
@@ -288,7 +288,9 @@ def _render_object_page(
     parts = [partial(render_remedies_part, request, served, page, question, explanation)] if waits else []
     if is_gang:
         parts.append(
-            partial(render_timeline_part, request, served, page, partial(gang_in_time, cluster, kind, key))
+            partial(
+                render_timeline_part, request, served, page, partial(gang_timeline_of, cluster, kind, key)
+            )
         )
     if is_gang or waits:
         parts += [partial(part, cluster, page, explanation) for part in (render_map_part, render_gantt_part)]
@@ -299,22 +301,24 @@ def _render_object_page(
     return stream_page_parts(answer, *parts) if parts else answer
 
 
-def _group_similar_entries(history: Iterable[Entry]) -> list[list[Entry]]:
+def _group_similar_entries(history: Iterable[HistoryEntry]) -> list[list[HistoryEntry]]:
     """Group neighbouring entries of one type and one time, such as the creation of all members."""
     return [list(run) for _, run in groupby(history, lambda entry: (entry.type, entry.at))]
 
 
 def _page_header_values(
-    cluster: Cluster, answer: Explanation, progress: JobProgress | None
+    cluster: Cluster, answer: Explanation, progress: PodSetProgress | None
 ) -> dict[str, object]:
     figures = figures_of_wait(answer)
     if progress is None:
         is_gone = answer.waiting_since is None
-        phases = last_phases(cluster.log, answer.object.subject, answer.at.position) if is_gone else None
+        phases = (
+            count_last_phases(cluster.log, answer.object.subject, answer.at.position) if is_gone else None
+        )
     else:
         phases = progress.phases
         if answer.waiting_since is None:
-            figures = figures_of_run(answer, progress, progress.ended(cluster.log))
+            figures = figures_of_run(answer, progress, progress.end_time(cluster.log))
     return {
         "size": () if progress is None else describe_job_size(progress),
         "figures": [*figures, *(ended_pod_figures(phases) if phases else ())],
@@ -323,7 +327,7 @@ def _page_header_values(
 
 class _Decision(NamedTuple):
     entity: str
-    entry: Entry
+    entry: HistoryEntry
 
 
 def _visible_decisions(request: Request, cluster: Cluster, until: int) -> Iterator[_Decision]:
@@ -331,6 +335,6 @@ def _visible_decisions(request: Request, cluster: Cluster, until: int) -> Iterat
     event_at = cache(cluster.event)  # many refer to the findings of an earlier one
     sees, limit = visibility_check(request), ROWS_PER_PAGE + 1 if user_access_of(request).sees_all else None
     for stored in newest_decisions(cluster, until=until, limit=limit):
-        entity = decision_of(stored).entity
+        entity = decode_decision(stored).entity
         if sees(entity):
-            yield _Decision(entity, next(entries([stored], entity, event_at)))
+            yield _Decision(entity, next(to_history_entries([stored], entity, event_at)))

@@ -24,14 +24,14 @@ from ganger.api.pages.timeline_chart import (
     shown_column,
 )
 from ganger.api.url_parameters import parse_time, resolve_alias
-from ganger.history.timeline import GangInTime, TimeWindow, moments_at, until_now, window_of_log
-from ganger.report.projection import Unfinished
+from ganger.history.timeline import GangTimeline, TimeWindow, moments_at, queryable_window, window_of_log
+from ganger.report.projection import ProjectionStopped
 from ganger.worker.cluster import Cluster
 
 _NO_WINDOW: dict[str, str | None] = dict.fromkeys(("since", "until", "from", "to"))
 
 
-Life = Callable[[TimeWindow], GangInTime]
+Life = Callable[[TimeWindow], GangTimeline]
 """Finds the wait of a gang or a job, given all times that can be asked about."""
 
 
@@ -48,18 +48,18 @@ def _timeline_values(
     request: Request, served: ServedCluster, page: PageFrame, life: Life | None
 ) -> dict[str, object]:
     cluster = served.cluster
-    head, possible = cluster.log.head(), until_now(cluster)
+    head, possible = cluster.log.head(), queryable_window(cluster)
     whole = window_of_log(cluster, possible)
     if head.at == whole.begin and page.has_queues:
         return _saved_cluster_values(request, served, page)
     gang = None if life is None else life(possible)
     usual = whole if gang is None else gang.window
     if page.position < head.position and "at" in page.chosen:
-        usual = usual.extended_to(whole.nearest(page.moment.now))
+        usual = usual.extended_to(whole.clamp(page.moment.now))
     chosen = _chosen_window(cluster, page.chosen, whole, possible)
     window = chosen or usual
     starts = column_start_times(window)
-    times = [possible.nearest(each) for each in starts]
+    times = [possible.clamp(each) for each in starts]
     moments = moments_at(cluster, times, starts.step)
     view = choose_chart_view(request, served, page, times, moments)
     if not view.resources and chosen is None:
@@ -90,7 +90,7 @@ def _saved_cluster_values(request: Request, served: ServedCluster, page: PageFra
     end, is_shown = served.cluster.log.head().at, user_access_of(request).can_see_namespace
     try:
         projection = served.pages.job_projection(0, page.time_budget_s(served.pages))
-    except Unfinished:
+    except ProjectionStopped:
         return {"chart": None, "is_unfinished": True}
     waiting = (job for job in projection.jobs if job.started is None and job.ended is None)
     begin = min((job.created for job in waiting if is_shown(job.namespace)), default=end)
@@ -117,23 +117,23 @@ def _chosen_window(
         return None
     if begin is not None and end is not None and end < begin:
         raise bad_value_error(*until, f"must not be before {since[0]}, {since[1]}")
-    begin = whole.begin if begin is None else possible.nearest(begin)
+    begin = whole.begin if begin is None else possible.clamp(begin)
     if end is None:
         end = whole.end if begin < whole.end else possible.end
-    return possible.part(begin, possible.nearest(end) - begin)
+    return possible.subwindow(begin, possible.clamp(end) - begin)
 
 
 def _pan_and_zoom_links(page: PageFrame, window: TimeWindow, whole: TimeWindow) -> dict[str, str | None]:
     """Link to other windows; None where the log has no more. After a zoom, the moment is still in view."""
     limits = whole.extended_to(window.end)
     length, half = window.length, window.length // 2
-    moment = limits.nearest(page.moment.now)
-    middle = moment if window.has(moment) else window.begin + half
+    moment = limits.clamp(page.moment.now)
+    middle = moment if window.contains(moment) else window.begin + half
     others = {
-        "earlier": limits.part(window.begin - half, length),
-        "later": limits.part(window.begin + half, length),
-        "zoom in": window.part(middle - half // 2, half),
-        "zoom out": limits.part(window.begin - half, 2 * length),
+        "earlier": limits.subwindow(window.begin - half, length),
+        "later": limits.subwindow(window.begin + half, length),
+        "zoom in": window.subwindow(middle - half // 2, half),
+        "zoom out": limits.subwindow(window.begin - half, 2 * length),
     }
     return {
         name: None if other == window else _window_link(page, other, whole) for name, other in others.items()

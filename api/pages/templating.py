@@ -17,8 +17,8 @@ from ganger.api.pages.stages import build_stage_row, css_tone_of
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.readable_amounts import readable_quantity
 from ganger.domain.kube.wording import HIDDEN
-from ganger.history.history import Entry
-from ganger.tables.unsafe_characters import visible
+from ganger.history.history import HistoryEntry
+from ganger.tables.unsafe_characters import replace_unsafe_characters
 from ganger.why.answer import detail_lines
 from ganger.why.answer import headline as answer
 from ganger.why.answer.wait_lines import describe_retry_triggers, describe_wait
@@ -48,7 +48,7 @@ def _subject_title(context: Context, subject: str) -> str:
     return str(context["names"].title(subject))
 
 
-def _event_summary_text(entry: Entry) -> str:
+def _event_summary_text(entry: HistoryEntry) -> str:
     return f"{entry.type} in another namespace" if entry.summary == HIDDEN else entry.summary
 
 
@@ -103,7 +103,7 @@ def html_response(template: str, values: Mapping[str, Any], *, code: int = 200) 
 
 
 def render_template(template: str, values: Mapping[str, Any]) -> str:
-    return visible(_environment.get_template(template).render(values))
+    return replace_unsafe_characters(_environment.get_template(template).render(values))
 
 
 class PageInParts(StreamingResponse):

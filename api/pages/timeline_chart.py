@@ -17,11 +17,17 @@ from ganger.domain.kube.readable_amounts import format_amount, gpus_first_key
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
 from ganger.domain.kube.wording import count_noun, format_gpus
-from ganger.history.holding import AttemptInTime
-from ganger.history.timeline import ResourceInTime, TimelineMoment, TimeWindow, round_step
+from ganger.history.node_users import AttemptInTime
+from ganger.history.timeline import ResourceInTime, TimelineMoment, TimeWindow, choose_round_step
 from ganger.history.times.moments import Moment
-from ganger.report.gpus_in_time import Level, cards_at, guessed_in, jobs_at, moments_with_gpus
-from ganger.report.projection import Unfinished
+from ganger.report.gpu_time_series import (
+    Level,
+    describe_guessed_shares,
+    gpu_levels_at,
+    job_counts_at,
+    moments_with_gpus,
+)
+from ganger.report.projection import ProjectionStopped
 from ganger.report.rows import Projection
 
 HEIGHT: Final = 100
@@ -75,7 +81,7 @@ class Chart(NamedTuple):
 def column_start_times(window: TimeWindow) -> range:
     """Round times at equal distances, just enough to enclose `window`."""
     short = (step for step in _SHORT_STEPS if window.length < step * _COLUMNS)
-    step = next(short, None) or round_step(*window, _COLUMNS)
+    step = next(short, None) or choose_round_step(*window, _COLUMNS)
     return range(window.begin - window.begin % step, window.end + -window.end % step + step, step)
 
 
@@ -240,7 +246,7 @@ def choose_chart_view(
     if page.has_queues:
         try:
             projection = served.pages.job_projection(times[0], page.time_budget_s(served.pages))
-        except Unfinished:
+        except ProjectionStopped:
             chosen = None if chosen in (CARDS, JOBS) else chosen
             return _view_from_totals(moments, resources, chosen)._replace(is_unfinished=True)
         view = backlog_chart_view(request, page, projection, times)
@@ -265,13 +271,13 @@ def backlog_chart_view(
 ) -> ChartView:
     """Show GPU cards if there are any, unless the user chose jobs. Only visible jobs count as waiting."""
     is_shown = cache(user_access_of(request).can_see_namespace)
-    cards = cards_at(projection, times, is_shown)
+    cards = gpu_levels_at(projection, times, is_shown)
     resources = [CARDS, JOBS] if any(map(any, cards)) else [JOBS]
     if CARDS not in resources or page.chosen.get("resource") == JOBS:
         note = "" if page.sees_all else "Only the jobs of your namespaces are counted."
-        return ChartView(resources, JOBS, jobs_at(projection, times, is_shown), note)
+        return ChartView(resources, JOBS, job_counts_at(projection, times, is_shown), note)
     if page.sees_all:
-        return ChartView(resources, CARDS, cards, guessed_in(projection, times[0], times[-1]))
+        return ChartView(resources, CARDS, cards, describe_guessed_shares(projection, times[0], times[-1]))
     return ChartView(
         resources, CARDS, cards, "Of the jobs that wait, only those of your namespaces are counted."
     )

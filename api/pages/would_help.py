@@ -26,9 +26,9 @@ from ganger.domain.kube.readable_amounts import format_amount
 from ganger.domain.kube.times import SECOND, parse_rfc3339
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.history.timeline import ResourceInTime
-from ganger.tables.dumping import dump
-from ganger.whatif.forking.courses import JobCourse, StartInFork
-from ganger.whatif.tried_help import AffectedJob, TriedHelp, changes_to_try
+from ganger.tables.object_output import format_json_or_yaml
+from ganger.whatif.forking.job_timelines import JobCourse, StartInFork
+from ganger.whatif.remedy_simulation import AffectedJob, TriedHelp, proved_remedies_by_name
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.headline import headline_of, remedies_of
 from ganger.why.help_cache import HelpQuestion, change_names
@@ -50,7 +50,9 @@ async def render_remedies_part(
     def search_remedies() -> dict[str, object]:
         sees = visibility_check(request)
         found = served.help.why(question, partial(has_disconnected, request), sees=sees)
-        linked = [name for name, each in changes_to_try(found, sees).items() if each.kind != WAIT_FOR_JOBS]
+        linked = [
+            name for name, each in proved_remedies_by_name(found, sees).items() if each.kind != WAIT_FOR_JOBS
+        ]
         path = f"{object_path(question.kind, question.key)}/whatif"
         return {**remedies_template_values(found.explanation, shown, linked), "path": path}
 
@@ -95,7 +97,7 @@ def what_if(
     explanation = why(served.cluster, found, key, position=None if at is None else page.position, level=0)
 
     def comparison_values() -> dict[str, object]:
-        tried = served.trials.tried(
+        tried = served.trials.simulate_remedy(
             question, change, partial(has_disconnected, request), visibility_check(request)
         )
         view = TrialView(tried, Links(request, at))
@@ -170,7 +172,7 @@ class TrialView:
     def manifests(self) -> list[str]:
         """The first documents of the change, in YAML."""
         documents = filter(None, (self._tried.configuration, *self._tried.apply[:MAX_SHOWN]))
-        return [dump(each, "yaml") for each in documents]
+        return [format_json_or_yaml(each, "yaml") for each in documents]
 
     def curves(self) -> Iterator[TwoCurves]:
         """How much of the resource is in use, and how much pending Pods request."""

@@ -12,13 +12,13 @@ from ganger.api.schemas import route_responses
 from ganger.api.url_parameters import From, To, parse_bound, resolve_alias
 from ganger.domain.describing.difference import StateDifference
 from ganger.domain.errors import BadRequest
-from ganger.history.diff import compare
-from ganger.history.times.moments import FORMS
+from ganger.history.diff import compare_moments
+from ganger.history.times.moments import MOMENT_FORMS
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
 
-Since = Annotated[str | None, Query(description=f"{FORMS}; required, unless `from` is given")]
-Until = Annotated[str | None, Query(description=f"{FORMS}; now if left out")]
+Since = Annotated[str | None, Query(description=f"{MOMENT_FORMS}; required, unless `from` is given")]
+Until = Annotated[str | None, Query(description=f"{MOMENT_FORMS}; now if left out")]
 
 
 @router.get(
@@ -34,4 +34,6 @@ def diff(
     first = parse_bound(cluster, *resolve_alias("since", since, "from", from_))
     if first is None:
         raise BadRequest("since: Required value (its other name is from)")
-    return json_reply(compare(cluster, first, parse_bound(cluster, *resolve_alias("until", until, "to", to))))
+    return json_reply(
+        compare_moments(cluster, first, parse_bound(cluster, *resolve_alias("until", until, "to", to)))
+    )

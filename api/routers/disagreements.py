@@ -10,12 +10,12 @@ from ganger.api.concurrency_limits import ScanRoute
 from ganger.api.replies import json_reply
 from ganger.api.schemas import route_responses
 from ganger.api.url_parameters import parse_bound
-from ganger.history.times.moments import FORMS
+from ganger.history.times.moments import MOMENT_FORMS
 from ganger.why.disagreements.listing import DisagreementList, find_disagreements
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=ScanRoute)
 
-Bound = Annotated[str | None, Query(description=FORMS)]
+Bound = Annotated[str | None, Query(description=MOMENT_FORMS)]
 
 
 @router.get(

@@ -16,8 +16,8 @@ from ganger.api.routers.log import NDJSON
 from ganger.api.schemas import Head, route_responses
 from ganger.api.url_parameters import parse_bound
 from ganger.domain.errors import NotFound
-from ganger.history.times.moments import FORMS
-from ganger.replay.exporting.log_window import beginning_at, whole_batches
+from ganger.history.times.moments import MOMENT_FORMS
+from ganger.replay.exporting.log_window import align_to_batches, window_beginning_at
 from ganger.store.files.archive import exported_lines
 from ganger.store.verify import check_beginning
 
@@ -26,8 +26,8 @@ CHUNK_BYTES: Final = 256 << 10
 STALLED_S: Final = 300
 """Seconds after which a client that does not read loses its connection, and so its slot."""
 
-Since = Annotated[str | None, Query(description=f"begin with the state at {FORMS}")]
-Until = Annotated[str | None, Query(description=f"only events up to {FORMS}")]
+Since = Annotated[str | None, Query(description=f"begin with the state at {MOMENT_FORMS}")]
+Until = Annotated[str | None, Query(description=f"only events up to {MOMENT_FORMS}")]
 
 log = logging.getLogger("ganger.api")
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
@@ -56,13 +56,13 @@ def export(served: ExistingCluster, since: Since = None, until: Until = None) ->
     if cluster.log.head().position == 0:
         raise NotFound(f'cluster "{cluster.log.stream}" has no events')
     first, last = parse_bound(cluster, "since", since, may_precede=True), parse_bound(cluster, "until", until)
-    begin, end = whole_batches(cluster.log, first and first.position, last and last.position)
+    begin, end = align_to_batches(cluster.log, first and first.position, last and last.position)
     if end is not None and end < begin:
         raise bad_value_error("until", until, f"must not be before since, {since}")
     with cluster.log.frozen_view() as frozen:
         check_beginning(frozen)
     # The events are read in short transactions, so a slow client does not block the database.
-    _, lines = exported_lines(cluster.log, beginning=beginning_at(cluster, begin), until=end)
+    _, lines = exported_lines(cluster.log, beginning=window_beginning_at(cluster, begin), until=end)
     return _Download(_join_into_chunks(lines), media_type=NDJSON, headers={"X-Accel-Buffering": "no"})
 
 

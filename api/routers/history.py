@@ -27,7 +27,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import find_kind
 from ganger.history.log_pages import LogPage
 from ganger.history.lookup.named_jobs import JobFinder
-from ganger.history.times.moments import FORMS
+from ganger.history.times.moments import MOMENT_FORMS
 from ganger.store.chain import StoredEvent
 from ganger.why.story.excerpt import Excerpt, ExcerptBound
 from ganger.why.story.items import StoryPage
@@ -51,8 +51,8 @@ class HistoryQuery(BaseModel):
     after: int = Field(0, ge=0, description="only events after this position")
     before: int | None = Field(None, ge=1, description="only events before this position")
     limit: int = Field(100, ge=1, le=10_000, description="at most so many")
-    since: str | None = Field(None, description=f"from this time on: {FORMS}")
-    until: str | None = Field(None, description=f"up to and including this time: {FORMS}")
+    since: str | None = Field(None, description=f"from this time on: {MOMENT_FORMS}")
+    until: str | None = Field(None, description=f"up to and including this time: {MOMENT_FORMS}")
     at: str | None = Field(None, description="the same as `until`")
     type: list[str] = Field([], description=TYPES_HELP)
     uid: str | None = Field(None, description="if the name was used again, only the object with this uid")
@@ -107,7 +107,7 @@ def _find_job(cluster: Cluster, kind: str, namespace: str, name: str) -> Ref:
     """Return the job of that kind and name, also if only its Pods are left. Raises NotFound."""
     cluster.refresh_if_empty()
     with state_as_of(cluster, None) as (state, _):
-        found = JobFinder(cluster, state, namespace, only=True).here(kind, name)
+        found = JobFinder(cluster, state, namespace, only=True).find_in_namespace(kind, name)
     return (
         found if isinstance(found, Ref) else find_owning_job(cluster, Ref.parse(found[0].subject), kind, name)
     )

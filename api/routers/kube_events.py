@@ -35,7 +35,7 @@ from ganger.api.url_parameters import check_not_future
 from ganger.domain.admission.label_selectors import matches_labels
 from ganger.domain.describing.kube_events import KubeEvent
 from ganger.domain.kube.kinds import not_found_error
-from ganger.history.kube_events import as_core, as_events_k8s_io, events_about, recent_events
+from ganger.history.kube_events import as_core_v1_event, as_events_k8s_io, events_about_pod, recent_events
 from ganger.history.times.moments import Moment
 from ganger.worker.cluster import Cluster
 
@@ -109,7 +109,7 @@ def _get_event(
     cluster: Cluster, resource: Resource, namespace: str, name: str, then: Moment
 ) -> dict[str, Any]:
     """The Event as it was at `then`, however old it is. Raises NotFound."""
-    for event in events_about(cluster, f"{namespace}/{name.rpartition('.')[0]}", until=then.position):
+    for event in events_about_pod(cluster, f"{namespace}/{name.rpartition('.')[0]}", until=then.position):
         if event.name == name:
             return _event_formatter(resource)(event)
     raise not_found_error(resource.kind, name)
@@ -143,7 +143,7 @@ def _candidate_events(
     name = required_field_value(fields, f"{about}.name")
     place = namespace or required_field_value(fields, f"{about}.namespace")
     if name and place:
-        return events_about(cluster, f"{place}/{name}", until=then.position)
+        return events_about_pod(cluster, f"{place}/{name}", until=then.position)
     return recent_events(cluster, now=then.now, until=then.position)
 
 
@@ -156,7 +156,7 @@ def _paginate(shown: list[dict[str, Any]], then: Moment, limit: int, *, counted:
 
 
 def _event_formatter(resource: Resource) -> Callable[[KubeEvent], dict[str, Any]]:
-    return as_events_k8s_io if resource is GROUP_EVENTS else as_core
+    return as_events_k8s_io if resource is GROUP_EVENTS else as_core_v1_event
 
 
 def _event_key(event: KubeEvent) -> str:

@@ -13,14 +13,14 @@ from ganger.api.replies import json_reply
 from ganger.api.routers.why import NamespaceFilter
 from ganger.api.schemas import route_responses
 from ganger.api.url_parameters import parse_time
-from ganger.history.times.moments import FORMS
-from ganger.report.projection import projection_of
-from ganger.report.report import report_of
+from ganger.history.times.moments import MOMENT_FORMS
+from ganger.report.projection import build_projection
+from ganger.report.report import build_report
 from ganger.report.totals import ALL_GROUPINGS, GroupBy, Report, check_grouping
 
 PARTIAL_REPORT_NOTE: Final = "The report has only the namespaces in which you may list Pods."
 
-Edge = Annotated[str | None, Query(description=f"{FORMS}; as far as the log goes if left out")]
+Edge = Annotated[str | None, Query(description=f"{MOMENT_FORMS}; as far as the log goes if left out")]
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
 
@@ -40,7 +40,9 @@ def report(
     first, last = parse_time(cluster, "since", since), parse_time(cluster, "until", until)
     # The route's rule has checked that one.
     is_shown = access.can_see_namespace if namespace is None else namespace.__eq__
-    found = report_of(projection_of(cluster, first, last), since=first, until=last, by=by, is_shown=is_shown)
+    found = build_report(
+        build_projection(cluster, first, last), since=first, until=last, by=by, is_shown=is_shown
+    )
     if namespace is None and not access.sees_all:
         found = replace(found, notes=(*found.notes, PARTIAL_REPORT_NOTE))
     return json_reply(found)

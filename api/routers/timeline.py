@@ -13,15 +13,15 @@ from ganger.api.schemas import route_responses
 from ganger.api.subjects import parse_subject
 from ganger.api.url_parameters import From, To, parse_bound, resolve_alias
 from ganger.domain.kube.kinds import kind_named
-from ganger.history.timeline import LEAST_POINTS, MOST_POINTS, USUAL_POINTS, Timeline, timeline
-from ganger.history.times.moments import FORMS
-from ganger.report.gpus_in_time import with_gpus
+from ganger.history.timeline import DEFAULT_POINTS, MAX_POINTS, MIN_POINTS, Timeline, build_timeline
+from ganger.history.times.moments import MOMENT_FORMS
+from ganger.report.gpu_time_series import timeline_with_gpus
 
 router = APIRouter(prefix="/ganger/v1", tags=["ganger"], route_class=SlotRoute)
 
-Since = Annotated[str | None, Query(description=f"{FORMS}; a day before the end if left out")]
-Until = Annotated[str | None, Query(description=f"{FORMS}; now if left out")]
-Points = Annotated[int, Query(ge=LEAST_POINTS, le=MOST_POINTS, description="at most so many samples")]
+Since = Annotated[str | None, Query(description=f"{MOMENT_FORMS}; a day before the end if left out")]
+Until = Annotated[str | None, Query(description=f"{MOMENT_FORMS}; now if left out")]
+Points = Annotated[int, Query(ge=MIN_POINTS, le=MAX_POINTS, description="at most so many samples")]
 About = Annotated[
     str | None,
     Query(alias="object", description="a gang or a Pod, such as PodGroup/default/trainer: also its attempts"),
@@ -39,7 +39,7 @@ def cluster_over_time(
     until: Until = None,
     from_: From = None,
     to: To = None,
-    points: Points = USUAL_POINTS,
+    points: Points = DEFAULT_POINTS,
     about: About = None,
     gpus: Annotated[bool, Query(description="count GPU cards, even if that takes long")] = False,
 ) -> Response:
@@ -51,5 +51,7 @@ def cluster_over_time(
     if about is not None:
         kind, _, key = parse_subject(request, about, "object").partition("/")
         subject = kind_named(kind), key
-    found = timeline(cluster, first, last, points=points, about=subject)
-    return json_reply(with_gpus(cluster, found, is_asked=gpus) if user_access_of(request).sees_all else found)
+    found = build_timeline(cluster, first, last, points=points, about=subject)
+    return json_reply(
+        timeline_with_gpus(cluster, found, is_asked=gpus) if user_access_of(request).sees_all else found
+    )

@@ -15,12 +15,12 @@ from ganger.api.errors import bad_value_error, field_error
 from ganger.api.replies import json_reply
 from ganger.api.schemas import RequestBody, request_body_schema, route_responses
 from ganger.api.url_parameters import AT_HELP, parse_moment
-from ganger.history.times.moments import span_of
-from ganger.whatif.applying import apply_any
-from ganger.whatif.deleted_jobs import delete_any, kind_to_delete
-from ganger.whatif.node_changes import NodeChanges, NodesLike
-from ganger.whatif.unknown_kinds import unknown_jobs
-from ganger.whatif.whatif import DEADLINE_S, WhatIf, as_wanted, whatif
+from ganger.history.times.moments import parse_span_us
+from ganger.whatif.apply_manifests import apply_to_fork
+from ganger.whatif.deleted_jobs import delete_from_fork, parse_kind_to_delete
+from ganger.whatif.node_changes import NodeChanges, NodeCopies
+from ganger.whatif.unknown_kinds import unknown_job_answers
+from ganger.whatif.whatif import DEADLINE_S, WhatIf, strip_version_fields, whatif
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 
@@ -94,9 +94,11 @@ def _run_whatif(cluster: Cluster, question: WhatIfRequest, request: Request) -> 
         outcomes: list[RequestOutcome] = []
         if question.configuration is not None:
             outcomes.append(fork.configure(question.configuration))
-        kinds = [(kind_to_delete(each.kind), each) for each in question.delete]
-        outcomes += delete_any(fork, [(kind, kind.key_of(each.namespace, each.name)) for kind, each in kinds])
-        return outcomes + apply_any(fork, as_wanted(question.apply))
+        kinds = [(parse_kind_to_delete(each.kind), each) for each in question.delete]
+        outcomes += delete_from_fork(
+            fork, [(kind, kind.key_of(each.namespace, each.name)) for kind, each in kinds]
+        )
+        return outcomes + apply_to_fork(fork, strip_version_fields(question.apply))
 
     return whatif(
         cluster,
@@ -107,10 +109,12 @@ def _run_whatif(cluster: Cluster, question: WhatIfRequest, request: Request) -> 
         save=question.save,
         unwanted=lambda: question.save is None and has_disconnected(request),
         nodes=NodeChanges(
-            [NodesLike(each.count, each.like) for each in question.add_nodes], question.cordon, question.drain
+            [NodeCopies(each.count, each.like) for each in question.add_nodes],
+            question.cordon,
+            question.drain,
         ),
         all_waiting=question.all_waiting,
-        unknown=unknown_jobs(question.apply, cluster.state),
+        unknown=unknown_job_answers(question.apply, cluster.state),
     )
 
 
@@ -126,6 +130,6 @@ def _parse_span(text: str | None) -> int | None:
     if text is None:
         return None
     try:
-        return span_of(text)
+        return parse_span_us(text)
     except ValueError as error:
         raise bad_value_error("for", text, str(error)) from error

@@ -21,7 +21,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import Kind, find_kind
 from ganger.history.lookup.named_jobs import JobFinder
 from ganger.history.times.moments import Moment
-from ganger.whatif.tried_help import TriedHelp
+from ganger.whatif.remedy_simulation import TriedHelp
 from ganger.why.answer.explanation import LEVELS, Brief, Explanation, explanation_at_level
 from ganger.why.case.case import Case
 from ganger.why.help_cache import HelpQuestion, server_search_budget
@@ -115,7 +115,9 @@ def what_if_helped(
     found = parse_path_kind(kind, namespaced=True)
     question = _build_question(served, found, found.key_of(namespace, name), at)
     return json_reply(
-        served.trials.tried(question, change, partial(has_disconnected, request), visibility_check(request))
+        served.trials.simulate_remedy(
+            question, change, partial(has_disconnected, request), visibility_check(request)
+        )
     )
 
 
@@ -135,7 +137,7 @@ def _explain_job(
     _validate_level(level)
     cluster, (position, now) = served.cluster, at or (None, None)
     state = cluster.state if position is None else cluster.state_at(position)
-    job = JobFinder(cluster, state, named.namespace, only=True).here(named.kind, named.name)
+    job = JobFinder(cluster, state, named.namespace, only=True).find_in_namespace(named.kind, named.name)
     if not isinstance(job, Ref):
         return _explain_object(request, served, HelpQuestion(job[0].kind, job[0].key, at), level, deadline)
     unwanted = partial(has_disconnected, request)

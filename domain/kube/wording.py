@@ -74,7 +74,7 @@ def its_pods_clause(count: int, total: int) -> str:
 
 
 def plural(noun: str) -> str:
-    """`Pods`, `DeviceClasses`, `CSIStorageCapacities`, `days`, `Endpoints`."""
+    """`LoadPods`, `DeviceClasses`, `CSIStorageCapacities`, `days`, `Endpoints`."""
     if noun.endswith(("ss", "us", "x", "ch")):
         return f"{noun}es"
     if noun.endswith("s"):

@@ -1,4 +1,4 @@
-"""What ganger finds for a cluster that another scheduler runs, and whether the two agree.
+"""ganger's own decisions for a cluster that another scheduler runs, and whether the two agree.
 
 Start with `adviser.py`.
 """

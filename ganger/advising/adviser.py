@@ -22,10 +22,10 @@ from ganger.worker.cluster import Cluster
 INCOMPLETE_AFTER_US: Final = 5 * SECOND
 """Each gang is incomplete while its Pods are created. It gets advice once it has not changed for so long."""
 
-TURN_US: Final = SECOND // 10
+TIME_SLICE_US: Final = SECOND // 10
 """No decision begins after a call has taken so long. The next call goes on, so recording does not wait."""
 
-MOST_UNSEEN: Final = 20_000
+MAX_BACKLOG: Final = 20_000
 """If it is more events behind, the adviser skips them and begins again as after a list."""
 
 
@@ -44,24 +44,24 @@ class Adviser:
         """The position up to which the log may have advice that `_findings` has not."""
         self._looked = (0, 0)
         """Position and time of the last look for incomplete groups."""
-        cluster.listen(self._note)
+        cluster.listen(self._queue_new_events)
 
     def advice(self) -> list[Advised]:
-        """The new advice, which the caller has to write. Call it after each batch, and when time has passed.
+        """Return the advice that the caller must write. Call it after each batch, and as time passes.
 
-        The first call, also after `pause`, says that the log has all kinds of objects.
+        The first call, also after `pause`, means that the log has all kinds of objects.
         """
-        if len(self._unseen) > MOST_UNSEEN:
+        if len(self._unseen) > MAX_BACKLOG:
             self.pause()
-        scheduler = self._scheduler or self._begin()
-        end = self._cluster.clock.now() + TURN_US
+        scheduler = self._scheduler or self._start_second_scheduler()
+        end = self._cluster.clock.now() + TIME_SLICE_US
         try:
             found = [
-                *self._on_unseen(scheduler, end),
-                *self._on_listed(scheduler, end),
-                *self._on_incomplete(scheduler.state),
+                *self._advise_on_new_events(scheduler, end),
+                *self._advise_on_listed_refusals(scheduler, end),
+                *self._advise_on_incomplete_groups(scheduler.state),
             ]
-            return [advice for advice in found if self._is_news(advice, scheduler.state)]
+            return [advice for advice in found if self._record_if_changed(advice, scheduler.state)]
         except BaseException:
             self.pause()  # its State may have stopped within the batch
             raise
@@ -72,28 +72,28 @@ class Adviser:
         self._unseen.clear()
         self._findings.clear()
 
-    def _note(self, _: State, events: Sequence[Event]) -> None:
+    def _queue_new_events(self, _: State, events: Sequence[Event]) -> None:
         if self._log is not self._cluster.log:  # the store went back, and another Adviser has taken over
             self.pause()
         if self._scheduler is not None:
             self._unseen.extend(events)
 
-    def _begin(self) -> SecondScheduler:
+    def _start_second_scheduler(self) -> SecondScheduler:
         with self._cluster.lock:
             scheduler = self._scheduler = SecondScheduler(self._cluster, copy_state(self._cluster.state))
-        self._listed = deque(scheduler.refused())
+        self._listed = deque(scheduler.refused_entity_names())
         self._began = scheduler.state.position
         self._looked = self._began, self._cluster.clock.now()
         return scheduler
 
-    def _on_unseen(self, scheduler: SecondScheduler, end: int) -> Iterator[Advised]:
-        for advice in scheduler.follow(self._unseen.popleft() for _ in range(len(self._unseen))):
+    def _advise_on_new_events(self, scheduler: SecondScheduler, end: int) -> Iterator[Advised]:
+        for advice in scheduler.advise_on_events(self._unseen.popleft() for _ in range(len(self._unseen))):
             if advice is not None:
                 yield advice
             if self._cluster.clock.now() >= end:
                 return
 
-    def _on_listed(self, scheduler: SecondScheduler, end: int) -> Iterator[Advised]:
+    def _advise_on_listed_refusals(self, scheduler: SecondScheduler, end: int) -> Iterator[Advised]:
         """Advice on refusals from before the beginning that have none yet."""
         while self._listed and self._cluster.clock.now() < end:
             entity = scheduler.state.queue.entities.get(self._listed.popleft())
@@ -101,10 +101,10 @@ class Adviser:
                 continue
             if last_advice(self._cluster, entity.name, after=entity.snapshot):
                 continue
-            if (advice := scheduler.on_listed(entity.name)) is not None:
+            if (advice := scheduler.advise_on_listed_refusal(entity.name)) is not None:
                 yield advice
 
-    def _on_incomplete(self, state: State) -> Iterator[Advised]:
+    def _advise_on_incomplete_groups(self, state: State) -> Iterator[Advised]:
         """Advice on groups that lack members or groups, and have not changed since the last look."""
         (position, at), now = self._looked, self._cluster.clock.now()
         if self._unseen or now < at + INCOMPLETE_AFTER_US:
@@ -117,7 +117,8 @@ class Adviser:
             if settled and (advice := advice_on_entity(state, entity, now)) is not None:
                 yield advice
 
-    def _is_news(self, advice: Advised, state: State) -> bool:
+    def _record_if_changed(self, advice: Advised, state: State) -> bool:
+        """Remember `advice`, and return whether it differs from the last advice for its entity."""
         before, entity = self._findings.get(advice.entity), state.queue.entities.get(advice.entity)
         is_old = entity is None or entity.arrival <= self._began
         if before is None and is_old and (last := last_advice(self._cluster, advice.entity)) is not None:
@@ -127,7 +128,7 @@ class Adviser:
 
 
 def finding_digest(advice: Advised) -> bytes:
-    """Equal for advice with the same texts. Free amounts and chosen nodes change with each other Pod."""
+    """Hash the texts of `advice`, without free amounts and nodes, which change with each other Pod."""
     texts = [
         advice.message,
         *(each.message for each in advice.groups),

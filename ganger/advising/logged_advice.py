@@ -13,7 +13,7 @@ from ganger.worker.cluster import Cluster
 ADVISED = Advised.__name__
 
 
-def advice_in(stored: StoredEvent) -> Advised:
+def decode_advice(stored: StoredEvent) -> Advised:
     """The payload of `stored`, which must be advice."""
     advice = EVENT_READER.decode_event(stored.type, stored.line).payload
     assert isinstance(advice, Advised)
@@ -23,7 +23,7 @@ def advice_in(stored: StoredEvent) -> Advised:
 def last_advice(cluster: Cluster, entity: str, *, after: int = 0, until: int | None = None) -> Advised | None:
     """The newest advice for `entity` between two positions."""
     events = cluster.log.history(entity, after=after, until=until, newest_first=True)
-    return next((advice_in(stored) for stored in events if stored.type == ADVISED), None)
+    return next((decode_advice(stored) for stored in events if stored.type == ADVISED), None)
 
 
 def newest_decisions(

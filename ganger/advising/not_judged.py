@@ -1,4 +1,4 @@
-"""What may decide about a Pod of an observed cluster that ganger does not judge.
+"""The factors that may decide about a Pod of an observed cluster, and that ganger does not judge.
 
 Each has a name, which `why -o json` prints in `notJudged`.
 """
@@ -6,7 +6,7 @@ Each has a name, which `why -o json` prints in `notJudged`.
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, TypeAlias
 
-from ganger.advising.scheduler_verdicts import HasManifests, is_admitted, system_of
+from ganger.advising.scheduler_verdicts import HasManifests, gang_system_adapter, is_admitted
 from ganger.advising.unread_kinds import unread_kinds
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.kube.kinds import VOLUME_KINDS
@@ -36,7 +36,7 @@ _IN_SENTENCES: Final = {
 }
 
 
-def not_judged_for(
+def unjudged_factors(
     cluster: Cluster,
     state: State,
     pods: Sequence[Pod],
@@ -45,7 +45,7 @@ def not_judged_for(
     refused_then: bool | None,
     copy: HasManifests | None = None,
 ) -> Iterator[str]:
-    """What may decide about `pods` of `group`, for which ganger finds room.
+    """Yield the unjudged factors that may decide about `pods` of `group`, for which ganger finds room.
 
     If ganger refused them at the time of the refusal, the scheduler lacked room: then quota did not decide.
     `state` can be that of a `copy` of the cluster.
@@ -56,7 +56,8 @@ def not_judged_for(
         VOLUMES if kind in VOLUME_KINDS else RESOURCE_CLAIMS for kind in unread_kinds(state, pods)
     )
     has_queues = any(
-        each is not None and each.has_queues for each in _schedulers(copy or cluster, pods, group).values()
+        each is not None and each.has_queues
+        for each in _custom_schedulers(copy or cluster, pods, group).values()
     )
     if has_queues and not refused_then and not is_admitted(cluster, state, group):
         yield QUOTA
@@ -71,7 +72,9 @@ def unknown_plugins(
     Of a `ganger schedule` with a published policy, only profiles that are not the default are unknown.
     """
     found = []
-    for name in (name for name, adapter in _schedulers(cluster, pods, group).items() if adapter is None):
+    for name in (
+        name for name, adapter in _custom_schedulers(cluster, pods, group).items() if adapter is None
+    ):
         if (policy := published_policy(state, name)) is None:
             found.append(f"plugins of {name}")
         elif not policy.default_profiles:
@@ -79,25 +82,25 @@ def unknown_plugins(
     return found
 
 
-def _schedulers(
+def _custom_schedulers(
     cluster: HasManifests, pods: Sequence[Pod], group: Group | None
 ) -> "dict[str, Adapter | None]":
     """The schedulers of `pods` but for the default one, with their adapters."""
     from ganger.domain.workloads.gang_systems.registry import adapter_for_scheduler
 
-    system = system_of(cluster, group)
+    system = gang_system_adapter(cluster, group)
     own = system if system is not None and system.schedules else None
     names = sorted({pod.spec.scheduler for pod in pods} - {DEFAULT_SCHEDULER})
     return {name: own or adapter_for_scheduler(name) for name in names}
 
 
-def may_decide(not_judged: Sequence[str]) -> str:
-    """`its volumes may decide`."""
+def may_decide_clause(not_judged: Sequence[str]) -> str:
+    """Return a clause such as `its volumes may decide`."""
     return f"{' and '.join(_IN_SENTENCES.get(each, f'the {each}') for each in not_judged)} may decide"
 
 
-def in_words(not_judged: str) -> str:
-    """`its volumes`."""
+def describe_unjudged_factor(not_judged: str) -> str:
+    """Return a phrase such as `its volumes`."""
     return _IN_SENTENCES.get(not_judged, "another plugin")
 
 
@@ -107,7 +110,7 @@ def in_words(not_judged: str) -> str:
 ManifestOf: TypeAlias = Callable[[Pod | Group], Mapping[str, Any]]
 
 
-def unread_fields(
+def unjudged_gang_fields(
     state: State, manifest_of: ManifestOf, group: Group | None, pods: Sequence[Pod], *, all_fit: bool
 ) -> list[str]:
     """The fields that may refuse `pods` of `group` although there is room for them, or for their minimum."""
@@ -124,7 +127,7 @@ def unread_fields(
     return [each for each in dict.fromkeys(found) if not (all_fit and each == MINIMUM_OF_TASKS)]
 
 
-def topology_alias(state: State, system: "Adapter | None", group: Group | None) -> str | None:
+def find_topology_alias(state: State, system: "Adapter | None", group: Group | None) -> str | None:
     """A level of topology in the tree of `group` that no node has as a label, if `system` has aliases."""
     if system is None or group is None or not system.topology_aliases:
         return None

@@ -1,4 +1,4 @@
-"""What another scheduler says of a Pod or a group, found in the log of an observed cluster."""
+"""Finds what another scheduler reports about a Pod or a group, in the log of an observed cluster."""
 
 from collections.abc import Iterator, Mapping
 from heapq import merge
@@ -22,10 +22,10 @@ class HasManifests(Protocol):
     def manifest_at(self, position: int) -> Mapping[str, Any]: ...
 
 
-class Refusal(NamedTuple):
+class SchedulerRefusal(NamedTuple):
     """Why a scheduler does not start something, in its own `words`.
 
-    `position` is where in the log it last refused it, and `at` when, as far as it tells. What it said then
+    `position` is where in the log it last refused it, and `at` when, as far as it reports. That last message
     need not name the cause: `words` are older ones that do, if there are any.
     """
 
@@ -34,7 +34,7 @@ class Refusal(NamedTuple):
     words: VerdictObserved
 
 
-class _Statement(NamedTuple):
+class _LoggedVerdict(NamedTuple):
     position: int
     words: VerdictObserved
 
@@ -50,44 +50,44 @@ def names_no_cause(words: VerdictObserved) -> bool:
     return not words.message or is_vague_message(words.message)
 
 
-def refusal_of(cluster: Cluster, state: State, record: Pod | Group) -> Refusal | None:
-    """Why the scheduler refuses `record`, its group or its members; None if it does not say so."""
-    found = list(_refusals(cluster, state, record))
-    if not found:
+def find_scheduler_refusal(cluster: Cluster, state: State, record: Pod | Group) -> SchedulerRefusal | None:
+    """Return why the scheduler refuses `record`, its group or its members; None if it reports no refusal."""
+    refusals = list(_current_refusals(cluster, state, record))
+    if not refusals:
         return None
     own = (record.subject, *((f"{POD_GROUP}/{record.group}",) if isinstance(record, Pod) else ()))
 
-    def order(said: _Statement) -> tuple[bool, bool, int]:
+    def relevance_key(said: _LoggedVerdict) -> tuple[bool, bool, int]:
         return said.is_vague, said.words.subject not in own, -said.position
 
-    return Refusal(
-        position=max(said.position for said in found),
-        at=max(said.words.last or said.words.since for said in found),
-        words=min(found, key=order).words,
+    return SchedulerRefusal(
+        position=max(said.position for said in refusals),
+        at=max(said.words.last or said.words.since for said in refusals),
+        words=min(refusals, key=relevance_key).words,
     )
 
 
-def messages_about(cluster: Cluster, state: State, record: Pod | Group) -> list[str]:
-    """What schedulers say now of why `record`, its group or its members do not start."""
+def refusal_messages(cluster: Cluster, state: State, record: Pod | Group) -> list[str]:
+    """Return the schedulers' current messages on why `record`, its group or its members do not start."""
     own = record.subject if isinstance(record, Pod) else None
-    said = [each.words for each in _refusals(cluster, state, record)]
+    said = [each.words for each in _current_refusals(cluster, state, record)]
     about = [words for words in said if words.subject == own] or said
     return [words.message for words in about]
 
 
-def admission_of(cluster: Cluster, state: State, group: Group) -> VerdictObserved | None:
-    """What another system says last of whether `group` may have Pods; None if it says nothing."""
-    said = _verdicts(cluster, state, [group.subject])
+def last_admission_verdict(cluster: Cluster, state: State, group: Group) -> VerdictObserved | None:
+    """Return another system's last verdict on whether `group` may have Pods; None if there is none."""
+    said = _read_verdicts(cluster, state, [group.subject])
     return next((each.words for each in said if each.words.condition == ADMITTED), None)
 
 
 def is_admitted(cluster: Cluster, state: State, group: Group | None) -> bool | None:
-    """Whether its system has admitted `group`; None if that does not say so."""
-    said = admission_of(cluster, state, group) if group is not None and group.foreign else None
+    """Return whether its system has admitted `group`; None if that reports nothing."""
+    said = last_admission_verdict(cluster, state, group) if group is not None and group.foreign else None
     return None if said is None else said.status == "True"
 
 
-def system_of(cluster: HasManifests, group: Group | None) -> "Adapter | None":
+def gang_system_adapter(cluster: HasManifests, group: Group | None) -> "Adapter | None":
     """The adapter for the system of `group`; None if that is Kubernetes, or there is no group."""
     if group is None or not group.foreign:
         return None
@@ -98,9 +98,9 @@ def system_of(cluster: HasManifests, group: Group | None) -> "Adapter | None":
     )
 
 
-def is_labelled(cluster: HasManifests, group: Group) -> bool:
+def is_declared_by_labels(cluster: HasManifests, group: Group) -> bool:
     """Whether the two labels of its Pods declare `group`."""
-    if (system := system_of(cluster, group)) is None:
+    if (system := gang_system_adapter(cluster, group)) is None:
         return False
     from ganger.domain.workloads.gang_systems.labelled import Labelled
 
@@ -108,39 +108,39 @@ def is_labelled(cluster: HasManifests, group: Group) -> bool:
 
 
 def verdicts_about(cluster: Cluster, state: State, group: Group) -> Iterator[VerdictObserved]:
-    """All that was ever said of `group` and its members, also of those that are gone, newest first."""
-    return (said.words for said in _verdicts(cluster, state, _subjects(state, group)))
+    """Yield all verdicts ever logged for `group` and its members, also deleted ones, newest first."""
+    return (said.words for said in _read_verdicts(cluster, state, _verdict_subjects(state, group)))
 
 
 def verdicts_about_pod(cluster: Cluster, state: State, subject: str, uid: str) -> Iterator[VerdictObserved]:
-    """All that was ever said of one Pod, which may be gone, newest first."""
-    return (said.words for said in _verdicts(cluster, state, [subject]) if said.words.uid == uid)
+    """Yield all verdicts ever logged for one Pod, which may be gone, newest first."""
+    return (said.words for said in _read_verdicts(cluster, state, [subject]) if said.words.uid == uid)
 
 
-def _refusals(cluster: Cluster, state: State, record: Pod | Group) -> Iterator[_Statement]:
+def _current_refusals(cluster: Cluster, state: State, record: Pod | Group) -> Iterator[_LoggedVerdict]:
     """The refusals that still count, newest first: the last one of each kind of each object, and where that
     does not name a cause also older ones, up to one that does."""
     over: set[tuple[str, str]] = set()
-    for said in _verdicts(cluster, state, _subjects(state, record)):
-        about = said.words.subject, said.words.condition
-        if about in over or not _counts(state, said.words):
+    for verdict in _read_verdicts(cluster, state, _verdict_subjects(state, record)):
+        about = verdict.words.subject, verdict.words.condition
+        if about in over or not _is_still_relevant(state, verdict.words):
             continue
-        if said.words.status == "False":
-            yield said
-        if said.words.status != "False" or not said.is_vague:
+        if verdict.words.status == "False":
+            yield verdict
+        if verdict.words.status != "False" or not verdict.is_vague:
             over.add(about)
 
 
-def _subjects(state: State, record: Pod | Group) -> list[str]:
-    """Where the log has the verdicts about `record`: those about Pods are also found by their PodGroup."""
+def _verdict_subjects(state: State, record: Pod | Group) -> list[str]:
+    """Return the subjects with the verdicts about `record`. Those of Pods are also under their PodGroup."""
     if isinstance(record, Pod):
         return [record.subject if record.group is None else f"{POD_GROUP}/{record.group}"]
     leaves = (f"{POD_GROUP}/{leaf}" for leaf in state.leaves_of(record.kind, record.key))
     return list(dict.fromkeys((record.subject, *leaves)))
 
 
-def _verdicts(cluster: Cluster, state: State, subjects: list[str]) -> Iterator[_Statement]:
-    """What was said under `subjects`, newest first."""
+def _read_verdicts(cluster: Cluster, state: State, subjects: list[str]) -> Iterator[_LoggedVerdict]:
+    """Yield the verdicts under `subjects`, newest first."""
     histories = [
         cluster.log.history(subject, until=state.position, newest_first=True) for subject in subjects
     ]
@@ -148,13 +148,13 @@ def _verdicts(cluster: Cluster, state: State, subjects: list[str]) -> Iterator[_
         if stored.type == VerdictObserved.__name__:
             payload = EVENT_READER.decode_event(stored.type, stored.line).payload
             assert isinstance(payload, VerdictObserved)
-            yield _Statement(stored.position, payload)
+            yield _LoggedVerdict(stored.position, payload)
 
 
-def _counts(state: State, words: VerdictObserved) -> bool:
-    """Whether what was said is about an object that is still there and, if it is a Pod, waits.
+def _is_still_relevant(state: State, words: VerdictObserved) -> bool:
+    """Return whether the verdict is about an object that still exists and, if it is a Pod, waits.
 
-    What Kubernetes Events say of a Pod is why it is not admitted. It is over once its gates are gone.
+    Kubernetes Events about a Pod report why it is not admitted. That is over once its gates are gone.
     """
     kind, _, key = words.subject.partition("/")
     if kind != "Pod":

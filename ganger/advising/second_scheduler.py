@@ -1,11 +1,11 @@
 """Follows the events of an observed cluster, and decides where its scheduler has decided.
 
-A batch can hold a refusal and then the node that lifts it. So the State after the batch is the wrong one to
-decide on. This keeps a State of its own, and stops at each refusal and before each binding.
+A batch can contain a refusal and then the node that lifts it. So the State after the batch is the wrong one
+to decide on. This has a State of its own, and stops at each refusal and before each binding.
 
-A scheduler tells one attempt in many verdicts: one for each member and each group. ganger decides at the
+A scheduler reports one attempt in many verdicts: one for each member and each group. ganger decides at the
 first. A verdict belongs to a new attempt if its object has had one already, if members have changed, or if
-`ATTEMPT_TOLD_WITHIN_US` has passed.
+`ATTEMPT_WINDOW_US` has passed.
 """
 
 from collections.abc import Iterable, Iterator
@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.advising.not_judged import UNREAD_PODS, not_judged_for, unknown_plugins
+from ganger.advising.not_judged import UNREAD_PODS, unjudged_factors, unknown_plugins
 from ganger.advising.unjudged_reasons import kind_of_reason, unjudged_reasons_for
 from ganger.domain.describing.advice import advice_on_binding, advice_on_entity, with_not_judged
 from ganger.domain.kube.times import SECOND
@@ -28,12 +28,12 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
 from ganger.worker.cluster import Cluster
 
-ATTEMPT_TOLD_WITHIN_US: Final = 10 * SECOND
+ATTEMPT_WINDOW_US: Final = 10 * SECOND
 
 _LIFTED_BY_OTHER_PODS: Final = (inter_pod_affinity.AFFINITY_UNMET, pod_topology_spread.REASON)
 
 
-class _ToldAttempt(NamedTuple):
+class _ReportedAttempt(NamedTuple):
     """An attempt of the other scheduler: its first verdict, and the subjects and conditions of all."""
 
     position: int
@@ -47,48 +47,54 @@ class SecondScheduler:
     def __init__(self, cluster: Cluster, state: State) -> None:
         self.state = state
         self._cluster = cluster
-        self._attempts: dict[str, _ToldAttempt] = {}
+        self._attempts: dict[str, _ReportedAttempt] = {}
         """The recent ones by entity, the oldest first."""
 
-    def follow(self, events: Iterable[ev.Event]) -> Iterator[ev.Advised | None]:
+    def advise_on_events(self, events: Iterable[ev.Event]) -> Iterator[ev.Advised | None]:
         """Fold `events`, which follow the State. For each verdict and binding its advice, if it has any.
 
         The caller can stop after each of these: no later event has been taken by then.
         """
-        for is_judged, run in groupby(events, self._is_judged):
+        for is_judged, run in groupby(events, self._is_binding_or_verdict):
             if is_judged:
-                yield from map(self._judge, run)
+                yield from map(self._apply_and_advise, run)
             else:
                 fold(self.state, run)
 
-    def refused(self) -> list[str]:
+    def refused_entity_names(self) -> list[str]:
         """The names of the entities that their scheduler has refused, and that still wait."""
         return [name for name, entity in self.state.queue.entities.items() if entity.rejected]
 
-    def on_listed(self, name: str) -> ev.Advised | None:
+    def advise_on_listed_refusal(self, name: str) -> ev.Advised | None:
         """The advice for an entity whose refusal was found in a list; None if it is not to be tried."""
         entity = self.state.queue.entities.get(name)
-        advice = None if entity is None or not entity.rejected else self._on_refusal(entity)
+        advice = None if entity is None or not entity.rejected else self._advise_on_refusal(entity)
         return None if advice is None else replace(advice, listed=True)
 
-    def _is_judged(self, event: ev.Event) -> bool:
+    def _is_binding_or_verdict(self, event: ev.Event) -> bool:
         payload = event.payload
         if isinstance(payload, ev.PodUpdated):
             return payload.node is not None and self.state.pods[payload.key].node is None
         return isinstance(payload, (ev.PodPlaced, ev.VerdictObserved))
 
-    def _judge(self, event: ev.Event) -> ev.Advised | None:
+    def _apply_and_advise(self, event: ev.Event) -> ev.Advised | None:
         match event.payload:
             case ev.PodPlaced(pod=key, node=node) | ev.PodUpdated(key=key, node=str(node)):
-                advice = self._on_binding(self.state.pods[key], node, event.at)
+                advice = self._advise_on_binding(self.state.pods[key], node, event.at)
             case _:
                 advice = None
         fold(self.state, (event,))
-        return self._on_verdict(event.payload) if isinstance(event.payload, ev.VerdictObserved) else advice
+        return (
+            self._advise_on_verdict(event.payload)
+            if isinstance(event.payload, ev.VerdictObserved)
+            else advice
+        )
 
-    def _on_binding(self, pod: Pod, node: str, at: int) -> ev.Advised | None:
+    def _advise_on_binding(self, pod: Pod, node: str, at: int) -> ev.Advised | None:
         advice = advice_on_binding(self.state, pod, node, at)
-        if advice is None or (advice.message in _LIFTED_BY_OTHER_PODS and self._may_overtake(pod)):
+        if advice is None or (
+            advice.message in _LIFTED_BY_OTHER_PODS and self._may_have_parallel_bindings(pod)
+        ):
             return None
         group = self.state.groups.get(pod.group or "")
         not_judged = unknown_plugins(self._cluster, self.state, [pod], group)
@@ -96,7 +102,7 @@ class SecondScheduler:
             not_judged.append(UNREAD_PODS)  # its affinity may be to those
         return with_not_judged(advice, tuple(not_judged))
 
-    def _may_overtake(self, pod: Pod) -> bool:
+    def _may_have_parallel_bindings(self, pod: Pod) -> bool:
         """Whether other Pods of its group, or equal ones, may have a node whose binding is on its way.
 
         A scheduler binds in parallel. The last of these bindings is judged with all the others.
@@ -108,29 +114,30 @@ class SecondScheduler:
         others = (other for entity in singles for other in state.pending_of(entity) if other is not pod)
         return any(other.spec == pod.spec for other in others)
 
-    def _on_verdict(self, verdict: ev.VerdictObserved) -> ev.Advised | None:
-        if not _tells_attempt(verdict):
+    def _advise_on_verdict(self, verdict: ev.VerdictObserved) -> ev.Advised | None:
+        if not _reports_failed_attempt(verdict):
             return None
         state = self.state
         kind, _, key = verdict.subject.partition("/")
         entity = state.entity_of(state.pods[key]) if kind == "Pod" else state.entity_of_group(kind, key)
-        if entity is None or not self._begins_attempt(entity, verdict):
+        if entity is None or not self._track_attempt(entity, verdict):
             return None
-        return self._on_refusal(entity)
+        return self._advise_on_refusal(entity)
 
-    def _begins_attempt(self, entity: Entity, verdict: ev.VerdictObserved) -> bool:
+    def _track_attempt(self, entity: Entity, verdict: ev.VerdictObserved) -> bool:
+        """Add `verdict` to the entity's attempt, and return whether it begins a new one."""
         attempts, now = self._attempts, self.state.at
-        while attempts and attempts[oldest := next(iter(attempts))].at + ATTEMPT_TOLD_WITHIN_US < now:
+        while attempts and attempts[oldest := next(iter(attempts))].at + ATTEMPT_WINDOW_US < now:
             del attempts[oldest]
         last, about = attempts.get(entity.name), (verdict.subject, verdict.condition)
         if last is not None and about not in last.told and entity.changed < last.position:
             last.told.add(about)
             return False
         attempts.pop(entity.name, None)
-        attempts[entity.name] = _ToldAttempt(self.state.position, now, {about})
+        attempts[entity.name] = _ReportedAttempt(self.state.position, now, {about})
         return True
 
-    def _on_refusal(self, entity: Entity) -> ev.Advised | None:
+    def _advise_on_refusal(self, entity: Entity) -> ev.Advised | None:
         state = self.state
         advice = advice_on_entity(state, entity, state.at) if entity.gate is None else None
         if advice is None or advice.agreement == ev.AGREES:
@@ -140,29 +147,29 @@ class SecondScheduler:
         reasons = unjudged_reasons_for(state, pods, messages)
         named = (kind_of_reason(reason).value for reason in reasons)
         group = None if entity.is_pod else state.group_of(entity.name)
-        others = not_judged_for(self._cluster, state, pods, group, refused_then=False)
+        others = unjudged_factors(self._cluster, state, pods, group, refused_then=False)
         return with_not_judged(advice, tuple(dict.fromkeys((*named, *others))))
 
 
 def first_verdict_of_attempt(cluster: Cluster, group: str, position: int) -> int:
     """The position of the first verdict in `group` on the attempt that has a verdict at `position`."""
     log, first = cluster.log, position
-    earliest = max(log.position_at(cluster.event(position).at - ATTEMPT_TOLD_WITHIN_US), log.begins_after())
-    told: set[tuple[str, str]] = set()
+    earliest = max(log.position_at(cluster.event(position).at - ATTEMPT_WINDOW_US), log.begins_after())
+    reported: set[tuple[str, str]] = set()
     for stored in log.history(group, after=earliest, until=position):
         match EVENT_READER.decode_event(stored.type, stored.line).payload:
-            case ev.VerdictObserved() as verdict if _tells_attempt(verdict):
+            case ev.VerdictObserved() as verdict if _reports_failed_attempt(verdict):
                 about = verdict.subject, verdict.condition
-                if not told or about in told:
-                    first, told = stored.position, set()
-                told.add(about)
+                if not reported or about in reported:
+                    first, reported = stored.position, set()
+                reported.add(about)
             case ev.PodAdded() | ev.PodUpdated() | ev.PodDeleted() | ev.Updated():
-                first, told = position, set()
+                first, reported = position, set()
             case _:
                 pass
     return first
 
 
-def _tells_attempt(verdict: ev.VerdictObserved) -> bool:
-    """A Kubernetes Event that counts repeats is written up to half an hour after the attempt."""
+def _reports_failed_attempt(verdict: ev.VerdictObserved) -> bool:
+    """A Kubernetes Event that counts repeats does not: it is written up to half an hour later."""
     return verdict.status == "False" and verdict.condition != DISRUPTION_TARGET and verdict.attempts <= 1

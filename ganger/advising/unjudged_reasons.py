@@ -29,15 +29,15 @@ from ganger.domain.state.state import State
 from ganger.domain.state.unread_claims import never_read_kinds
 from ganger.domain.workloads.controllers.unlisted_capacity import listed_resources, resources_in_use
 
-_BEFORE_REASONS = "nodes are available: "
+_REASONS_PREFIX = "nodes are available: "
 
-_AFTER_THE_CHOICE = re.compile(r'running (?:Reserve|Permit|PreBind|Bind) plugin "[^"]*"')
+_LATE_PLUGIN_FAILURE = re.compile(r'running (?:Reserve|Permit|PreBind|Bind) plugin "[^"]*"')
 """The scheduler has found a node too, and a later step has failed."""
 
-_OF_EXTENDER = re.compile(r"\bextender\b|^(?:Post|Failed) .*https?://", re.IGNORECASE)
+_EXTENDER_FAILURE = re.compile(r"\bextender\b|^(?:Post|Failed) .*https?://", re.IGNORECASE)
 """The call of a scheduler extender has failed."""
 
-_JUDGED = (
+_JUDGED_PREFIXES = (
     *(plugin.reason.removesuffix("(s)") for plugin in NODE_FILTERS),
     *(plugin.conflict for plugin in NODE_FILTERS if plugin.conflict),
     node_ports.REASON,
@@ -55,13 +55,15 @@ _JUDGED = (
     "Preemption is not helpful",
     "No preemption victims found",
 )
-"""How the reasons begin that ganger judges, too, or that name no cause: those of older schedulers, rejections
-of a whole gang, and what preemption found."""
+"""The beginnings of reasons that ganger judges, too, or that name no cause.
 
-_OF_NAMED_CLAIM = 'persistentvolumeclaim "'
-_CLAIM_NOT_FOUND = re.compile(rf'{_OF_NAMED_CLAIM}[^"]*" not found')
+The latter are those of older schedulers, rejections of a whole gang, and results of preemption.
+"""
 
-_OF_VOLUMES = (
+_CLAIM_PREFIX = 'persistentvolumeclaim "'
+_CLAIM_NOT_FOUND = re.compile(rf'{_CLAIM_PREFIX}[^"]*" not found')
+
+_VOLUME_REASONS = (
     volume_binding.UNBOUND_IMMEDIATE,
     volume_binding.OUT_OF_REACH,
     volume_binding.NO_VOLUME,
@@ -69,22 +71,22 @@ _OF_VOLUMES = (
     volume_restrictions.CLAIM_IN_USE,
     volume_zone.OTHER_ZONE,
     "node(s) had volume node affinity conflict",
-    _OF_NAMED_CLAIM,
+    _CLAIM_PREFIX,
 )
 """The limit of a node is not among them: kube-scheduler also counts in-tree disks, and ganger does not."""
 
-_OF_DEVICES = (
+_DEVICE_REASONS = (
     dynamic_resources.CANNOT_ALLOCATE,
     dynamic_resources.NOT_AVAILABLE,
     dynamic_resources.INVALID_POOLS,
 )
 
-_OF_KAI = (
+_KAI_REASONS = (
     "node is unschedulable",
     *(f"node(s) didn't have enough resources{each}" for each in ("", ": GPUs", ": GPU memory")),
 )
 
-_KINDS_BEHIND = {
+_KINDS_BY_REASON = {
     node_volume_limits.TOO_MANY_VOLUMES: (CSI_NODE, VOLUME_ATTACHMENT),
     volume_binding.NO_STORAGE: (CSI_DRIVER, CSI_STORAGE_CAPACITY),
     "CSI driver is not installed": (CSI_DRIVER, CSI_NODE),
@@ -96,17 +98,17 @@ def unjudged_reasons_for(state: State, pods: Sequence[Pod], messages: Iterable[s
     """Like `unjudged_reasons`, without those about volumes and devices of `pods` that were read."""
     unread, judged = set(unread_kinds(state, pods)), list[str]()
     if unread.isdisjoint(VOLUME_KINDS) and any(pod.spec.volumes is not None for pod in pods):
-        judged += _OF_VOLUMES
+        judged += _VOLUME_REASONS
     if unread.isdisjoint(DEVICE_KINDS) and any(needs_devices(state, pod) for pod in pods):
-        judged += _OF_DEVICES
+        judged += _DEVICE_REASONS
     return tuple(
         reason
         for reason in unjudged_reasons(messages)
-        if unread_behind(state, reason) or not any(text in reason for text in judged)
+        if unread_kinds_for_reason(state, reason) or not any(text in reason for text in judged)
     )
 
 
-def left_to_extender(state: State, pods: Sequence[Pod], messages: Sequence[str]) -> tuple[str, ...]:
+def extender_managed_resources(state: State, pods: Sequence[Pod], messages: Sequence[str]) -> tuple[str, ...]:
     """The resources of `pods` that no node lists, and that their scheduler does not call insufficient.
 
     NodeResourcesFit skips those that an extender manages. It takes a sign of one: that scheduler has bound
@@ -122,17 +124,20 @@ def left_to_extender(state: State, pods: Sequence[Pod], messages: Sequence[str])
         if state.devices.class_for_resource(name) is None
         and not any(insufficient_text(name) in each for each in messages)
         if (has_own_reason and name.partition("/")[0] in vendors)
-        or any(map(_OF_EXTENDER.search, reasons))
+        or any(map(_EXTENDER_FAILURE.search, reasons))
         or (pods[0].spec.scheduler, name) in resources_in_use(state)
     )
 
 
 def are_fixed_phrases(reasons: Iterable[str]) -> bool:
     """Whether `reasons` have only counts and known words of kube-scheduler. Others can be any text."""
-    return all(each.lstrip("0123456789 ") in (*_OF_VOLUMES, *_OF_DEVICES, *_KINDS_BEHIND) for each in reasons)
+    return all(
+        each.lstrip("0123456789 ") in (*_VOLUME_REASONS, *_DEVICE_REASONS, *_KINDS_BY_REASON)
+        for each in reasons
+    )
 
 
-def known_reasons(message: str, pods: Sequence[Pod]) -> list[str]:
+def sanitized_reasons(message: str, pods: Sequence[Pod]) -> list[str]:
     """The reasons for which nodes refuse `pods`, with their counts: `2 Insufficient nvidia.com/gpu`.
 
     Any other word could be a name of another tenant. So each reason is cut to the fixed words of
@@ -140,16 +145,16 @@ def known_reasons(message: str, pods: Sequence[Pod]) -> list[str]:
     """
     requested = {name for spec in {pod.spec for pod in pods} for name, _ in spec.shape.requests}
     phrases = {
-        *_JUDGED,
-        *_OF_VOLUMES,
-        *_OF_DEVICES,
-        *_KINDS_BEHIND,
-        *_OF_KAI,
+        *_JUDGED_PREFIXES,
+        *_VOLUME_REASONS,
+        *_DEVICE_REASONS,
+        *_KINDS_BY_REASON,
+        *_KAI_REASONS,
         *map(insufficient_text, requested),
     }
-    phrases -= {insufficient_text(""), _OF_NAMED_CLAIM}
+    phrases -= {insufficient_text(""), _CLAIM_PREFIX}
     found = []
-    for count, reason in _listed_reasons(_in_common_form(message)):
+    for count, reason in _parse_reason_counts(_to_kube_scheduler_format(message)):
         if _CLAIM_NOT_FOUND.fullmatch(reason):
             found.append("persistentvolumeclaim not found")
         elif phrase := max(filter(reason.startswith, phrases), key=len, default=""):
@@ -159,17 +164,17 @@ def known_reasons(message: str, pods: Sequence[Pod]) -> list[str]:
     return found
 
 
-def _in_common_form(message: str) -> str:
+def _to_kube_scheduler_format(message: str) -> str:
     """The list of Volcano or KAI as kube-scheduler writes it. KAI has a line for each reason."""
-    message = re.sub("nodes are unavailable: |enough resources were found: ", _BEFORE_REASONS, message)
+    message = re.sub("nodes are unavailable: |enough resources were found: ", _REASONS_PREFIX, message)
     return re.sub(r"\.? ?\n(?=\d+ )", ", ", message)
 
 
-def unread_behind(state: State, reason: str) -> list[Kind]:
+def unread_kinds_for_reason(state: State, reason: str) -> list[Kind]:
     """The kinds that the cluster has, as `reason` shows, and that were not read."""
     return [
         kind
-        for text, kinds in _KINDS_BEHIND.items()
+        for text, kinds in _KINDS_BY_REASON.items()
         if text in reason
         for kind in never_read_kinds(state, *kinds)
     ]
@@ -180,29 +185,31 @@ def unjudged_reasons(messages: Iterable[str]) -> tuple[str, ...]:
 
     Example: `2 node(s) didn't match PersistentVolume's node affinity`.
     """
-    return tuple(dict.fromkeys(reason for message in messages for reason in _unjudged(message)))
+    return tuple(dict.fromkeys(reason for message in messages for reason in _unjudged_in_message(message)))
 
 
-def _unjudged(message: str) -> Iterator[str]:
-    if step := _AFTER_THE_CHOICE.search(message):
+def _unjudged_in_message(message: str) -> Iterator[str]:
+    if step := _LATE_PLUGIN_FAILURE.search(message):
         yield f"{step[0]} failed"
-    if _BEFORE_REASONS not in message and _OF_EXTENDER.search(message):
+    if _REASONS_PREFIX not in message and _EXTENDER_FAILURE.search(message):
         yield "a scheduler extender failed"
     yield from (
-        count + reason for count, reason in _listed_reasons(message) if not reason.startswith(_JUDGED)
+        count + reason
+        for count, reason in _parse_reason_counts(message)
+        if not reason.startswith(_JUDGED_PREFIXES)
     )
 
 
-def _listed_reasons(message: str) -> Iterator[tuple[str, str]]:
+def _parse_reason_counts(message: str) -> Iterator[tuple[str, str]]:
     """Each count with its space, and its reason. A reason that is about all nodes has no count."""
-    _, found, rest = message.partition(_BEFORE_REASONS)
+    _, found, rest = message.partition(_REASONS_PREFIX)
     for item in rest.partition(". ")[0].removesuffix(".").split(", ") if found else ():
         count, space, reason = item.partition(" ")
         yield (count + space, reason) if count.isdecimal() else ("", item)
 
 
 def kind_of_reason(reason: str) -> CauseKind:
-    """What a reason of kube-scheduler is about: volumes, resource claims, or something else."""
+    """Classify a reason of kube-scheduler: volumes, resource claims, or another plugin."""
     text = reason.lower()
     if any(word in text for word in ("volume", "pvc", "storage")):
         return CauseKind.VOLUMES

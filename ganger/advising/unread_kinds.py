@@ -27,17 +27,17 @@ def unread_kinds(state: State, pods: Sequence[Pod]) -> list[Kind]:
     return list(dict.fromkeys(found))
 
 
-def how_to_read(kinds: Iterable[Kind]) -> str:
+def save_kinds_sentence(kinds: Iterable[Kind]) -> str:
     """A sentence with the command that saves `kinds`."""
-    return f"Save what was not read {_with_kubectl(kinds)}"
+    return f"Save what was not read {_kubectl_get_clause(kinds)}"
 
 
-def how_to_get(state: State, kinds: Sequence[Kind]) -> str:
+def unread_kinds_hint(state: State, kinds: Sequence[Kind]) -> str:
     """A clause that follows the names of the unread `kinds`: the rule to add, or else how to save them."""
-    return rule_for(state, kinds) or f"save them {_with_kubectl(kinds)}"
+    return missing_rbac_rule(state, kinds) or f"save them {_kubectl_get_clause(kinds)}"
 
 
-def rule_for(state: State, kinds: Sequence[Kind]) -> str | None:
+def missing_rbac_rule(state: State, kinds: Sequence[Kind]) -> str | None:
     """The rule of RBAC that lets ganger read the unread `kinds`; None if it did not ask an API server."""
     if (observed := state.observed) is None:
         return None
@@ -49,7 +49,7 @@ def rule_for(state: State, kinds: Sequence[Kind]) -> str | None:
     return f"your ClusterRole needs `list` on {resources}" if resources else None
 
 
-def refused_kind(state: State, word: str) -> Kind | None:
+def find_forbidden_kind(state: State, word: str) -> Kind | None:
     """The kind that an API server did not let ganger list, by its `normalize_kind`."""
     for plural, _, group in (each.partition(".") for each in forbidden_resources(state)):
         if normalize_kind(plural) == word:
@@ -57,20 +57,20 @@ def refused_kind(state: State, word: str) -> Kind | None:
     return None
 
 
-def _with_kubectl(kinds: Iterable[Kind]) -> str:
+def _kubectl_get_clause(kinds: Iterable[Kind]) -> str:
     plurals = ",".join(dict.fromkeys(kind.plural for kind in kinds))
     return f"with `kubectl get {plurals} -A -o yaml` and give that file, too"
 
 
-def about_unread(state: State, kinds: Sequence[Kind]) -> str:
-    """Sentences about the unread `kinds`. It does not help to save a slice again that is not understood."""
+def describe_unread_kinds(state: State, kinds: Sequence[Kind]) -> str:
+    """A ResourceSlice that is not understood is named instead: saving it again would not help."""
     slices = sorted(state.devices.not_understood) if RESOURCE_SLICE in kinds else []
     missing = [kind for kind in kinds if kind is not RESOURCE_SLICE or not slices]
     sentences = [f"ganger does not understand ResourceSlice {first_few(slices)}"] if slices else []
     if forbidden := [kind.plural for kind in missing if is_forbidden(state, kind)]:
         sentences.append(f"ganger could not read {', '.join(dict.fromkeys(forbidden))}")
     if allowed := [kind for kind in missing if not is_forbidden(state, kind)]:
-        sentences.append(how_to_read(allowed))
+        sentences.append(save_kinds_sentence(allowed))
     return ". ".join(sentences)
 
 

@@ -18,12 +18,12 @@ from ganger.domain.workloads.read_scope import (
 )
 from ganger.worker.cluster import Cluster
 
-NO_PODS: Final = "no Pod was read: either there is none, or they were left out"
+NO_PODS_MESSAGE: Final = "no Pod was read: either there is none, or they were left out"
 _SAVE_NODES: Final = "Save them with `kubectl get nodes -o yaml` and give that file, too"
 
 
 class UnreadNodes(NamedTuple):
-    """A clause that says which Nodes were not read, and whether those are all Nodes."""
+    """A clause that names the Nodes that were not read, and whether those are all Nodes."""
 
     text: str
     all_of_them: bool
@@ -41,7 +41,7 @@ def unread_nodes(cluster: Cluster, state: State) -> UnreadNodes | None:
         return UnreadNodes(f"no Node was read{advice}", all_of_them=True)
     if is_single_moment(state):
         return None
-    names = sorted(_used_but_never_read(cluster, state))
+    names = sorted(_unread_nodes_with_pods(cluster, state))
     if not names:
         return None
     were = by_count(len(names), "was", "were")
@@ -61,43 +61,43 @@ def has_read_pods(cluster: Cluster, state: State) -> bool:
     return is_listed or any(cluster.log.events_of_type(PodAdded.__name__, until=state.position, limit=1))
 
 
-def was_read(cluster: Cluster, state: State, subject: str) -> bool:
+def was_ever_in_log(cluster: Cluster, state: State, subject: str) -> bool:
     """Whether the log has ever had the Node or group `subject`, such as `Node/n1`, and not only its Pods."""
     kind = subject.partition("/")[0]
     own = f"{kind}Added", f"{kind}Deleted"  # the first may be pruned
     return any(event.type in own for event in cluster.log.history(subject, until=state.position))
 
 
-def gone_nodes(cluster: Cluster, state: State) -> set[str]:
+def deleted_nodes_with_pods(cluster: Cluster, state: State) -> set[str]:
     """The names of Nodes that Pods are on, and that are known to exist no longer.
 
     A user's file is no proof: it may have only the Nodes with some label.
     """
-    missing = _used_but_missing(state)
+    missing = _missing_nodes_with_pods(state)
     if not state.node_records:
-        return {name for name in missing if was_read(cluster, state, f"{NODE.name}/{name}")}
+        return {name for name in missing if was_ever_in_log(cluster, state, f"{NODE.name}/{name}")}
     if is_single_moment(state) and _has_listed_from_server(state):
-        return {name for name in missing if not _is_unreadable(cluster, state, name)}
-    return missing.difference(_used_but_never_read(cluster, state))
+        return {name for name in missing if not _is_node_unreadable(cluster, state, name)}
+    return missing.difference(_unread_nodes_with_pods(cluster, state))
 
 
-def _used_but_missing(state: State) -> set[str]:
+def _missing_nodes_with_pods(state: State) -> set[str]:
     used = {pod.node for pod in state.pods.values() if pod.node is not None and not pod.terminal}
     return used - state.node_records.keys()
 
 
-def _is_unreadable(cluster: Cluster, state: State, node: str) -> bool:
+def _is_node_unreadable(cluster: Cluster, state: State, node: str) -> bool:
     return any(cluster.log.history(f"{NotUnderstood.__name__}/{node}", until=state.position))
 
 
-def _used_but_never_read(cluster: Cluster, state: State) -> Iterator[str]:
+def _unread_nodes_with_pods(cluster: Cluster, state: State) -> Iterator[str]:
     """The names of Nodes that Pods run on, and that the log has never had.
 
     A Pod can name a Node that does not exist. So after a list of all Nodes, only unreadable ones count.
     """
     is_listed = (NODE.name, "") in state.listed
-    for name in _used_but_missing(state):
-        if is_listed and not _is_unreadable(cluster, state, name):
+    for name in _missing_nodes_with_pods(state):
+        if is_listed and not _is_node_unreadable(cluster, state, name):
             continue
-        if not was_read(cluster, state, f"{NODE.name}/{name}"):
+        if not was_ever_in_log(cluster, state, f"{NODE.name}/{name}"):
             yield name

@@ -92,7 +92,7 @@ def require_empty_stream(settings: Settings) -> None:
 def import_exported_log(settings: Settings, path: Path) -> "LogHead":
     """Import an exported log, after all its events were validated."""
     from ganger.cli.open_cluster import opened_store, save_snapshots
-    from ganger.replay.exporting.validate_log import validate
+    from ganger.replay.exporting.validate_log import validate_log
     from ganger.replay.replay import ArchivedLog
     from ganger.store.files.compression import open_archive, read_lines
     from ganger.store.files.importing import import_log
@@ -101,7 +101,7 @@ def import_exported_log(settings: Settings, path: Path) -> "LogHead":
     log.beginning()  # first of all, whether it is a log
     require_empty_stream(settings)
     with progress_bar("checking") as bar:
-        validate(log, bar)
+        validate_log(log, bar)
     with (
         open_archive(path, "r") as source,
         opened_store(settings, create=True) as store,

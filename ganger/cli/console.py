@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from contextvars import ContextVar
 from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple, TextIO
 
-from ganger.tables.unsafe_characters import escaped, visible
+from ganger.tables.unsafe_characters import escape_unsafe_characters, replace_unsafe_characters
 
 if TYPE_CHECKING:
     from msgspec import UnsetType
@@ -77,7 +77,7 @@ def current_screen(stream: TextIO | None = None) -> Screen:
 
 def escape_to_one_line(text: str) -> str:
     """Replace the unsafe characters and line breaks of `text` by visible ones."""
-    return visible(text).replace("\n", "\u240a")
+    return replace_unsafe_characters(text).replace("\n", "\u240a")
 
 
 def print_note(text: str) -> None:
@@ -85,7 +85,7 @@ def print_note(text: str) -> None:
     if (collected := _COLLECTED_NOTES.get()) is not None:
         collected.append(text)
         return
-    first, *further = visible(text).rstrip("\n").split("\n")
+    first, *further = replace_unsafe_characters(text).rstrip("\n").split("\n")
     marked = (wrap_for_stream(line, sys.stderr, lead=f"  {CONTINUATION_PREFIX}") for line in further)
     print(wrap_for_stream(first, sys.stderr, hang=2), *marked, sep="\n", file=sys.stderr)
 
@@ -169,7 +169,7 @@ def _rich_console(stream: TextIO) -> "Console":
 
 def print_text(text: "Text") -> None:
     """Print a text, with its colours if they are wanted."""
-    text.plain = visible(text.plain)
+    text.plain = replace_unsafe_characters(text.plain)
     if wants_colour(sys.stdout):
         _rich_console(sys.stdout).print(text)
     else:
@@ -180,7 +180,7 @@ def print_json(value: Any) -> None:
     """Print plain data or structs as indented JSON."""
     import msgspec
 
-    print(escaped(msgspec.json.format(msgspec.json.encode(value), indent=2).decode()))
+    print(escape_unsafe_characters(msgspec.json.format(msgspec.json.encode(value), indent=2).decode()))
 
 
 def print_data(value: Any, output: str) -> None:
@@ -190,9 +190,9 @@ def print_data(value: Any, output: str) -> None:
         return
     import msgspec
 
-    from ganger.tables.dumping import dump
+    from ganger.tables.object_output import format_json_or_yaml
 
-    print(dump(msgspec.json.decode(msgspec.json.encode(value)), output), end="")
+    print(format_json_or_yaml(msgspec.json.decode(msgspec.json.encode(value)), output), end="")
 
 
 def align_columns(rows: Sequence[Sequence[str]], *, gap: str = COLUMN_GAP) -> list[str]:

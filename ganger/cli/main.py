@@ -24,7 +24,7 @@ from ganger.cli.source.flags import (
 from ganger.domain.errors import GangerError
 from ganger.domain.log.scheduler_version import VERSION
 from ganger.domain.nodes.plugins.installed import set_plugin_loader
-from ganger.tables.unsafe_characters import visible
+from ganger.tables.unsafe_characters import replace_unsafe_characters
 from ganger.worker.load_plugins import load_installed_plugin
 
 EXIT_ERROR = 2
@@ -254,7 +254,7 @@ def _usage_message(error: click.ClickException) -> str:
 
 
 def _print_failure(line: str) -> int:
-    print(visible(_join_lines(line.splitlines())), file=sys.stderr)
+    print(replace_unsafe_characters(_join_lines(line.splitlines())), file=sys.stderr)
     return EXIT_ERROR
 
 

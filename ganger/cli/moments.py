@@ -13,7 +13,7 @@ import click
 
 from ganger.cli.console import print_note
 from ganger.domain.errors import Expired
-from ganger.history.times.written_times import AGE, local_time
+from ganger.history.times.written_times import AGE, parse_human_time
 
 if TYPE_CHECKING:
     from ganger.history.times.moments import Moment
@@ -37,7 +37,7 @@ class MomentParam(click.ParamType):
         """Return `value` in a form that stores and servers accept."""
         now = datetime.now(UTC)
         try:
-            meant = local_time(value, now)
+            meant = parse_human_time(value, now)
         except ValueError as error:
             self.fail(f"{value!r}: {error}", param, ctx)
         if meant is None:
@@ -64,10 +64,10 @@ class RetentionParam(click.ParamType):
 
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> int:
         """Return `value` in microseconds."""
-        from ganger.history.times.moments import span_of
+        from ganger.history.times.moments import parse_span_us
 
         try:
-            return span_of(value) or self.fail(f"{value!r} must be longer than 0", param, ctx)
+            return parse_span_us(value) or self.fail(f"{value!r} must be longer than 0", param, ctx)
         except ValueError as error:
             self.fail(f"{value!r} {error}", param, ctx)
 
@@ -86,7 +86,7 @@ def parse_moment_option(
 
     try:
         with _as_usage_error(text, option):
-            return moments.moment_of(cluster, text, may_precede=may_precede)
+            return moments.resolve_moment(cluster, text, may_precede=may_precede)
     except Expired as error:
         if not isinstance(cluster, ListedCluster):
             raise
@@ -102,7 +102,7 @@ def parse_time_option(cluster: "Cluster", text: str | None, option: str) -> int 
     from ganger.history.times import moments
 
     with _as_usage_error(text, option):
-        return None if text is None else moments.time_of(cluster, text)
+        return None if text is None else moments.parse_time_us(cluster, text)
 
 
 @contextmanager

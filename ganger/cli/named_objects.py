@@ -22,9 +22,9 @@ def find_object(
 
     It can be in another namespace than `namespace`, unless `words` name one or it must be there `only`.
     """
-    from ganger.history.lookup.find import key_of
-    from ganger.history.lookup.made_by import made_by
-    from ganger.history.lookup.named_like import named_like
+    from ganger.history.lookup.find import resolve_key
+    from ganger.history.lookup.made_by import find_made_by_workload
+    from ganger.history.lookup.named_like import find_by_partial_name
 
     parts = split_name(words)
     only |= parts.namespace is not None
@@ -33,14 +33,16 @@ def find_object(
     kind = None if parts.kind is None else _non_job_kind_named(parts.kind)
     if kind is not None:
         expected = kind.key_of(namespace, name)
-        key = expected if only else key_of(cluster, state, kind, name, namespace)
+        key = expected if only else resolve_key(cluster, state, kind, name, namespace)
         if key != expected:
             print_note(f"{name} is {kind.singular}/{key}")
         return kind, key
     if parts.kind is None:
-        return _pick_first_match(cluster, state, name, named_like(cluster, state, name, namespace, only=only))
+        return _pick_first_match(
+            cluster, state, name, find_by_partial_name(cluster, state, name, namespace, only=only)
+        )
     return _pick_first_match(
-        cluster, state, name, made_by(cluster, state, parts.kind, name, namespace, only=only)
+        cluster, state, name, find_made_by_workload(cluster, state, parts.kind, name, namespace, only=only)
     )
 
 
@@ -57,7 +59,7 @@ def find_job_or_object(
     namespace, name = parts.namespace or namespace, parts.name.lower()
     state = cluster.state if position is None else cluster.state_at(position)
     finder = JobFinder(cluster, state, namespace, only=only)
-    found = finder.of_any_kind(name) if parts.kind is None else finder.of_kind(parts.kind, name)
+    found = finder.find_of_any_kind(name) if parts.kind is None else finder.find_of_kind(parts.kind, name)
     if not isinstance(found, Ref):
         return _pick_first_match(cluster, state, name, found)
     if parts.kind is None or found.key != f"{namespace}/{name}":
@@ -87,9 +89,9 @@ def _pick_first_match(
 
 
 def _note_lost_pods(cluster: "Cluster", state: "State", job: str, namespace: str) -> None:
-    from ganger.history.observed_preemptions import lost_pods
+    from ganger.history.observed_preemptions import deleted_pods_preemption
 
-    if (lost := lost_pods(cluster, state, job, namespace)) is not None:
+    if (lost := deleted_pods_preemption(cluster, state, job, namespace)) is not None:
         print_note(f"of its deleted Pods, {Audience().render(lost.phrase)}")
 
 
@@ -112,12 +114,12 @@ def find_gang(
 
 def require_existing(cluster: "Cluster", targets: Iterable[NamedObject]) -> list[tuple[Kind, str]]:
     """Return the kind and key of each target. Raises NotFound, naming namespaces that have that name."""
-    from ganger.history.lookup.find import missing
+    from ganger.history.lookup.find import not_found_with_hint
 
     found = [(target.kind, target.key) for target in targets]
     for kind, key in found:
         if cluster.get_object(kind, key) is None:
-            raise missing(cluster.state, kind, key)
+            raise not_found_with_hint(cluster.state, kind, key)
     return found
 
 

@@ -61,13 +61,13 @@ def _rereadable_paths(observed: ObservedCluster, opened: ExitStack) -> list[tupl
 
 def _cluster_from_export(path: Path, opened: ExitStack) -> Cluster:
     """Import an exported log into a temporary store. The cluster's clock is at the last event."""
-    from ganger.replay.exporting.validate_log import validate
+    from ganger.replay.exporting.validate_log import validate_log
     from ganger.replay.replay import ArchivedLog
     from ganger.store.files.importing import import_log
 
     store = _temporary_store(opened)
     with progress_bar("reading") as bar, open_archive(path, "r") as source:
-        validate(ArchivedLog(path), bar)
+        validate_log(ArchivedLog(path), bar)
         head = import_log(store, DEFAULT_CLUSTER, read_lines(source), progress=bar)
     cluster = Cluster.open(store, DEFAULT_CLUSTER, clock=VirtualClock(0))
     cluster.clock = VirtualClock(cluster.state.at)

@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Final
 
 from rich.text import Text
 
-from ganger.tables.unsafe_characters import visible
+from ganger.tables.unsafe_characters import replace_unsafe_characters
 
 if TYPE_CHECKING:
     from rich.console import Console
@@ -33,7 +33,7 @@ def wrap_text(text: Text, width: int, hang: int = 0) -> list[Text]:
             return [line for line in lines if line.plain.strip()]
     glued = text.copy()
     glued.plain = _UNBREAKABLE.sub(
-        lambda found: found[0].replace(" ", _NO_BREAK_PLACEHOLDER), visible(text.plain)
+        lambda found: found[0].replace(" ", _NO_BREAK_PLACEHOLDER), replace_unsafe_characters(text.plain)
     )
     glued.expand_tabs()
     first, *further = glued.wrap(_wrapping_console(), width)

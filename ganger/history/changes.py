@@ -38,29 +38,29 @@ class ObjectVersions:
 
 
 @dataclass(frozen=True)
-class Remembered:
-    """What a State has about an object, with its computed counts."""
+class CapturedObject:
+    """A copy of an object's record in the State, with its computed counts."""
 
     record: Visible
     count: BudgetCounts | None
 
 
 @dataclass(frozen=True)
-class Step:
+class RecordChange:
     """A change of an object in the State."""
 
     kind: str
     key: str
     position: int
-    before: Remembered | None
-    after: Remembered | None
+    before: CapturedObject | None
+    after: CapturedObject | None
 
-    def sides(self) -> Iterator[Remembered]:
+    def existing_versions(self) -> Iterator[CapturedObject]:
         """The object before and after the change, where it exists."""
         yield from (side for side in (self.before, self.after) if side is not None)
 
 
-class Changes:
+class ChangeReader:
     """Reads the log of `cluster` after `position`, with its own State; for one thread at a time.
 
     Raises Expired if the log does not contain these events.
@@ -72,11 +72,11 @@ class Changes:
 
     @property
     def position(self) -> int:
-        """The position up to which it has read."""
+        """The position of the last event that was read."""
         return self._state.position
 
     def read(self, most: int) -> list[ObjectVersions]:
-        """The changes by the next events, at most `most` of them, in order."""
+        """Return the object changes of the next events, at most `most` events, in order."""
         steps = [
             step
             for each in self._cluster.log.read(self.position, self.position + most)
@@ -86,38 +86,41 @@ class Changes:
             {
                 side.record.manifest
                 for step in steps
-                for side in step.sides()
+                for side in step.existing_versions()
                 if not isinstance(side.record, SystemClass)
             }
         )
-        return [_shown(step, manifests) for step in steps]
+        return [_to_object_versions(step, manifests) for step in steps]
 
 
-def fold_and_compare(state: State, event: ev.Event) -> list[Step]:
+def fold_and_compare(state: State, event: ev.Event) -> list[RecordChange]:
     """Fold `event` into `state`; return the changed objects, with their records from before.
 
     Changes without an event about the object do not count: the computed status of a PodDisruptionBudget, and
     conditions that change with time.
     """
-    concerned = [(kind, key, _remember(state, kind, key, event.at)) for kind, key in concerns(state, event)]
+    concerned = [
+        (kind, key, _capture_object(state, kind, key, event.at))
+        for kind, key in objects_affected_by(state, event)
+    ]
     fold(state, (event,))
     steps = []
     for kind, key, before in concerned:
-        after = _remember(state, kind, key, event.at)
-        if _differs(before, after, event.position):
-            steps.append(Step(kind, key, event.position, before, after))
+        after = _capture_object(state, kind, key, event.at)
+        if _has_visible_change(before, after, event.position):
+            steps.append(RecordChange(kind, key, event.position, before, after))
     return steps
 
 
-def concerns(state: State, event: ev.Event) -> list[tuple[str, str]]:
+def objects_affected_by(state: State, event: ev.Event) -> list[tuple[str, str]]:
     """Kind and key of all objects that `event` may change in `state`, without duplicates."""
     match event.payload:
         case ev.GroupAttempted() as attempt:
-            found = [_split(group.group) for group in attempt.groups]
-            found += [(POD, pod) for pods, _, _ in pod_condition_messages(attempt) for pod in pods]
+            affected = [_split_subject(group.group) for group in attempt.groups]
+            affected += [(POD, pod) for pods, _, _ in pod_condition_messages(attempt) for pod in pods]
         case ev.PodEvicted(pod=pod, group=group):
             above = () if group is None else state.chain_to_root(group).groups
-            found = [(POD, pod), *((each.kind, each.key) for each in above)]
+            affected = [(POD, pod), *((each.kind, each.key) for each in above)]
         case (
             ev.PodBound(pod=pod)
             | ev.PodAssumed(pod=pod)
@@ -125,26 +128,28 @@ def concerns(state: State, event: ev.Event) -> list[tuple[str, str]]:
             | ev.BindingFailed(pod=pod)
             | ev.PodPlaced(pod=pod)
         ):
-            found = [(POD, pod)]
+            affected = [(POD, pod)]
         case ev.ClaimReserved(consumer=consumer):
-            found = list(map(_split, (*ev.subjects_of_event(event.payload), consumer)))
+            affected = list(map(_split_subject, (*ev.subjects_of_event(event.payload), consumer)))
         case ev.VolumeChosen() | ev.DevicesAllocated() | ev.DevicesDeallocated():
-            found = list(map(_split, ev.subjects_of_event(event.payload)))
+            affected = list(map(_split_subject, ev.subjects_of_event(event.payload)))
         case ev.VerdictObserved(subject=subject):
-            found = [_split(subject)]
+            affected = [_split_subject(subject)]
         case other if isinstance(
             other, ev.SchedulerConfigured | ev.NodesHeld | ev.Setback | ev.ObservedPayload
         ):
-            found = []
+            affected = []
         case fact:
             kind = ev.kind_of(fact)
-            found = [(kind, fact.key)]
+            affected = [(kind, fact.key)]
             if kind in (POD_GROUP, COMPOSITE):
-                found += [(POD, pod) for pod in _that_have_reported(state, kind, fact.key, event.at)]
-    return list(dict.fromkeys(found))
+                affected += [
+                    (POD, pod) for pod in _pods_reporting_incomplete(state, kind, fact.key, event.at)
+                ]
+    return list(dict.fromkeys(affected))
 
 
-def _that_have_reported(state: State, kind: str, key: str, at: int) -> Iterator[str]:
+def _pods_reporting_incomplete(state: State, kind: str, key: str, at: int) -> Iterator[str]:
     """The Pods below a group that have reported that their tree is incomplete."""
     for leaf in state.leaves_of(kind, key):
         entity = state.queue.entities.get(state.forest.entity_name(leaf))
@@ -152,30 +157,30 @@ def _that_have_reported(state: State, kind: str, key: str, at: int) -> Iterator[
             yield from state.members_of(leaf).pending
 
 
-def _remember(state: State, kind: str, key: str, now: int) -> Remembered | None:
+def _capture_object(state: State, kind: str, key: str, now: int) -> CapturedObject | None:
     record = visible_record_of(state, kind, key)
     if record is None:
         return None
     count = pdb_statuses_of(state, kind, (key,)).get(key)
-    return Remembered(copy.copy(record_at(state, record, now)), count)
+    return CapturedObject(copy.copy(record_at(state, record, now)), count)
 
 
-def _differs(before: Remembered | None, after: Remembered | None, position: int) -> bool:
+def _has_visible_change(before: CapturedObject | None, after: CapturedObject | None, position: int) -> bool:
     """Whether the event at `position` changed something that a user can see of the object."""
     return before is not None if after is None else after.record.revision == position
 
 
-def _split(subject: str) -> tuple[str, str]:
+def _split_subject(subject: str) -> tuple[str, str]:
     kind, _, key = subject.partition("/")
     return kind, key
 
 
-def _shown(step: Step, manifests: Mapping[int, Mapping[str, Any]]) -> ObjectVersions:
+def _to_object_versions(step: RecordChange, manifests: Mapping[int, Mapping[str, Any]]) -> ObjectVersions:
     before, after = (
-        None if side is None else _as_shown(side, manifests) for side in (step.before, step.after)
+        None if side is None else _to_api_object(side, manifests) for side in (step.before, step.after)
     )
     return ObjectVersions(step.kind, step.key, step.position, before, after)
 
 
-def _as_shown(side: Remembered, manifests: Mapping[int, Mapping[str, Any]]) -> dict[str, Any]:
+def _to_api_object(side: CapturedObject, manifests: Mapping[int, Mapping[str, Any]]) -> dict[str, Any]:
     return as_api_object(side.record, stored_manifest_of(side.record, manifests.__getitem__), side.count)

@@ -1,4 +1,4 @@
-"""What answers say about the times in which a recorder did not watch."""
+"""Notes about the gaps of a record: the times in which a recorder did not watch."""
 
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
@@ -17,8 +17,7 @@ from ganger.store.log import EventLog
 OVERDUE_US: Final = 30 * SECOND
 """A recorder that has not committed for so long has missed three heartbeats."""
 
-MOST_GAPS: Final = 3
-"""So many gaps of a record get a note of their own."""
+MAX_GAP_NOTES: Final = 3
 
 
 def gaps_between(log: EventLog, since: int, until: int | None) -> list[LoggedGap]:
@@ -26,21 +25,21 @@ def gaps_between(log: EventLog, since: int, until: int | None) -> list[LoggedGap
     overlapping = (
         each
         for each in gaps_by_kind(log)
-        if _lasts_to(each.gap, since) and (until is None or each.gap.since <= until)
+        if _gap_ends_after(each.gap, since) and (until is None or each.gap.since <= until)
     )
-    return sorted(_joined(overlapping), key=lambda each: each.first.position)
+    return sorted(_merge_overlapping_gaps(overlapping), key=lambda each: each.first.position)
 
 
 def gap_notes(log: EventLog, since: int, until: int) -> list[str]:
-    """A gap in the last second gets no note: each record ends with such a one."""
+    """Return notes on the gaps in a period. Ignore the last second: every record ends with a gap."""
     gaps = [each.gap for each in gaps_between(log, since, until - SECOND)] if since < until else []
-    notes = [f"The record has a gap: {describe_watch_gap(gap)}." for gap in gaps[:MOST_GAPS]]
-    if len(gaps) > MOST_GAPS:
-        notes.append(f"The record has {count_noun(len(gaps) - MOST_GAPS, 'more gap')} in this time.")
+    notes = [f"The record has a gap: {describe_watch_gap(gap)}." for gap in gaps[:MAX_GAP_NOTES]]
+    if len(gaps) > MAX_GAP_NOTES:
+        notes.append(f"The record has {count_noun(len(gaps) - MAX_GAP_NOTES, 'more gap')} in this time.")
     return notes
 
 
-def not_watched_at(log: EventLog, at: int) -> tuple[str, ...]:
+def describe_gaps_at(log: EventLog, at: int) -> tuple[str, ...]:
     """A sentence for each gap that a moment is in, also for one that a killed recorder could not write."""
     gaps = [each.gap for each in gaps_between(log, at, at)]
     sentences = tuple(map(describe_watch_gap, gaps))
@@ -51,22 +50,22 @@ def not_watched_at(log: EventLog, at: int) -> tuple[str, ...]:
 
 
 @contextmanager
-def naming_gaps(log: EventLog, at: int) -> Iterator[None]:
+def add_gaps_to_not_found(log: EventLog, at: int) -> Iterator[None]:
     """Adds the gaps of a moment to NotFound: the object may have existed."""
     try:
         yield
     except NotFound as error:
-        text = "; ".join((str(error), *not_watched_at(log, at)))
+        text = "; ".join((str(error), *describe_gaps_at(log, at)))
         raise NotFound(text, name=error.name, group=error.group, kind=error.kind) from error
 
 
-def _joined(gaps: Iterable[LoggedGap]) -> list[LoggedGap]:
-    """One gap for those that overlap and have one cause. Kinds break and resume some moments apart."""
+def _merge_overlapping_gaps(gaps: Iterable[LoggedGap]) -> list[LoggedGap]:
+    """Merge gaps that overlap and have the same cause. Kinds break and resume some moments apart."""
     joined: list[LoggedGap] = []
     newest: dict[tuple[str, bool], int] = {}
     for first, gap in gaps:
         sort = gap.cause, gap.until is None
-        if sort not in newest or not _lasts_to(joined[newest[sort]].gap, gap.since):
+        if sort not in newest or not _gap_ends_after(joined[newest[sort]].gap, gap.since):
             newest[sort] = len(joined)
             joined.append(LoggedGap(first, gap))
             continue
@@ -81,5 +80,5 @@ def _joined(gaps: Iterable[LoggedGap]) -> list[LoggedGap]:
     return joined
 
 
-def _lasts_to(gap: NotWatched, at: int) -> bool:
+def _gap_ends_after(gap: NotWatched, at: int) -> bool:
     return gap.until is None or at < gap.until

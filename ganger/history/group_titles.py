@@ -1,4 +1,4 @@
-"""What the cluster calls a group of the log, which keeps a Workload of Kueue as a PodGroup.
+"""The cluster's own kinds for groups of the log, which stores a Workload of Kueue as a PodGroup.
 
 The log is asked, and not a State, since a history also names groups that are gone.
 """
@@ -27,7 +27,7 @@ class _Origin(NamedTuple):
 
 
 class GroupTitles:
-    """It keeps what it has looked up, so make one for each answer."""
+    """Looks up the original kind and the job of groups. It caches, so make one for each answer."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._log = cluster.log if cluster.state.observed is not None else None
@@ -35,27 +35,29 @@ class GroupTitles:
 
     def kind_of(self, subject: str) -> str:
         """`Workload` for the PodGroup that stands for one. Any other subject has its own kind."""
-        return self._origin(subject).kind
+        return self._cached_origin(subject).kind
 
     def job_of(self, subject: str) -> str:
         """The job that owns another system's gang; else `subject` itself."""
-        return self._origin(subject).job or subject
+        return self._cached_origin(subject).job or subject
 
-    def in_text(self, text: str, namespace: str, sees: Callable[[str], bool] = sees_all) -> str:
+    def replace_kinds_in(self, text: str, namespace: str, sees: Callable[[str], bool] = sees_all) -> str:
         """`text` with the cluster's kinds for the groups that one `sees`. A bare name is in `namespace`."""
 
-        def kind(found: re.Match[str]) -> str:
+        def original_kind(found: re.Match[str]) -> str:
             subject = Ref(POD_GROUP.name, found["namespace"] or namespace, found["name"]).subject
             return self.kind_of(subject) if sees(subject) else found[0]
 
-        return text if self._log is None else _GROUP_IN_TEXT.sub(kind, text)
+        return text if self._log is None else _GROUP_IN_TEXT.sub(original_kind, text)
 
-    def _origin(self, subject: str) -> _Origin:
+    def _cached_origin(self, subject: str) -> _Origin:
         if subject not in self._origins:
-            self._origins[subject] = self._looked_up(subject) or _Origin(subject.partition("/")[0], None)
+            self._origins[subject] = self._read_origin_from_log(subject) or _Origin(
+                subject.partition("/")[0], None
+            )
         return self._origins[subject]
 
-    def _looked_up(self, subject: str) -> _Origin | None:
+    def _read_origin_from_log(self, subject: str) -> _Origin | None:
         if self._log is None or Ref.parse(subject).kind != POD_GROUP.name:
             return None
         from ganger.domain.workloads.gang_systems.registry import (

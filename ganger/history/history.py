@@ -11,7 +11,7 @@ from typing import NamedTuple
 import msgspec
 from msgspec import UNSET
 
-from ganger.advising.logged_advice import ADVISED, advice_in
+from ganger.advising.logged_advice import ADVISED, decode_advice
 from ganger.domain.describing.changed_fields import changed_fields
 from ganger.domain.describing.event_summaries import summarize_event
 from ganger.domain.errors import CorruptLog
@@ -43,16 +43,16 @@ from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT, EventLog
 from ganger.worker.cluster import Cluster
 
-_CATCHING_UP_US = 2 * SECOND
+_CATCH_UP_US = 2 * SECOND
 """An object that comes so soon after a gap may have been created in it."""
 
-NODE_DECIDED = (PodBound.__name__, PodAssumed.__name__)
+NODE_ASSIGNMENT_TYPES = (PodBound.__name__, PodAssumed.__name__)
 """The events by which a Pod gets its node, in the batch of an attempt."""
 
-BOUND = (PodBound.__name__, BindingCompleted.__name__, PodPlaced.__name__)
+BOUND_EVENT_TYPES = (PodBound.__name__, BindingCompleted.__name__, PodPlaced.__name__)
 
 
-class Entry(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+class HistoryEntry(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     """An event in the history of an object; `summary` describes it in one line.
 
     `at` is RFC 3339. The other fields are as in the log.
@@ -69,7 +69,7 @@ class Entry(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     payload: msgspec.Raw
 
 
-def history(
+def object_history(
     cluster: Cluster,
     kind: Kind,
     key: str,
@@ -78,7 +78,7 @@ def history(
     limit: int | None = None,
     since: int | None = None,
     until: int | None = None,
-) -> Iterator[Entry]:
+) -> Iterator[HistoryEntry]:
     """The events about the object after position `after`, at most `limit` entries.
 
     `since` and `until` are times in microseconds, both included. An object that never existed has no entries.
@@ -92,59 +92,63 @@ def history(
     if since is not None:
         after = max(after, cluster.log.position_at(since - 1))
     last = None if until is None else cluster.log.position_at(until)
-    events = events_of(cluster.log, kind, key, after=after, until=last, limit=limit)
-    own = entries(events, subject, cluster.event, cluster)
+    events = stored_events_of(cluster.log, kind, key, after=after, until=last, limit=limit)
+    own = to_history_entries(events, subject, cluster.event, cluster)
     yield from islice(heapq.merge(own, later_gaps, key=lambda entry: entry.position), limit)
 
 
-def gap_entries(cluster: Cluster, subject: str, since: int | None, until: int | None) -> Iterator[Entry]:
-    """The gaps in the life of `subject` between two times. Each is at the first event about it."""
+def gap_entries(
+    cluster: Cluster, subject: str, since: int | None, until: int | None
+) -> Iterator[HistoryEntry]:
+    """Yield an entry for each gap in the life of `subject` between two times, at the gap's first event."""
     first = next(cluster.log.history(subject, limit=1), None)
     if first is None:
         return
     last = next(cluster.log.history(subject, limit=1, newest_first=True))
     if last.type in (f"{subject.partition('/')[0]}Deleted", ObjectGone.__name__):
         until = min(last.at, until or last.at)
-    since = max(first.at - _CATCHING_UP_US, since or 0)
+    since = max(first.at - _CATCH_UP_US, since or 0)
     for stored, gaps in groupby(gaps_between(cluster.log, since, until), key=lambda each: each.first):
         summary = ". ".join(summarize_event(each.gap, subject) for each in gaps)
-        yield msgspec.structs.replace(_entry(stored, subject, cluster.event, {}, {}), summary=summary)
+        yield msgspec.structs.replace(_build_entry(stored, subject, cluster.event, {}, {}), summary=summary)
 
 
-def entries(
+def to_history_entries(
     events: Iterable[StoredEvent],
     subject: str,
     event_at: Callable[[int], Event],
     cluster: Cluster | None = None,
-) -> Iterator[Entry]:
-    """`events` as entries in the history of `subject`; `event_at` reads another event of the log.
+) -> Iterator[HistoryEntry]:
+    """Convert `events` to entries in the history of `subject`. `event_at` reads another event.
 
-    What another scheduler says again and again is one entry. The `cluster` is to look up preemptors.
+    A repeated verdict of another scheduler is one entry. Preemptors are looked up in `cluster`.
     """
     findings: dict[int, GroupAttempted] = {}
     pods: dict[str, msgspec.Raw] = {}
-    said: dict[tuple[str, str], tuple[str, str]] = {}
+    last_verdicts: dict[tuple[str, str], tuple[str, str]] = {}
     changes = None
     for stored in events:
         if stored.type in (ObjectObserved.__name__, ObjectGone.__name__):
-            from ganger.history.read_changes import ReadChanges  # it loads the readers of all jobs
+            from ganger.history.read_changes import ReadChangeDescriber  # it loads the readers of all jobs
 
-            changes = changes or ReadChanges(subject, cluster)
-            change = changes.of(EVENT_READER.decode_event(stored.type, stored.line).payload, stored)
+            changes = changes or ReadChangeDescriber(subject, cluster)
+            change = changes.describe(EVENT_READER.decode_event(stored.type, stored.line).payload, stored)
             assert change is not None
-            yield msgspec.structs.replace(_entry(stored, subject, event_at, {}, {}), summary=change.text)
+            yield msgspec.structs.replace(
+                _build_entry(stored, subject, event_at, {}, {}), summary=change.text
+            )
             continue
         if stored.type == VerdictObserved.__name__:
             verdict = EVENT_READER.decode_event(stored.type, stored.line).payload
             assert isinstance(verdict, VerdictObserved)
             about, words = (verdict.subject, verdict.condition), (verdict.status, verdict.message)
-            if said.get(about) == words:
+            if last_verdicts.get(about) == words:
                 continue
-            said[about] = words
-        yield _entry(stored, subject, event_at, findings, pods)
+            last_verdicts[about] = words
+        yield _build_entry(stored, subject, event_at, findings, pods)
 
 
-def events_of(
+def stored_events_of(
     log: EventLog,
     kind: Kind,
     key: str,
@@ -156,17 +160,19 @@ def events_of(
     """The stored events of an object's history, after `after` up to position `until`, at most `limit`."""
     subject = f"{kind.name}/{key}"
     if kind in (POD_GROUP, COMPOSITE_POD_GROUP):
-        return islice(_of_group(log, subject, after=after, until=until), limit)
+        return islice(_group_events(log, subject, after=after, until=until), limit)
     if kind is not POD:
         return log.history(subject, after=after, until=until, limit=limit)
     own = list(log.history(subject, until=until))
     attempts = (
-        attempt for wait in _waits(own) for attempt in _attempts_during(log, wait, after=after, until=until)
+        attempt
+        for wait in _member_waits(own)
+        for attempt in _attempts_during(log, wait, after=after, until=until)
     )
     return islice(heapq.merge((event for event in own if event.position > after), attempts), limit)
 
 
-class _Wait(NamedTuple):
+class _MemberWait(NamedTuple):
     """A time in which a Pod waits as a member of `group`: after position `start`, before `end` (None: it
     still waits)."""
 
@@ -175,36 +181,36 @@ class _Wait(NamedTuple):
     end: int | None
 
 
-def _waits(own: Iterable[StoredEvent]) -> Iterator[_Wait]:
-    """The times in which a Pod with the events `own` waited as a member of a group."""
-    wait: _Wait | None = None
-    for stored in own:
+def _member_waits(pod_events: Iterable[StoredEvent]) -> Iterator[_MemberWait]:
+    """Yield the periods in which a Pod waited as a member of a group."""
+    wait: _MemberWait | None = None
+    for stored in pod_events:
         payload = EVENT_READER.decode_event(stored.type, stored.line).payload
         match payload:
             case PodAdded(group=str(group), node=None) | BindingFailed(group=str(group)):
-                wait = _Wait(group, stored.position, None)
-            case _ if wait is not None and _ends_wait(payload):
+                wait = _MemberWait(group, stored.position, None)
+            case _ if wait is not None and _event_ends_wait(payload):
                 yield wait._replace(end=stored.position)
                 wait = None
     if wait is not None:
         yield wait
 
 
-def _ends_wait(payload: Payload) -> bool:
+def _event_ends_wait(payload: Payload) -> bool:
     if isinstance(payload, PodUpdated):
-        return payload.node is not None or ends_pod(payload)
+        return payload.node is not None or event_ends_pod(payload)
     return isinstance(payload, PodBound | PodAssumed | PodPlaced | PodDeleted)
 
 
-def ends_pod(payload: Payload) -> bool:
-    """Whether this event deletes a Pod, or says that it has succeeded or failed."""
+def event_ends_pod(payload: Payload) -> bool:
+    """Return True if the event deletes a Pod, or reports that it has succeeded or failed."""
     if not isinstance(payload, PodUpdated):
         return isinstance(payload, PodDeleted)
-    return phase_in(payload) in TERMINAL_PHASES
+    return pod_phase_in(payload) in TERMINAL_PHASES
 
 
-def phase_in(payload: PodAdded | PodUpdated) -> str | None:
-    """The phase of the Pod; None if this event does not tell it."""
+def pod_phase_in(payload: PodAdded | PodUpdated) -> str | None:
+    """Return the phase of the Pod; None if this event has no status."""
     if payload.object is not UNSET:
         return read_pod(payload.object).status.phase
     if payload.status is not UNSET:
@@ -212,34 +218,36 @@ def phase_in(payload: PodAdded | PodUpdated) -> str | None:
     return None
 
 
-def _attempts_during(log: EventLog, wait: _Wait, *, after: int, until: int | None) -> Iterator[StoredEvent]:
+def _attempts_during(
+    log: EventLog, wait: _MemberWait, *, after: int, until: int | None
+) -> Iterator[StoredEvent]:
     """The attempts for a Pod that waited as `wait`, between two positions."""
     last = min((end for end in (wait.end, until) if end is not None), default=None)
-    for stored in _of_group(log, f"PodGroup/{wait.group}", after=max(after, wait.start), until=last):
-        if stored.type in (ATTEMPT, ADVISED) and decision_of(stored).snapshot >= wait.start:
+    for stored in _group_events(log, f"PodGroup/{wait.group}", after=max(after, wait.start), until=last):
+        if stored.type in (ATTEMPT, ADVISED) and decode_decision(stored).snapshot >= wait.start:
             yield stored
 
 
-def _of_group(log: EventLog, subject: str, *, after: int, until: int | None) -> Iterator[StoredEvent]:
+def _group_events(log: EventLog, subject: str, *, after: int, until: int | None) -> Iterator[StoredEvent]:
     """The events of a group, and the attempts of its root with the same findings as an earlier one. Such an
     attempt does not list the groups of the tree again."""
     own = list(log.history(subject, until=until))
-    found: dict[str, set[int]] = {}
+    attempts_by_root: dict[str, set[int]] = {}
     for stored in own:
-        if stored.type == ATTEMPT and (entity := attempt_of(stored).entity) != subject:
-            found.setdefault(entity, set()).add(stored.position)
+        if stored.type == ATTEMPT and (entity := decode_attempt(stored).entity) != subject:
+            attempts_by_root.setdefault(entity, set()).add(stored.position)
     again = [
         [
             stored
             for stored in log.history(entity, after=min(positions), until=until)
-            if stored.type == ATTEMPT and attempt_of(stored).same_as in positions
+            if stored.type == ATTEMPT and decode_attempt(stored).same_as in positions
         ]
-        for entity, positions in found.items()
+        for entity, positions in attempts_by_root.items()
     ]
     return (event for event in heapq.merge(own, *again) if event.position > after)
 
 
-def newest_of(
+def newest_event_of(
     log: EventLog, kind: str | tuple[str, ...], subject: str, *, after: int = 0, until: int
 ) -> StoredEvent | None:
     """The newest event of the type or types `kind` about `subject`, after `after` up to position `until`."""
@@ -248,44 +256,44 @@ def newest_of(
     return next((stored for stored in concerning if stored.type in kinds), None)
 
 
-def attempt_of(stored: StoredEvent) -> GroupAttempted:
-    """The decoded attempt. Raises CorruptLog if `stored` is another event."""
+def decode_attempt(stored: StoredEvent) -> GroupAttempted:
+    """Raises CorruptLog if `stored` is not an attempt."""
     return attempt_in(EVENT_READER.decode_event(stored.type, stored.line))
 
 
-def decision_of(stored: StoredEvent) -> GroupAttempted | Advised:
-    """The decoded attempt or advice. Raises CorruptLog if `stored` is another event."""
-    return advice_in(stored) if stored.type == ADVISED else attempt_of(stored)
+def decode_decision(stored: StoredEvent) -> GroupAttempted | Advised:
+    """Decode an attempt or an advice. Raises CorruptLog if `stored` is another event."""
+    return decode_advice(stored) if stored.type == ADVISED else decode_attempt(stored)
 
 
-def _entry(
+def _build_entry(
     stored: StoredEvent,
     subject: str,
     event_at: Callable[[int], Event],
     findings: dict[int, GroupAttempted],
     pods: dict[str, msgspec.Raw],
-) -> Entry:
+) -> HistoryEntry:
     """The entry for `stored`. `findings` caches attempts to which others refer, by position, and `pods` the
     last manifest of each Pod."""
     envelope = decode_line(stored.line)
     payload = EVENT_READER.decode_event(stored.type, stored.line).payload
-    found = None
+    original = None
     if isinstance(payload, GroupAttempted) and payload.same_as is not None:
-        found = findings.get(payload.same_as)
-        if found is None:
-            found = findings[payload.same_as] = attempt_in(event_at(payload.same_as))
+        original = findings.get(payload.same_as)
+        if original is None:
+            original = findings[payload.same_as] = attempt_in(event_at(payload.same_as))
     changed: Sequence[str] = ()
     if isinstance(payload, PodAdded | PodUpdated) and payload.object is not UNSET:
         if payload.key in pods:
             changed = tuple(changed_fields(pods[payload.key], payload.object))
         pods[payload.key] = payload.object
     elif isinstance(payload, PodPlaced) and payload.pod in pods:
-        pods[payload.pod] = _on_node(pods[payload.pod], payload.node)
-    return Entry(
+        pods[payload.pod] = _with_node_name(pods[payload.pod], payload.node)
+    return HistoryEntry(
         position=stored.position,
         at=rfc3339_micro(stored.at),
         type=stored.type,
-        summary=summarize_event(payload, subject, found, changed),
+        summary=summarize_event(payload, subject, original, changed),
         actor=envelope.actor,
         cause=envelope.cause,
         batch=envelope.batch,
@@ -294,7 +302,7 @@ def _entry(
     )
 
 
-def _on_node(manifest: msgspec.Raw, node: str) -> msgspec.Raw:
+def _with_node_name(manifest: msgspec.Raw, node: str) -> msgspec.Raw:
     pod = msgspec.json.decode(manifest)
     pod["spec"]["nodeName"] = node
     return msgspec.Raw(msgspec.json.encode(pod))

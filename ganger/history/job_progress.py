@@ -1,4 +1,4 @@
-"""How far a gang or a Pod has come: how large it is, when it started, and how its Pods ended."""
+"""The progress of a gang or a Pod: its size, when it started, and how its Pods ended."""
 
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
@@ -11,12 +11,12 @@ from ganger.domain.log.events import PodAdded, PodGroupAdded, PodUpdated
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.history.history import phase_in
+from ganger.history.history import pod_phase_in
 from ganger.store.log import EventLog
 from ganger.worker.object_views import record_of
 
 
-class JobProgress(NamedTuple):
+class PodSetProgress(NamedTuple):
     """The Pods of `subject` that exist, also those that have ended. Times are in microseconds.
 
     `phases` counts them, and `requests` is what they request together, the scarcest resource first. `started`
@@ -33,27 +33,27 @@ class JobProgress(NamedTuple):
     last_end: int | None
 
     @property
-    def waited(self) -> int:
-        """How long it waited until it started; 0 if it has not started."""
+    def waited_us(self) -> int:
+        """The time from creation to start; 0 if it has not started."""
         return 0 if self.started is None else self.started - self.created
 
-    def ended(self, log: EventLog) -> int | None:
-        """When its last Pod ended; None if that is not known."""
+    def end_time(self, log: EventLog) -> int | None:
+        """Return when the last Pod ended; None if that is not known."""
         stored = None if self.last_end is None else log.get(self.last_end)
         return None if stored is None else stored.at
 
 
-def progress_of(state: State, subject: str) -> JobProgress | None:
+def progress_of(state: State, subject: str) -> PodSetProgress | None:
     """The progress of a group or a Pod; None if it has no Pods, or is something else."""
     record = record_of(state, *subject.split("/", 1))
     if not isinstance(record, Group):
-        return _progress(subject, [record]) if isinstance(record, Pod) else None
+        return _progress_of_pods(subject, [record]) if isinstance(record, Pod) else None
     leaves = set(state.leaves_of(record.kind, record.key))
     pods = [pod for pod in state.pods.values() if pod.group in leaves]
-    return _progress(subject, pods) if pods else None
+    return _progress_of_pods(subject, pods) if pods else None
 
 
-def last_phases(log: EventLog, subject: str, until: int) -> Counter[str]:
+def count_last_phases(log: EventLog, subject: str, until: int) -> Counter[str]:
     """The last phases of a Pod, or of the Pods of a PodGroup, up to a position. Deleted Pods count, too."""
     phases: dict[str, str] = {}
     if subject.partition("/")[0] not in (POD.name, POD_GROUP.name):
@@ -62,18 +62,18 @@ def last_phases(log: EventLog, subject: str, until: int) -> Counter[str]:
         payload = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(payload, PodGroupAdded):
             break  # older events may be about another group of this name
-        if isinstance(payload, PodAdded | PodUpdated) and (phase := phase_in(payload)):
+        if isinstance(payload, PodAdded | PodUpdated) and (phase := pod_phase_in(payload)):
             phases.setdefault(payload.key, phase)
     return Counter(phases.values())
 
 
-def _progress(subject: str, pods: Sequence[Pod]) -> JobProgress:
+def _progress_of_pods(subject: str, pods: Sequence[Pod]) -> PodSetProgress:
     placed = [pod for pod in pods if pod.bound_to is not None]
     seen_to_end = all(pod.terminal and pod.revision > pod.arrival for pod in pods)
-    return JobProgress(
+    return PodSetProgress(
         subject=subject,
         phases=Counter(pod.phase for pod in pods),
-        requests=_requests(pods),
+        requests=_total_requests(pods),
         nodes=len({pod.node for pod in placed}),
         created=min(pod.created_us for pod in pods),
         started=min(map(pod_start_time, placed), default=None),
@@ -81,7 +81,7 @@ def _progress(subject: str, pods: Sequence[Pod]) -> JobProgress:
     )
 
 
-def _requests(pods: Iterable[Pod]) -> dict[str, int]:
+def _total_requests(pods: Iterable[Pod]) -> dict[str, int]:
     total = Counter[str]()
     for pod in pods:
         for resource, amount in pod.spec.shape.requests:

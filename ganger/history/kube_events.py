@@ -21,17 +21,17 @@ from ganger.domain.log.events import Added, Event, GroupAttempted, PodAdded, Pod
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.stored_manifests import read_metadata
-from ganger.history.history import attempt_in, events_of
+from ganger.history.history import attempt_in, stored_events_of
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
-TTL_US = HOUR
-"""How long Kubernetes keeps an Event after its last change (kube-apiserver, --event-ttl)."""
+EVENT_TTL_US = HOUR
+"""The time for which Kubernetes retains an Event after its last change (kube-apiserver, --event-ttl)."""
 
-_NAMESPACE = uuid.UUID("6f1d1a5e-2f2b-5b0e-9c57-0d6a5d1f7c11")
+_UUID_NAMESPACE = uuid.UUID("6f1d1a5e-2f2b-5b0e-9c57-0d6a5d1f7c11")
 
 
-def events_about(cluster: Cluster, key: str, *, until: int | None = None) -> list[KubeEvent]:
+def events_about_pod(cluster: Cluster, key: str, *, until: int | None = None) -> list[KubeEvent]:
     """All Events about the Pod `key`, including earlier Pods with that name, up to position `until`.
 
     The cost depends on the history of the Pod.
@@ -42,7 +42,7 @@ def events_about(cluster: Cluster, key: str, *, until: int | None = None) -> lis
         lambda evicted, position: _preemptor_at(cluster, evicted.preemptor, position),
     )
     recorder = EventAggregator()
-    for event in _decoded(events_of(cluster.log, POD, key, until=until)):
+    for event in _decode_events(stored_events_of(cluster.log, POD, key, until=until)):
         for occurrence in occurrences_of_event(event, pod):
             recorder.record(occurrence)
         pod.apply_event(event)
@@ -56,34 +56,33 @@ def recent_events(cluster: Cluster, *, now: int, until: int | None = None) -> li
     on the length of the log.
     """
     head = cluster.log.head().position if until is None else until
-    begin = min(head, cluster.log.position_at((now - TTL_US) // HOUR * HOUR - 1))
+    begin = min(head, cluster.log.position_at((now - EVENT_TTL_US) // HOUR * HOUR - 1))
     state = cluster.state_at(begin)
     world = WholeClusterView(state, lambda position: attempt_in(cluster.event(position)))
     recorder = EventAggregator()
-    for event in _decoded(cluster.log.read(begin, head)):
+    for event in _decode_events(cluster.log.read(begin, head)):
         for occurrence in occurrences_of_event(event, world):
             recorder.record(occurrence)
         fold(state, (event,))
-    return [event for event in recorder.events if event.last_at > now - TTL_US]
+    return [event for event in recorder.events if event.last_at > now - EVENT_TTL_US]
 
 
-def as_core(event: KubeEvent) -> dict[str, Any]:
-    """The Event in `v1`."""
+def as_core_v1_event(event: KubeEvent) -> dict[str, Any]:
     first = event.first
     return {
         "apiVersion": EVENT.api_version,
         "kind": EVENT.name,
-        "metadata": _metadata(event),
-        "involvedObject": _pod(first.regarding),
+        "metadata": _event_metadata(event),
+        "involvedObject": _pod_reference(first.regarding),
         "reason": first.what.reason,
         "message": first.note,
         "source": {},
         "firstTimestamp": None,
         "lastTimestamp": None,
         "type": first.what.type,
-        **_common(event),
+        **_common_event_fields(event),
         "reportingComponent": first.regarding.scheduler,
-        "reportingInstance": _instance(first.regarding),
+        "reportingInstance": _reporting_instance(first.regarding),
     }
 
 
@@ -93,12 +92,12 @@ def as_events_k8s_io(event: KubeEvent) -> dict[str, Any]:
     return {
         "apiVersion": EVENT_OF_GROUP.api_version,
         "kind": EVENT_OF_GROUP.name,
-        "metadata": _metadata(event),
-        **_common(event),
+        "metadata": _event_metadata(event),
+        **_common_event_fields(event),
         "reportingController": first.regarding.scheduler,
-        "reportingInstance": _instance(first.regarding),
+        "reportingInstance": _reporting_instance(first.regarding),
         "reason": first.what.reason,
-        "regarding": _pod(first.regarding),
+        "regarding": _pod_reference(first.regarding),
         "note": first.note,
         "type": first.what.type,
         "deprecatedSource": {},
@@ -107,42 +106,42 @@ def as_events_k8s_io(event: KubeEvent) -> dict[str, Any]:
     }
 
 
-def _metadata(event: KubeEvent) -> dict[str, Any]:
+def _event_metadata(event: KubeEvent) -> dict[str, Any]:
     identity = f"{event.first.regarding.uid}/{event.first.position}"
     return {
         "name": event.name,
         "namespace": event.namespace,
-        "uid": str(uuid.uuid5(_NAMESPACE, identity)),
+        "uid": str(uuid.uuid5(_UUID_NAMESPACE, identity)),
         "resourceVersion": str(event.last),
         "creationTimestamp": rfc3339(event.first.at),
     }
 
 
-def _common(event: KubeEvent) -> dict[str, Any]:
+def _common_event_fields(event: KubeEvent) -> dict[str, Any]:
     """The fields that are the same in both versions."""
     shown: dict[str, Any] = {"eventTime": rfc3339_micro(event.first.at)}
     if event.count > 1:
         shown["series"] = {"count": event.count, "lastObservedTime": rfc3339_micro(event.last_at)}
     shown["action"] = event.first.what.action
     if event.first.related is not None:
-        shown["related"] = _group(event.first.related)
+        shown["related"] = _preemptor_reference(event.first.related)
     return shown
 
 
-def _instance(regarding: RegardedPod) -> str:
+def _reporting_instance(regarding: RegardedPod) -> str:
     return f"{regarding.scheduler}-ganger"
 
 
-def _pod(regarding: RegardedPod) -> dict[str, str]:
-    return _reference("Pod", regarding.key, regarding.uid, regarding.revision)
+def _pod_reference(regarding: RegardedPod) -> dict[str, str]:
+    return _object_reference("Pod", regarding.key, regarding.uid, regarding.revision)
 
 
-def _group(preemptor: Preemptor) -> dict[str, str]:
+def _preemptor_reference(preemptor: Preemptor) -> dict[str, str]:
     kind, _, key = preemptor.subject.partition("/")
-    return _reference(kind, key, preemptor.uid, preemptor.attempt)
+    return _object_reference(kind, key, preemptor.uid, preemptor.attempt)
 
 
-def _reference(kind: str, key: str, uid: str, revision: int) -> dict[str, str]:
+def _object_reference(kind: str, key: str, uid: str, revision: int) -> dict[str, str]:
     namespace, _, name = key.partition("/")
     return {
         "kind": kind,
@@ -157,7 +156,7 @@ def _reference(kind: str, key: str, uid: str, revision: int) -> dict[str, str]:
 def _preemptor_at(cluster: Cluster, subject: str, position: int) -> Preemptor:
     """The entity that preempts as `subject` at `position`, found by reading backwards from there."""
     node, attempt, key = None, 0, subject.partition("/")[2]
-    for event in _decoded(cluster.log.history(subject, until=position, newest_first=True)):
+    for event in _decode_events(cluster.log.history(subject, until=position, newest_first=True)):
         match event.payload:
             case PodNominated(pod=pod, node=str(hoped_for)) if node is None and f"Pod/{pod}" == subject:
                 node = hoped_for
@@ -170,5 +169,5 @@ def _preemptor_at(cluster: Cluster, subject: str, position: int) -> Preemptor:
     )
 
 
-def _decoded(events: Iterable[StoredEvent]) -> Iterator[Event]:
+def _decode_events(events: Iterable[StoredEvent]) -> Iterator[Event]:
     return (EVENT_READER.decode_event(stored.type, stored.line) for stored in events)

@@ -18,7 +18,7 @@ _PARENT = b"parentCompositePodGroupName"
 
 
 @dataclass(eq=False)
-class Life:
+class ObjectLife:
     """The events of one object, up to its `deletion` and the end of its Pods.
 
     `uid` and `created`, a time in microseconds, are None if the log does not have the object itself.
@@ -30,21 +30,21 @@ class Life:
     deletion: StoredEvent | None = None
 
 
-def lives_of(events: Iterable[StoredEvent], subject: str) -> list[Life]:
+def split_into_lives(events: Iterable[StoredEvent], subject: str) -> list[ObjectLife]:
     """Return the lives in the history of `subject`, oldest first.
 
     After a deletion, the next creation begins a life. That can be the creation of a Pod, which may be older
     than its group. The end of a Pod belongs to the life in which the Pod was created or bound.
     """
-    lives = [Life()]
-    life_of_pod: dict[str, Life] = {}
+    lives = [ObjectLife()]
+    life_of_pod: dict[str, ObjectLife] = {}
     for stored in events:
         payload = EVENT_READER.decode_event(stored.type, stored.line).payload
-        metadata, life = _own_metadata(payload, subject), lives[-1]
+        metadata, life = _subject_metadata(payload, subject), lives[-1]
         is_replaced = metadata is not None and life.uid not in (None, metadata.get("uid"))
         if is_replaced or (life.deletion and (metadata or isinstance(payload, ev.Added | ev.PodAdded))):
             life.deletion = life.deletion or stored
-            lives.append(life := Life())
+            lives.append(life := ObjectLife())
         if metadata is not None and life.uid is None:
             life.uid, created = metadata.get("uid"), metadata.get("creationTimestamp")
             life.created = parse_rfc3339(created) if created else None
@@ -55,18 +55,21 @@ def lives_of(events: Iterable[StoredEvent], subject: str) -> list[Life]:
                 life = life_of_pod.get(pod, life)
             case _:
                 pass
-        if isinstance(payload, ev.Deleted | ev.PodDeleted | ev.ObjectGone) and _named(payload) == subject:
+        if (
+            isinstance(payload, ev.Deleted | ev.PodDeleted | ev.ObjectGone)
+            and _subject_of(payload) == subject
+        ):
             life.deletion, life.uid = stored, payload.uid
         life.events.append(stored)
     return [life for life in lives if life.events]
 
 
 def subject_in_log(job: Ref) -> str:
-    """Events name the kind of a job without its API group."""
+    """Return the subject of `job` as events have it: its kind without the API group."""
     return f"{job.kind.partition('.')[0]}/{job.key}"
 
 
-def events_below(log: EventLog, composite: str, until: int) -> Iterator[StoredEvent]:
+def descendant_group_events(log: EventLog, composite: str, until: int) -> Iterator[StoredEvent]:
     """Yield the events of the groups below the subject `composite`, with those of their Pods, in no order.
 
     The log has no index by parent, so the manifests of all groups that have a parent are read.
@@ -85,20 +88,20 @@ def events_below(log: EventLog, composite: str, until: int) -> Iterator[StoredEv
     for each in parents:
         for child, creations in children.pop(each, {}).items():
             parents.append(child)
-            for life in lives_of(log.history(child, until=until), child):
+            for life in split_into_lives(log.history(child, until=until), child):
                 if any(stored.position in creations for stored in life.events):
                     yield from life.events
 
 
-def _own_metadata(payload: ev.Payload, subject: str) -> dict[str, str] | None:
+def _subject_metadata(payload: ev.Payload, subject: str) -> dict[str, str] | None:
     """Return the metadata of `subject` if this event can be the first one about it."""
-    if isinstance(payload, ev.Added | ev.PodAdded | ev.ObjectObserved) and _named(payload) == subject:
+    if isinstance(payload, ev.Added | ev.PodAdded | ev.ObjectObserved) and _subject_of(payload) == subject:
         metadata: dict[str, str] = msgspec.json.decode(payload.object).get("metadata", {})
         return metadata | {"uid": payload.uid} if isinstance(payload, ev.ObjectObserved) else metadata
     return None
 
 
-def _named(
+def _subject_of(
     payload: ev.Added | ev.PodAdded | ev.ObjectObserved | ev.Deleted | ev.PodDeleted | ev.ObjectGone,
 ) -> str:
     if isinstance(payload, ev.ObjectObserved | ev.ObjectGone):

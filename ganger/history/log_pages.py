@@ -49,12 +49,12 @@ class LogPage(msgspec.Struct, frozen=True):
     """The `after` of the next page, or its `before` if the newest are first. None on the last page."""
 
 
-def page_of(events: Iterable[StoredEvent]) -> LogPage:
+def log_page_of(events: Iterable[StoredEvent]) -> LogPage:
     """All `events` in one page. The payload of an older version is upcast; its hash stays as stored."""
-    return LogPage([LogItem(each.hash.hex(), _decoded(each)) for each in events], None)
+    return LogPage([LogItem(each.hash.hex(), _to_logged_event(each)) for each in events], None)
 
 
-def _decoded(stored: StoredEvent) -> LoggedEvent:
+def _to_logged_event(stored: StoredEvent) -> LoggedEvent:
     line = decode_line(stored.line)
     return LoggedEvent(
         actor=line.actor,

@@ -19,12 +19,12 @@ from ganger.worker.cluster import Cluster
 
 PREEMPTION_REASONS: Final = ("Preempted", PREEMPTED)
 _UID: Final = re.compile(r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}")
-_TOGETHER_US: Final = 60 * SECOND
+_SAME_PREEMPTION_US: Final = 60 * SECOND
 """Pods that are preempted within this time count as one preemption."""
 
 
 class ObservedPreemption(NamedTuple):
-    """When `pods` were preempted, by name; none stands for the whole object.
+    """A preemption of `pods` (their names) at a time. Empty `pods` means the whole object.
 
     `by` is what took their place, if that is still there. `reason` can also be that of another eviction.
     """
@@ -36,7 +36,7 @@ class ObservedPreemption(NamedTuple):
 
     @property
     def phrase(self) -> Phrase:
-        """`batch-0, batch-1 were preempted at 2026-12-17T07:27:14Z by PodGroup urgent`."""
+        """A phrase such as `batch-0, batch-1 were preempted at 2026-12-17T07:27:14Z by PodGroup urgent`."""
         by: Phrase = () if self.by is None else (" by ", RefList.of(self.by))
         pods = f"{first_few(self.pods)} {by_count(len(self.pods), 'was', 'were')}" if self.pods else "it was"
         if self.reason not in PREEMPTION_REASONS:
@@ -51,33 +51,37 @@ def preemption_of_group(cluster: Cluster, state: State, group: Group) -> Observe
 
 def preemption_of_pod(cluster: Cluster, state: State, pod: str, uid: str) -> ObservedPreemption | None:
     """The preemption or eviction of the Pod with the subject `pod`, which may be gone."""
-    found = _last_preemption(cluster, state, _about_end(cluster, state, pod, uid))
+    found = _last_preemption(cluster, state, _final_verdicts(cluster, state, pod, uid))
     return None if found is None else found._replace(pods=())
 
 
-def lost_pods(cluster: Cluster, state: State, workload: str, namespace: str) -> ObservedPreemption | None:
+def deleted_pods_preemption(
+    cluster: Cluster, state: State, workload: str, namespace: str
+) -> ObservedPreemption | None:
     """The last preemption or eviction of deleted Pods of a workload. Their replacements do not show it."""
     pods = deleted_pods_of(cluster, state, workload, namespace)
-    said = (_about_end(cluster, state, f"Pod/{pod.key}", pod.metadata["uid"]) for pod in pods)
+    said = (_final_verdicts(cluster, state, f"Pod/{pod.key}", pod.metadata["uid"]) for pod in pods)
     return _last_preemption(cluster, state, chain.from_iterable(said))
 
 
-def _about_end(cluster: Cluster, state: State, pod: str, uid: str) -> Iterable[VerdictObserved]:
-    """What was said last of a Pod, unless Kubernetes has taken that back."""
+def _final_verdicts(cluster: Cluster, state: State, pod: str, uid: str) -> Iterable[VerdictObserved]:
+    """Return the last verdicts about a Pod, unless Kubernetes has retracted them."""
     return takewhile(lambda words: words.status == "True", verdicts_about_pod(cluster, state, pod, uid))
 
 
 def _last_preemption(
-    cluster: Cluster, state: State, said: Iterable[VerdictObserved]
+    cluster: Cluster, state: State, verdicts: Iterable[VerdictObserved]
 ) -> ObservedPreemption | None:
-    found = [words for words in said if words.reason in PREEMPTION_REASONS or _is_eviction(words)]
-    if not found:
+    evictions = [words for words in verdicts if words.reason in PREEMPTION_REASONS or _is_eviction(words)]
+    if not evictions:
         return None
-    at, reason = max((words.since, words.reason) for words in found)
+    at, reason = max((words.since, words.reason) for words in evictions)
     alike = PREEMPTION_REASONS if reason in PREEMPTION_REASONS else (reason,)
-    together = [words for words in found if words.reason in alike and words.since > at - _TOGETHER_US]
+    together = [
+        words for words in evictions if words.reason in alike and words.since > at - _SAME_PREEMPTION_US
+    ]
     pods = {words.subject.rpartition("/")[2] for words in together if words.subject.startswith("Pod/")}
-    by = next((by for words in together if (by := _preemptor(cluster, state, words)) is not None), None)
+    by = next((by for words in together if (by := _find_preemptor(cluster, state, words)) is not None), None)
     return ObservedPreemption(at, tuple(sorted(pods)), by, reason)
 
 
@@ -85,7 +89,7 @@ def _is_eviction(words: VerdictObserved) -> bool:
     return words.condition == DISRUPTION_TARGET and words.status == "True" and bool(words.reason)
 
 
-def _preemptor(cluster: Cluster, state: State, words: VerdictObserved) -> str | None:
+def _find_preemptor(cluster: Cluster, state: State, words: VerdictObserved) -> str | None:
     """The workload or the gang of the object whose uid is in the message; None if that is not there."""
     uids = set(_UID.findall(words.message))
     records: tuple[Group | Pod, ...] = (*state.groups.values(), *state.pods.values()) if uids else ()

@@ -1,4 +1,4 @@
-"""What happened to an object that is only read: a job was suspended, a creation refused, an image not pulled.
+"""Describes changes of objects that ganger only reads: a suspended job, a refused creation, a failed pull.
 
 The log has each version of such an object. What changed follows from the version before.
 """
@@ -34,20 +34,20 @@ from ganger.worker.cluster import Cluster
 
 
 _PREEMPTOR: Final = re.compile(r"Preempted to accommodate a workload \(UID: ([^\s,)]+)")
-_EARLIER: Final = "Previously: "
+_PREVIOUSLY_PREFIX: Final = "Previously: "
 """Kueue puts it before the message of an eviction when the Workload gets quota again."""
 
-_PURPOSES: Final = {
+_PREEMPTION_CLAUSES: Final = {
     "InClusterQueue": ", which has priority in the same ClusterQueue",
     "InCohortReclamation": ", whose ClusterQueue took back the quota that it had lent",
     "InCohortReclaimWhileBorrowing": ", which has a higher priority and borrows in the same cohort",
     "InCohortFairSharing": ", for fair sharing in the cohort",
 }
-"""By the reason of the condition Preempted."""
+"""The clause that explains a preemption, by the reason of the condition Preempted."""
 
 
-class Turn(enum.Enum):
-    """What a change means for the life of a job. `MINOR` is bookkeeping."""
+class LifecycleChange(enum.Enum):
+    """The meaning of a change for the life of a job. `MINOR` is bookkeeping."""
 
     MINOR = enum.auto()
     SUSPENDED = enum.auto()
@@ -59,11 +59,11 @@ class Turn(enum.Enum):
 
 
 class AdmissionStep(NamedTuple):
-    """A step in words. It `holds` if the job does not run after it."""
+    """A step of Kueue's admission, in words. `holds` is true if the job does not run after it."""
 
     phrase: Phrase
     holds: bool = False
-    turn: Turn | None = None
+    turn: LifecycleChange | None = None
 
 
 class _Condition(NamedTuple):
@@ -73,8 +73,8 @@ class _Condition(NamedTuple):
     since: str = ""
 
 
-class AdmissionTeller:
-    """Tells the versions of Workloads, which it gets in the order of the log.
+class AdmissionDescriber:
+    """Describes the changes between versions of Workloads, which it gets in the order of the log.
 
     Without a `cluster` no preemptor is named.
     """
@@ -83,10 +83,10 @@ class AdmissionTeller:
         self._cluster = cluster
         self._conditions: dict[str, dict[str, _Condition]] = {}
 
-    def told(
+    def describe_new_steps(
         self, seen: ObjectObserved, manifest: Mapping[str, Any], stored: StoredEvent
     ) -> list[AdmissionStep]:
-        """What is new in the version that is `stored`."""
+        """Return the steps that are new in this version of the Workload."""
         status = manifest.get("status") or {}
         now = {
             each.get("type"): _Condition(
@@ -96,31 +96,35 @@ class AdmissionTeller:
         }
         before, self._conditions[seen.uid] = self._conditions.get(seen.uid, {}), now
         return [
-            *self._evictions(before, now, stored),
-            *_admissions(before, now, status.get("admission") or {}),
+            *self._eviction_steps(before, now, stored),
+            *_admission_steps(before, now, status.get("admission") or {}),
         ]
 
-    def _evictions(
+    def _eviction_steps(
         self, before: Mapping[str, _Condition], now: Mapping[str, _Condition], stored: StoredEvent
     ) -> Iterator[AdmissionStep]:
         evicted, earlier = now.get("Evicted", _Condition()), before.get("Evicted", _Condition())
-        message = evicted.message.removeprefix(_EARLIER)
+        message = evicted.message.removeprefix(_PREVIOUSLY_PREFIX)
         if evicted.status == "True":
             if (earlier.status, earlier.since) != (evicted.status, evicted.since):
-                purpose = _PURPOSES.get(now.get("Preempted", _Condition()).reason, "")
+                purpose = _PREEMPTION_CLAUSES.get(now.get("Preempted", _Condition()).reason, "")
                 yield AdmissionStep(
-                    self._eviction(evicted.reason, message, purpose, stored), True, Turn.EVICTED
+                    self._eviction_phrase(evicted.reason, message, purpose, stored),
+                    True,
+                    LifecycleChange.EVICTED,
                 )
         elif message != evicted.message and earlier.status != "True" and evicted.since != earlier.since:
-            yield AdmissionStep(("earlier ", *self._eviction("", message, "", stored)), turn=Turn.EVICTED)
+            yield AdmissionStep(
+                ("earlier ", *self._eviction_phrase("", message, "", stored)), turn=LifecycleChange.EVICTED
+            )
 
-    def _eviction(self, reason: str, message: str, purpose: str, stored: StoredEvent) -> Phrase:
+    def _eviction_phrase(self, reason: str, message: str, purpose: str, stored: StoredEvent) -> Phrase:
         found = _PREEMPTOR.match(message)
         if found is None:
             return (": ".join(filter(None, ("evicted", reason, message))),)
-        return "preempted by ", self._job_with(found[1], stored) or "another job", purpose
+        return "preempted by ", self._job_by_workload_uid(found[1], stored) or "another job", purpose
 
-    def _job_with(self, uid: str, stored: StoredEvent) -> Ref | None:
+    def _job_by_workload_uid(self, uid: str, stored: StoredEvent) -> Ref | None:
         """The job of the Workload with `uid`. One that is gone is in the State as of `stored`.
 
         In a list it can come after its victim, with the same time.
@@ -128,34 +132,40 @@ class AdmissionTeller:
         if (cluster := self._cluster) is None:
             return None
         with cluster.lock:
-            if found := _job_in(cluster.state, uid):
+            if found := _job_by_uid_in_state(cluster.state, uid):
                 return found
         for position in (stored.position, cluster.log.position_at(stored.at)):
-            if position >= cluster.log.begins_after() and (found := _job_in(cluster.state_at(position), uid)):
+            if position >= cluster.log.begins_after() and (
+                found := _job_by_uid_in_state(cluster.state_at(position), uid)
+            ):
                 return found
         return None
 
 
 def job_of_workload(workload: ReadObject) -> Ref:
-    """Its owner; the Workload itself if it has none."""
+    """Return the owner of a Kueue Workload; the Workload itself if it has none."""
     itself, owners = Ref.parse(f"Workload/{workload.key}"), Maker.of(workload.manifest["metadata"]).owners
     return Ref(owners[0].kind, itself.namespace, owners[0].name) if owners else itself
 
 
-def _admissions(
+def _admission_steps(
     before: Mapping[str, _Condition], now: Mapping[str, _Condition], admission: Mapping[str, Any]
 ) -> Iterator[AdmissionStep]:
-    """Why a Workload gets no quota is not told here: that is the verdict about its group."""
+    """Yield new admission steps. The reason for a lack of quota is in the verdict about the group."""
     new = {name for name, each in now.items() if each.status == "True" and each != before.get(name)}
     if "Admitted" in new:
-        yield AdmissionStep((f"admitted{_place(admission)}",), turn=Turn.ADMITTED)
+        yield AdmissionStep(
+            (f"admitted{_queue_and_flavor_clause(admission)}",), turn=LifecycleChange.ADMITTED
+        )
     elif "QuotaReserved" in new:
-        yield AdmissionStep((f"has quota{_place(admission)}, and is not admitted yet",), holds=True)
+        yield AdmissionStep(
+            (f"has quota{_queue_and_flavor_clause(admission)}, and is not admitted yet",), holds=True
+        )
     if "Finished" in new:
-        yield AdmissionStep(("finished",), turn=Turn.MINOR)
+        yield AdmissionStep(("finished",), turn=LifecycleChange.MINOR)
 
 
-def _place(admission: Mapping[str, Any]) -> str:
+def _queue_and_flavor_clause(admission: Mapping[str, Any]) -> str:
     """` in ClusterQueue team-a with flavor h100`."""
     parts = admission.get("podSetAssignments") or ()
     flavors = sorted({flavor for each in parts for flavor in (each.get("flavors") or {}).values()})
@@ -163,16 +173,16 @@ def _place(admission: Mapping[str, Any]) -> str:
     return queue + (f" with flavor {' and '.join(flavors)}" if flavors else "")
 
 
-def _job_in(state: State, uid: str) -> Ref | None:
+def _job_by_uid_in_state(state: State, uid: str) -> Ref | None:
     workloads = state.read_objects.get(KUEUE_WORKLOAD.name, {}).values()
     return next((job_of_workload(each) for each in workloads if each.uid == uid), None)
 
 
-_UNDER_WAY: Final = (None, "ContainerCreating", "PodInitializing")
+_NORMAL_WAIT_REASONS: Final = (None, "ContainerCreating", "PodInitializing")
 
 
 class ReadChange(NamedTuple):
-    """A change in one line. It `holds` if it can keep a job from going on.
+    """A change in one line. `holds` is true if it can block the job.
 
     `said` is the same for changes that repeat each other, also about different Pods. It is empty for a step
     in the life of a job.
@@ -181,11 +191,11 @@ class ReadChange(NamedTuple):
     text: str
     holds: bool = False
     said: tuple[str, ...] = ()
-    turn: Turn | None = None
+    turn: LifecycleChange | None = None
     preemptors: tuple[Ref, ...] = ()
 
 
-class ReadChanges:
+class ReadChangeDescriber:
     """Describes events, which it gets in the order of the log, for the history of `subject`.
 
     With the `cluster`, it names the jobs for which Kueue has preempted others.
@@ -193,45 +203,47 @@ class ReadChanges:
 
     def __init__(self, subject: str, cluster: Cluster | None = None) -> None:
         self._asked = Ref.parse(subject)
-        self._admissions = AdmissionTeller(cluster)
+        self._admissions = AdmissionDescriber(cluster)
         self._readers = READER_OF if cluster is None else readers_in(cluster.state)
         self._facts: dict[str, JobFacts] = {}
         self._deleted_uids: set[str] = set()
-        """A late Event about such a Pod says nothing of another Pod with its name."""
+        """A late Event about such a Pod implies nothing of another Pod with its name."""
 
-    def of(self, payload: Payload, stored: StoredEvent) -> ReadChange | None:
-        """None if `payload`, which is that of `stored`, is about another kind."""
+    def describe(self, payload: Payload, stored: StoredEvent) -> ReadChange | None:
+        """Describe `payload`, which is that of `stored`; None if it is not about a read object."""
         if isinstance(payload, PodDeleted):
             self._deleted_uids.add(payload.uid)
         if not isinstance(payload, ObjectObserved | ObjectGone):
             return None
         ref = Ref.parse(f"{payload.kind.partition('.')[0]}/{payload.key}")
         if isinstance(payload, ObjectGone):
-            turn = Turn.ENDED if payload.kind in self._readers else Turn.MINOR
+            turn = LifecycleChange.ENDED if payload.kind in self._readers else LifecycleChange.MINOR
             is_status = payload.kind == POD_STATUS.name
-            return ReadChange(f"{self._name(ref)} deleted", turn=Turn.RECOVERED if is_status else turn)
+            return ReadChange(
+                f"{self._format_ref(ref)} deleted", turn=LifecycleChange.RECOVERED if is_status else turn
+            )
         manifest = msgspec.json.decode(payload.object)
         if payload.kind == KUBE_EVENT.name:
             about = manifest["about"]
             words = f"{manifest['reason']}: {manifest['message']}"
-            of = self._of(Ref(about["kind"], ref.namespace, about["name"]))
+            of = self._of_object_clause(Ref(about["kind"], ref.namespace, about["name"]))
             text = f"{manifest['by'] or 'an Event'} says{of}: {words}"
             return ReadChange(text, about.get("uid") not in self._deleted_uids, (about["kind"], words))
         if payload.kind == POD_STATUS.name:
-            words = "; ".join(_troubles(manifest["status"]))
-            of = self._of(Ref("Pod", ref.namespace, ref.name))
+            words = "; ".join(_describe_pod_problems(manifest["status"]))
+            of = self._of_object_clause(Ref("Pod", ref.namespace, ref.name))
             return ReadChange(f"kubelet says{of}: {words}", True, (POD_STATUS.name, words))
         if payload.kind == KUEUE_WORKLOAD.name and (
-            steps := self._admissions.told(payload, manifest, stored)
+            steps := self._admissions.describe_new_steps(payload, manifest, stored)
         ):
             told = join_phrases((step.phrase for step in steps), "; ")
             text = Audience(self._asked.namespace).render((ref, " ", *told))
             return ReadChange(text, steps[-1].holds, turn=steps[0].turn, preemptors=tuple(refs_in([told])))
-        change = self._of_job(payload, manifest)
-        return change._replace(text=f"{self._name(ref)} {change.text}")
+        change = self._describe_job_change(payload, manifest)
+        return change._replace(text=f"{self._format_ref(ref)} {change.text}")
 
-    def _of_job(self, seen: ObjectObserved, manifest: Mapping[str, Any]) -> ReadChange:
-        changed = ReadChange("changed", said=(seen.kind, seen.key), turn=Turn.MINOR)
+    def _describe_job_change(self, seen: ObjectObserved, manifest: Mapping[str, Any]) -> ReadChange:
+        changed = ReadChange("changed", said=(seen.kind, seen.key), turn=LifecycleChange.MINOR)
         if seen.kind not in self._readers:
             return changed
         try:
@@ -240,56 +252,58 @@ class ReadChanges:
             return ReadChange(f"cannot be read: {error}")
         identity = f"{seen.kind}/{seen.key}/{seen.uid}"
         before, self._facts[identity] = self._facts.get(identity), facts
-        steps = list(_steps(before, facts))
+        steps = list(_describe_job_steps(before, facts))
         if not steps:
             return changed
-        return ReadChange(", ".join(steps), bool(facts.suspended or facts.failed), turn=_turn(before, facts))
+        return ReadChange(
+            ", ".join(steps), bool(facts.suspended or facts.failed), turn=_classify_change(before, facts)
+        )
 
-    def _name(self, ref: Ref) -> str:
+    def _format_ref(self, ref: Ref) -> str:
         return Audience(self._asked.namespace).render((ref,))
 
-    def _of(self, ref: Ref) -> str:
-        return "" if ref == self._asked and find_kind(ref.kind) else f" of {self._name(ref)}"
+    def _of_object_clause(self, ref: Ref) -> str:
+        return "" if ref == self._asked and find_kind(ref.kind) else f" of {self._format_ref(ref)}"
 
 
-def _steps(before: JobFacts | None, now: JobFacts) -> Iterator[str]:
-    """The first version in a history need not be the one that was created, so it is only described."""
-    if before is None or _wanted(before) != _wanted(now):
-        yield f"wants {count_noun(_wanted(now), 'Pod')}"
+def _describe_job_steps(before: JobFacts | None, now: JobFacts) -> Iterator[str]:
+    """Yield what changed in a job. Its first version in a history need not be its creation."""
+    if before is None or _wanted_pod_count(before) != _wanted_pod_count(now):
+        yield f"wants {count_noun(_wanted_pod_count(now), 'Pod')}"
     if bool(now.suspended) != bool(before and before.suspended):
         yield "suspended" if now.suspended else "resumed"
     if now.failed and not (before and before.failed):
-        yield _ended("failed", now.failed)
+        yield _describe_job_end("failed", now.failed)
     if now.succeeded and not (before and before.succeeded):
-        yield _ended("succeeded", now.succeeded)
+        yield _describe_job_end("succeeded", now.succeeded)
 
 
-def _turn(before: JobFacts | None, now: JobFacts) -> Turn | None:
+def _classify_change(before: JobFacts | None, now: JobFacts) -> LifecycleChange | None:
     if before and (before.failed or before.succeeded):
-        return Turn.MINOR
+        return LifecycleChange.MINOR
     if now.failed or now.succeeded:
-        return Turn.ENDED
+        return LifecycleChange.ENDED
     if now.suspended:
-        return Turn.SUSPENDED
-    return Turn.RESUMED if before and before.suspended else None
+        return LifecycleChange.SUSPENDED
+    return LifecycleChange.RESUMED if before and before.suspended else None
 
 
-def _wanted(facts: JobFacts) -> int:
+def _wanted_pod_count(facts: JobFacts) -> int:
     return sum(role.number for role in facts.roles)
 
 
-def _ended(how: str, said: Quoted) -> str:
+def _describe_job_end(how: str, said: Quoted) -> str:
     return ": ".join(filter(None, (how, said.reason, said.message)))
 
 
-def _troubles(status: Mapping[str, Any]) -> Iterator[str]:
+def _describe_pod_problems(status: Mapping[str, Any]) -> Iterator[str]:
     if status.get("phase") == "Failed":
         yield ": ".join(filter(None, ("Failed", status.get("reason"), status.get("message"))))
     for field, what in (("initContainerStatuses", "init container"), ("containerStatuses", "container")):
         for container in status.get(field) or ():
             state, name = container.get("state") or {}, f"{what} {container.get('name')}"
             waiting, code = state.get("waiting") or {}, (state.get("terminated") or {}).get("exitCode")
-            if waiting.get("reason") not in _UNDER_WAY:
+            if waiting.get("reason") not in _NORMAL_WAIT_REASONS:
                 yield ": ".join(filter(None, (f"{name} waits", waiting["reason"], waiting.get("message"))))
             elif code:
                 yield f"{name} ended with exit code {code}"

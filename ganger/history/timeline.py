@@ -1,7 +1,7 @@
 """A cluster over time: what its nodes have, what is in use and what waits; and the windows of charts.
 
 Round times let answers share their work: two charts of the same day have moments in common, and the log has
-kept the totals at most of them (`worker.past_totals`). What it has not kept is folded once, and kept then.
+cached the totals at most of them (`worker.past_totals`). The others are folded once, and then cached.
 """
 
 from collections import deque
@@ -22,18 +22,17 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import Amounts, Totals, totals_of
 from ganger.history.gaps import gap_notes
-from ganger.history.history import events_of
-from ganger.history.holding import SCHEDULED, AttemptInTime, NodesHeld, attempts_among, story_of
-from ganger.history.times.moments import Moment, begins_at
+from ganger.history.history import stored_events_of
+from ganger.history.node_users import SCHEDULED, AttemptInTime, NodesHeld, attempts_among, wait_history_of
+from ganger.history.times.moments import Moment, log_start_time
 from ganger.store.log import MAX_POSITION
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 from ganger.worker.past_totals import TotalsBetween
 
-LEAST_POINTS: Final = 2
-MOST_POINTS: Final = 1_000
-USUAL_POINTS: Final = 100
-"""Moments of an answer."""
+MIN_POINTS: Final = 2
+MAX_POINTS: Final = 1_000
+DEFAULT_POINTS: Final = 100
 
 DAY: Final = 86_400 * SECOND
 """The usual length of a timeline."""
@@ -135,12 +134,12 @@ class _Span(NamedTuple):
     state: State | None
 
 
-def timeline(
+def build_timeline(
     cluster: Cluster,
     since: Moment | None = None,
     until: Moment | None = None,
     *,
-    points: int = USUAL_POINTS,
+    points: int = DEFAULT_POINTS,
     about: tuple[Kind, str] | None = None,
 ) -> Timeline:
     """The cluster between two points in time, at no more than `points` times: round ones, then the end.
@@ -150,21 +149,21 @@ def timeline(
     its last one if it does not wait any more. Raises NotFound if it never existed.
     """
     if about is not None:
-        about = named_in_log(cluster, *about)
-        since, until = life_of(cluster, *about, since, until)
-    span = _span(cluster, since, until)
+        about = kind_and_key_in_log(cluster, *about)
+        since, until = lifetime_bounds(cluster, *about, since, until)
+    span = _resolve_span(cluster, since, until)
     begin, end = span.begin, span.end
-    step = round_step(begin.now, end.now, points)
+    step = choose_round_step(begin.now, end.now, points)
     times = _round_times(begin.now, end.now, step)
     totals = [*_totals_at(cluster, times, end, step), (end.position, span.totals)]
-    moments, notes = _moments([*times, end.now], totals), gap_notes(cluster.log, begin.now, end.now)
+    moments, notes = _build_moments([*times, end.now], totals), gap_notes(cluster.log, begin.now, end.now)
     if notes:
         notes.append("The counts of Pods and resources have the changes in a gap only from its end on.")
     answer = Timeline(step_seconds=step // SECOND, moments=tuple(moments), notes=tuple(notes))
     if about is None:
         return answer
     kind, key = about
-    story = story_of(cluster, kind, key, begin, end, span.state)
+    story = wait_history_of(cluster, kind, key, begin, end, span.state)
     return replace(
         answer,
         object=f"{kind.name}/{key}",
@@ -177,19 +176,19 @@ def timeline(
 
 
 def moments_at(cluster: Cluster, times: Sequence[int], step: int) -> list[TimelineMoment]:
-    """The cluster at `times`, which ascend. Only multiples of `step` are looked up in the kept totals."""
+    """Return the cluster at `times`, which ascend. Only multiples of `step` use the cached totals."""
     with cluster.lock:
         cluster.refresh()
         head, totals = Moment(cluster.state.position, cluster.state.at), totals_of(cluster.state)
     past = list(_totals_at(cluster, [time for time in times if time < head.now], head, step))
     since_head = [(head.position, totals)] * (len(times) - len(past))
-    return _moments(times, past + since_head)
+    return _build_moments(times, past + since_head)
 
 
 # The time of an answer
 
 
-def named_in_log(cluster: Cluster, kind: Kind, key: str) -> tuple[Kind, str]:
+def kind_and_key_in_log(cluster: Cluster, kind: Kind, key: str) -> tuple[Kind, str]:
     """The object as the log calls it: there, a gang of another system can be a tree of groups.
 
     Raises NotFound if it never existed.
@@ -201,7 +200,7 @@ def named_in_log(cluster: Cluster, kind: Kind, key: str) -> tuple[Kind, str]:
     raise not_found_error(kind, key.rpartition("/")[2])
 
 
-def life_of(
+def lifetime_bounds(
     cluster: Cluster, kind: Kind, key: str, since: Moment | None, until: Moment | None
 ) -> tuple[Moment, Moment | None]:
     """`since` and `until`, where they are None the first and the last event about an object. The end stays
@@ -221,7 +220,7 @@ def life_of(
     return since or max(oldest, Moment(first.position, first.at)), until
 
 
-def _span(cluster: Cluster, since: Moment | None, until: Moment | None) -> _Span:
+def _resolve_span(cluster: Cluster, since: Moment | None, until: Moment | None) -> _Span:
     past = None
     if until is None:
         with cluster.lock:
@@ -233,7 +232,7 @@ def _span(cluster: Cluster, since: Moment | None, until: Moment | None) -> _Span
     else:
         past = cluster.state_at(until.position)
         end, totals = until, totals_of(past)
-    begins = begins_at(cluster.log) or 0
+    begins = log_start_time(cluster.log) or 0
     begin = Moment(0, end.now - DAY) if since is None else since
     if (begin.now, begin.position) > (end.now, end.position):
         raise BadRequest(
@@ -244,7 +243,7 @@ def _span(cluster: Cluster, since: Moment | None, until: Moment | None) -> _Span
     return _Span(begin, end, totals, past)
 
 
-def round_step(begin: int, end: int, points: int) -> int:
+def choose_round_step(begin: int, end: int, points: int) -> int:
     """The shortest distance with which less than `points` round times are needed, in microseconds."""
     days = (DAY * factor * 10**power for power in count() for factor in (1, 2, 5))
     steps = chain((SECOND * step for step in _STEPS_S), days)
@@ -259,22 +258,22 @@ def _round_times(begin: int, end: int, step: int) -> range:
 # Totals
 
 
-def _moments(times: Sequence[int], totals: Sequence[tuple[int, Totals]]) -> list[TimelineMoment]:
+def _build_moments(times: Sequence[int], totals: Sequence[tuple[int, Totals]]) -> list[TimelineMoment]:
     offered = {name for _, each in totals for name in each.resources}
-    return [_moment(time, *each, offered) for time, each in zip(times, totals, strict=True)]
+    return [_build_moment(time, *each, offered) for time, each in zip(times, totals, strict=True)]
 
 
-def _moment(time: int, position: int, totals: Totals, offered: Container[str]) -> TimelineMoment:
+def _build_moment(time: int, position: int, totals: Totals, offered: Container[str]) -> TimelineMoment:
     return TimelineMoment(
         position=position,
         time=rfc3339_micro(time),
-        resources=resources_in(totals, offered),
+        resources=resource_amounts_in(totals, offered),
         gangs=RunningAndWaiting(running=totals.gangs_running, waiting=totals.gangs_waiting),
         pods=RunningAndWaiting(running=totals.pods_running, waiting=totals.pods_waiting),
     )
 
 
-def resources_in(totals: Totals, also: Container[str]) -> dict[str, ResourceInTime]:
+def resource_amounts_in(totals: Totals, also: Container[str]) -> dict[str, ResourceInTime]:
     """The resources of `totals`, as answers have them. One which is not offered must be in `also`."""
     lacking = {name: Amounts(waiting=amount) for name, amount in totals.not_offered.items() if name in also}
     return {
@@ -289,18 +288,18 @@ def _totals_at(
     """The position and the totals at each of `times`, which are before `end`."""
     if not times:
         return
-    kept = deque(cluster.past_totals.kept(cluster.log.position_at(times[0]), end.position, every=step))
-    folded = _Folded(cluster)
+    cached = deque(cluster.past_totals.kept(cluster.log.position_at(times[0]), end.position, every=step))
+    folded = _TotalsFolder(cluster)
     for time in times:
-        while kept and kept[0].next_at <= time:
-            kept.popleft()
-        known = kept[0] if kept and kept[0].at <= time else folded.at(time)
+        while cached and cached[0].next_at <= time:
+            cached.popleft()
+        known = cached[0] if cached and cached[0].at <= time else folded.totals_at(time)
         yield known.position, known.totals
     cluster.past_totals.save_samples(folded.new)
 
 
-class _Folded:
-    """Totals that the log has not kept, computed for one time after the other. `new` are those to keep."""
+class _TotalsFolder:
+    """Computes totals that are not cached, for ascending times. `new` are those to cache."""
 
     def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
@@ -308,7 +307,7 @@ class _Folded:
         self._last: TotalsBetween | None = None
         self.new: list[TotalsBetween] = []
 
-    def at(self, time: int) -> TotalsBetween:
+    def totals_at(self, time: int) -> TotalsBetween:
         """The totals at `time`, which is not before that of the last call."""
         if self._last is not None and time < self._last.next_at:
             return self._last
@@ -328,10 +327,10 @@ class _Folded:
 # The time that a chart shows: that of the whole log, that of a gang's wait, or a part of them.
 
 
-SHORTEST: Final = 2 * SECOND
+MIN_WINDOW: Final = 2 * SECOND
 """Zooming ends at this length."""
 
-_LEAST_BEFORE: Final = 7_200 * SECOND
+_MIN_LEAD_TIME: Final = 7_200 * SECOND
 """A chart has at least so much time before a wait: then the jobs started which have the nodes."""
 
 
@@ -345,62 +344,63 @@ class TimeWindow(NamedTuple):
     def length(self) -> int:
         return self.end - self.begin
 
-    def has(self, time: int) -> bool:
+    def contains(self, time: int) -> bool:
         return self.begin <= time <= self.end
 
     def extended_to(self, time: int) -> "TimeWindow":
         return TimeWindow(min(self.begin, time), max(self.end, time))
 
-    def nearest(self, time: int) -> int:
-        """`time`, or the end of the window beyond which it is."""
+    def clamp(self, time: int) -> int:
         return min(max(time, self.begin), self.end)
 
-    def part(self, begin: int, length: int) -> "TimeWindow":
-        """So much of this window from `begin` on. It is moved, and then cut, until it is inside."""
-        length = min(max(length, SHORTEST), self.length)
+    def subwindow(self, begin: int, length: int) -> "TimeWindow":
+        """Return a window of `length` from `begin`, moved and then cut until it is inside this one."""
+        length = min(max(length, MIN_WINDOW), self.length)
         begin = min(max(begin, self.begin), self.end - length)
         return TimeWindow(begin, begin + length)
 
 
-class GangInTime(NamedTuple):
-    """When a gang was `created`, all its attempts, and the window that shows its wait."""
+class GangTimeline(NamedTuple):
+    """The creation time of a gang, all its attempts, and the window that shows its wait."""
 
     created: int
     attempts: Sequence[AttemptInTime]
     window: TimeWindow
 
 
-def until_now(cluster: Cluster) -> TimeWindow:
-    """All times that a cluster can be asked about."""
+def queryable_window(cluster: Cluster) -> TimeWindow:
+    """Return the window from the beginning of the log until now."""
     now = max(cluster.clock.now(), cluster.log.head().at)
-    begins = begins_at(cluster.log)
+    begins = log_start_time(cluster.log)
     return TimeWindow(now if begins is None else begins, now)
 
 
 def window_of_log(cluster: Cluster, possible: TimeWindow) -> TimeWindow:
-    """The whole log, and a little of the time since its last event. `possible` is from `until_now`."""
-    return _with_outcome(possible.begin, cluster.log.head().at, possible)
+    """The whole log, and a little of the time since its last event. `possible` is from `queryable_window`."""
+    return _window_with_end_margin(possible.begin, cluster.log.head().at, possible)
 
 
-def gang_in_time(cluster: Cluster, kind: Kind, key: str, possible: TimeWindow) -> GangInTime:
+def gang_timeline_of(cluster: Cluster, kind: Kind, key: str, possible: TimeWindow) -> GangTimeline:
     """A gang until it last started, was deleted, or the log ends. Raises NotFound if it never existed."""
-    kind, key = named_in_log(cluster, kind, key)
-    first, last = life_of(cluster, kind, key, None, None)
-    attempts = list(attempts_among(list(events_of(cluster.log, kind, key))))
+    kind, key = kind_and_key_in_log(cluster, kind, key)
+    first, last = lifetime_bounds(cluster, kind, key, None, None)
+    attempts = list(attempts_among(list(stored_events_of(cluster.log, kind, key))))
     if last is None:
         end = cluster.log.head().at
     elif attempts and attempts[-1].outcome == SCHEDULED:
         end = parse_rfc3339(attempts[-1].time)
     else:
         end = last.now
-    return GangInTime(first.now, attempts, window_of_wait(first.now, end, possible))
+    return GangTimeline(first.now, attempts, window_of_wait(first.now, end, possible))
 
 
 def window_of_wait(begin: int, end: int, possible: TimeWindow) -> TimeWindow:
     """A wait, with some time before and after it."""
-    return _with_outcome(possible.nearest(begin - max((end - begin) // 2, _LEAST_BEFORE)), end, possible)
+    return _window_with_end_margin(
+        possible.clamp(begin - max((end - begin) // 2, _MIN_LEAD_TIME)), end, possible
+    )
 
 
-def _with_outcome(begin: int, end: int, possible: TimeWindow) -> TimeWindow:
+def _window_with_end_margin(begin: int, end: int, possible: TimeWindow) -> TimeWindow:
     """A window that goes on after `end`, so that the result of the last event has a width."""
-    return TimeWindow(begin, possible.nearest(max(end + (end - begin) // 10, begin + SHORTEST)))
+    return TimeWindow(begin, possible.clamp(max(end + (end - begin) // 10, begin + MIN_WINDOW)))

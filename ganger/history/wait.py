@@ -1,6 +1,6 @@
 """The wait of a gang or a Pod: since when, which Pods use what it lacks, which came later and started first.
 
-The State tells most of it, also about Pods that have ended. The log is asked only about Pods that were
+The State has most of it, also about Pods that have ended. The log is asked only about Pods that were
 deleted since. There an index leads to what was started during the wait: the rest of the log is not read.
 """
 
@@ -26,32 +26,32 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import owning_job_of
-from ganger.history.history import attempt_of, newest_of
+from ganger.history.history import decode_attempt, newest_event_of
 from ganger.store.log import ATTEMPT, PLACEMENT, EventLog
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import manifest_in
 
-MOST_LISTED: Final = 100
-"""Holders, and those that started first, which an answer has at most."""
+MAX_LISTED_JOBS: Final = 100
+"""The limit of an answer's lists of capacity users and of overtakers."""
 
-MOST_STARTS: Final = 1_000
+MAX_STARTS: Final = 1_000
 """Attempts and bindings that are read from the log at most, the newest ones."""
 
-_MOST_GONE: Final = 100
+_MAX_DELETED: Final = 100
 """Gangs and single Pods that were deleted since, of which the creation is looked up."""
 
-_MOST_MANIFESTS: Final = 1_000
+_MAX_MANIFESTS: Final = 1_000
 """Manifests that are read to find out which workloads own the Pods."""
 
 DAEMON_SET: Final = "DaemonSet/"
 """Its Pods come with the nodes and compete with no job."""
 
-_SCHEDULED: Final = b'"outcome":"scheduled"'
+_SCHEDULED_MARKER: Final = b'"outcome":"scheduled"'
 """In the line of an attempt that started something. To decode all the others takes longer."""
 
 
 class WaitInState(NamedTuple):
-    """What a State says of a wait: `since` in microseconds, and the holders and overtakers that exist.
+    """A wait as a State has it: `since` in microseconds, and the capacity users and overtakers that exist.
 
     `until` is the position of the State, and `manifest` that of a waiting Pod. `seen` are the gangs and the
     keys of single Pods with nodes that are in the State.
@@ -65,12 +65,12 @@ class WaitInState(NamedTuple):
     overtakers: Sequence[Occupants] = ()
     seen: frozenset[str] = frozenset()
 
-    def has_seen(self, subject: str) -> bool:
+    def has_bound_pods_of(self, subject: str) -> bool:
         """Whether the State has Pods with nodes of a gang, or this single Pod."""
         return subject.removeprefix("Pod/") in self.seen
 
 
-def wait_in(state: State, record: Pod | Group) -> WaitInState | None:
+def wait_in_state(state: State, record: Pod | Group) -> WaitInState | None:
     """The wait of a Pod or a group in `state`; None if it does not wait. Reads no log."""
     since = waiting_since(state, record)
     if since is None:
@@ -88,11 +88,11 @@ def wait_in(state: State, record: Pod | Group) -> WaitInState | None:
         contention,
         capacity_users(state, contention),
         overtakers(state, contention),
-        _with_nodes(state),
+        _bound_subjects(state),
     )
 
 
-def _with_nodes(state: State) -> frozenset[str]:
+def _bound_subjects(state: State) -> frozenset[str]:
     """The keys of single Pods, and the subjects of gangs and of their roots, that got nodes."""
     pods = {pod.key for pod in state.pods.values() if pod.node is not None and pod.group is None}
     groups = {pod.group for pod in state.pods.values() if pod.node is not None and pod.group is not None}
@@ -101,8 +101,8 @@ def _with_nodes(state: State) -> frozenset[str]:
     )
 
 
-class Wait(NamedTuple):
-    """The wait as an answer has it. `siblings` says what other Pods of the same job use."""
+class WaitSummary(NamedTuple):
+    """A wait as an answer shows it. `siblings` describes what other Pods of the same job use."""
 
     since: str | None = None
     holders: tuple[Holder, ...] = ()
@@ -113,38 +113,42 @@ class Wait(NamedTuple):
     siblings: str = ""
 
 
-def wait_of(cluster: Cluster, state: State, record: Pod | Group, *, has_nodes: bool = False) -> Wait:
+def summarize_wait(
+    cluster: Cluster, state: State, record: Pod | Group, *, has_nodes: bool = False
+) -> WaitSummary:
     """The wait of `record`, also with those that started first and were deleted since.
 
     Nothing is in its way any more if it `has_nodes` that are chosen.
     """
-    if (wait := wait_in(state, record)) is None:
-        return Wait()
+    if (wait := wait_in_state(state, record)) is None:
+        return WaitSummary()
     if wait.contention is None or has_nodes:
-        return Wait(rfc3339_micro(wait.since))
-    gone, cut_off = deleted_since(cluster, wait, wait.contention)
+        return WaitSummary(rfc3339_micro(wait.since))
+    gone, cut_off = deleted_overtakers(cluster, wait, wait.contention)
     workload = (
         None if wait.manifest is None else owning_job_of(cluster.manifest_at(wait.manifest)["metadata"])
     )
     resource = wait.contention.resource
     owned, siblings = [], ""
-    for each in _by_workload(cluster, wait.holders):
+    for each in _group_by_workload(cluster, wait.holders):
         if workload is None or each.workload != workload:
             owned.append(each)
         else:
-            siblings = _used_by(each, resource)
+            siblings = _describe_sibling_usage(each, resource)
     first = [
         each
-        for each in _by_workload(cluster, sorted([*wait.overtakers, *gone], key=_latest_first))
+        for each in _group_by_workload(cluster, sorted([*wait.overtakers, *gone], key=_latest_start_key))
         if each.workload is None or not (each.workload == workload or each.workload.startswith(DAEMON_SET))
     ]
-    return Wait(
+    return WaitSummary(
         since=rfc3339_micro(wait.since),
         siblings=siblings,
-        holders=tuple(holder_of(each.workload, each.pods, resource) for each in owned[:MOST_LISTED]),
-        more_holders=max(len(owned) - MOST_LISTED, 0),
-        overtaken_by=tuple(map(_overtaker, first[:MOST_LISTED])),
-        more_overtakers=max(len(first) - MOST_LISTED, 0),
+        holders=tuple(
+            capacity_user_of(each.workload, each.pods, resource) for each in owned[:MAX_LISTED_JOBS]
+        ),
+        more_holders=max(len(owned) - MAX_LISTED_JOBS, 0),
+        overtaken_by=tuple(map(_to_overtaker, first[:MAX_LISTED_JOBS])),
+        more_overtakers=max(len(first) - MAX_LISTED_JOBS, 0),
         overtakers_cut_off=cut_off,
     )
 
@@ -152,32 +156,32 @@ def wait_of(cluster: Cluster, state: State, record: Pod | Group, *, has_nodes: b
 # By workload
 
 
-class _Owned(NamedTuple):
+class _WorkloadPods(NamedTuple):
     """The Pods of one workload, or a gang or a single Pod that has no owner."""
 
     workload: str | None
     pods: Occupants
 
 
-def _latest_first(each: Occupants) -> tuple[int, str]:
+def _latest_start_key(each: Occupants) -> tuple[int, str]:
     return -each.started, each.subject
 
 
-def _by_workload(cluster: Cluster, found: Sequence[Occupants]) -> list[_Owned]:
-    """`found` with their owners, in the same order; what one workload owns is together."""
-    manifests = cluster.manifests_at({each.manifest for each in found[:_MOST_MANIFESTS]})
-    together: dict[str, _Owned] = {}
-    for each in found:
+def _group_by_workload(cluster: Cluster, occupants: Sequence[Occupants]) -> list[_WorkloadPods]:
+    """Merge the occupants that one workload owns, preserving their order."""
+    manifests = cluster.manifests_at({each.manifest for each in occupants[:_MAX_MANIFESTS]})
+    together: dict[str, _WorkloadPods] = {}
+    for each in occupants:
         manifest = manifests.get(each.manifest)
         workload = None if manifest is None else owning_job_of(manifest["metadata"])
         name = workload or each.subject
         known = together.get(name)
-        together[name] = _Owned(workload, each if known is None else merged(known.pods, each))
+        together[name] = _WorkloadPods(workload, each if known is None else merge_occupants(known.pods, each))
     return list(together.values())
 
 
-def merged(one: Occupants, other: Occupants) -> Occupants:
-    """Both together, under the name of `one`."""
+def merge_occupants(one: Occupants, other: Occupants) -> Occupants:
+    """Add up both, under the name of `one`."""
     return one._replace(
         priority=max(one.priority, other.priority),
         pods=one.pods + other.pods,
@@ -188,7 +192,7 @@ def merged(one: Occupants, other: Occupants) -> Occupants:
     )
 
 
-def holder_of(workload: str | None, pods: Occupants, resource: str) -> Holder:
+def capacity_user_of(workload: str | None, pods: Occupants, resource: str) -> Holder:
     """`pods`, which `workload` owns, as an answer shows them."""
     return Holder(
         object=pods.subject,
@@ -202,8 +206,8 @@ def holder_of(workload: str | None, pods: Occupants, resource: str) -> Holder:
     )
 
 
-def _used_by(siblings: _Owned, resource: str) -> str:
-    """What other Pods of the same workload use: they compete with nothing."""
+def _describe_sibling_usage(siblings: _WorkloadPods, resource: str) -> str:
+    """Describe what other Pods of the same workload use. They are not competitors."""
     kind, _, name = (siblings.workload or "").split("/")
     pods = siblings.pods
     others = f"{count_noun(pods.pods, 'other Pod')} of {kind} {name} {by_count(pods.pods, 'runs', 'run')}"
@@ -212,7 +216,7 @@ def _used_by(siblings: _Owned, resource: str) -> str:
     )
 
 
-def _overtaker(owned: _Owned) -> Overtaker:
+def _to_overtaker(owned: _WorkloadPods) -> Overtaker:
     pods = owned.pods
     return Overtaker(
         object=pods.subject,
@@ -227,7 +231,7 @@ def _overtaker(owned: _Owned) -> Overtaker:
 # Deleted since
 
 
-class _Start(NamedTuple):
+class _Binding(NamedTuple):
     """A binding in the log, of a Pod of `subject`: its gang, or the Pod itself."""
 
     position: int
@@ -237,73 +241,74 @@ class _Start(NamedTuple):
     node: str
 
 
-def deleted_since(
+def deleted_overtakers(
     cluster: Cluster, wait: WaitInState, contention: Contention
 ) -> tuple[list[Occupants], bool]:
-    """Those that started during the wait and were deleted since, and whether there may be others."""
-    read = _placed if cluster.state.others_decide else _bound
+    """Return those that started during the wait and were deleted since, and whether there may be more."""
+    read = _bindings_by_others if cluster.state.others_decide else _bindings_by_ganger
     starts, cut_off = read(cluster.log, wait, cluster.log.position_at(wait.since))
-    by_subject: dict[str, list[_Start]] = {}
+    by_subject: dict[str, list[_Binding]] = {}
     for start in starts:
         if start.node in contention.nodes and start.subject != contention.entity:
             by_subject.setdefault(start.subject, []).append(start)
     found = (
-        _occupants(cluster.log, contention, subject, together)
-        for subject, together in islice(by_subject.items(), _MOST_GONE)
+        _deleted_occupants(cluster.log, contention, subject, together)
+        for subject, together in islice(by_subject.items(), _MAX_DELETED)
     )
-    return [each for each in found if each is not None], cut_off or len(by_subject) > _MOST_GONE
+    return [each for each in found if each is not None], cut_off or len(by_subject) > _MAX_DELETED
 
 
-def _bound(log: EventLog, wait: WaitInState, after: int) -> tuple[list[_Start], bool]:
-    """What ganger has bound since position `after`. The bindings of an attempt follow it in its batch."""
-    attempts = log.events_of_type(
-        ATTEMPT, after=after, until=wait.until, limit=MOST_STARTS, newest_first=True
-    )
+def _bindings_by_ganger(log: EventLog, wait: WaitInState, after: int) -> tuple[list[_Binding], bool]:
+    """Return the bindings after position `after`, and whether the limit cut them off.
+
+    The bindings of an attempt follow it in its batch.
+    """
+    attempts = log.events_of_type(ATTEMPT, after=after, until=wait.until, limit=MAX_STARTS, newest_first=True)
     entities: dict[int, str] = {}
     read = 0
     for stored in attempts:
         read += 1
-        if _SCHEDULED not in stored.line:
+        if _SCHEDULED_MARKER not in stored.line:
             continue
-        attempt = attempt_of(stored)
-        if not wait.has_seen(attempt.entity):
+        attempt = decode_attempt(stored)
+        if not wait.has_bound_pods_of(attempt.entity):
             members = sum(each.placed for each in attempt.groups if each.group.startswith(POD_GROUP))
             first = stored.position + 1
             entities.update(dict.fromkeys(range(first, first + max(members, 1)), attempt.entity))
-            if len(entities) >= MOST_STARTS:
+            if len(entities) >= MAX_STARTS:
                 break
     starts = []
     for stored in log.read_positions(list(entities)):
         bound = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(bound, PodBound | PodAssumed):
             entity = entities[stored.position]
-            starts.append(_Start(stored.position, stored.at, entity, bound.pod, bound.node))
-    return starts[::-1], read == MOST_STARTS or len(entities) >= MOST_STARTS
+            starts.append(_Binding(stored.position, stored.at, entity, bound.pod, bound.node))
+    return starts[::-1], read == MAX_STARTS or len(entities) >= MAX_STARTS
 
 
-def _placed(log: EventLog, wait: WaitInState, after: int) -> tuple[list[_Start], bool]:
-    """What another scheduler has bound since position `after`."""
+def _bindings_by_others(log: EventLog, wait: WaitInState, after: int) -> tuple[list[_Binding], bool]:
+    """Return another scheduler's bindings after position `after`, and whether the limit cut them off."""
     starts = []
     read = 0
     for stored in log.events_of_type(
-        PLACEMENT, after=after, until=wait.until, limit=MOST_STARTS, newest_first=True
+        PLACEMENT, after=after, until=wait.until, limit=MAX_STARTS, newest_first=True
     ):
         read += 1
         placed = EVENT_READER.decode_event(stored.type, stored.line).payload
         assert isinstance(placed, PodPlaced)
         subject = f"Pod/{placed.pod}" if placed.group is None else f"{POD_GROUP}/{placed.group}"
-        if not wait.has_seen(subject):
-            starts.append(_Start(stored.position, stored.at, subject, placed.pod, placed.node))
-    return starts, read == MOST_STARTS
+        if not wait.has_bound_pods_of(subject):
+            starts.append(_Binding(stored.position, stored.at, subject, placed.pod, placed.node))
+    return starts, read == MAX_STARTS
 
 
-def _occupants(
-    log: EventLog, contention: Contention, subject: str, starts: Sequence[_Start]
+def _deleted_occupants(
+    log: EventLog, contention: Contention, subject: str, starts: Sequence[_Binding]
 ) -> Occupants | None:
     """The deleted Pods of `subject`, all of which count as the first one; None if it did not come later or
     took nothing of what is lacking."""
     first = starts[-1]
-    created = newest_of(log, PodAdded.__name__, f"Pod/{first.pod}", until=first.position)
+    created = newest_event_of(log, PodAdded.__name__, f"Pod/{first.pod}", until=first.position)
     if created is None:
         return None
     manifest = manifest_in(EVENT_READER.decode_event(created.type, created.line))

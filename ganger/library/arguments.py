@@ -17,13 +17,13 @@ from ganger.cli.moments import MomentParam, WindowEdgeParam
 StrPath: TypeAlias = str | PathLike[str]
 When: TypeAlias = int | str | datetime | timedelta
 """A position, a text as for `--at`, a time, or an age."""
-Document: TypeAlias = StrPath | Mapping[str, Any]
+ManifestSource: TypeAlias = StrPath | Mapping[str, Any]
 """A manifest, the path of a file or a folder of manifests, or their text if it has several lines."""
 
 
 @contextmanager
-def quietly() -> Iterator[None]:
-    """Nothing is printed in the context, and what a command would print as its error is a GangerError."""
+def silence_cli_output() -> Iterator[None]:
+    """Print nothing in the context, and raise usage and OS errors as GangerError."""
     try:
         with collect_notes(), print_logs_as_notes("ganger"):
             yield
@@ -47,31 +47,31 @@ def moment_text(when: When | None, name: str, *, may_be_future: bool = False) ->
         raise CannotDo(f"{name}: {error.message}") from error
 
 
-def several(names: str | Iterable[str]) -> tuple[str, ...]:
-    """One name is not taken for its letters."""
+def as_name_tuple(names: str | Iterable[str]) -> tuple[str, ...]:
+    """Return `names` as a tuple. A single string is one name."""
     return (names,) if isinstance(names, str) else tuple(names)
 
 
-def documents(given: Document | Iterable[Document], name: str) -> list[str | PastedText]:
-    """What `read_manifests` takes. A manifest is copied, so the caller's object stays as it is."""
+def to_manifest_inputs(given: ManifestSource | Iterable[ManifestSource], name: str) -> list[str | PastedText]:
+    """Convert to the inputs of `read_manifests`. A manifest is copied, so the caller's is not changed."""
     if isinstance(given, str | PathLike | Mapping):
-        return [_document(given, name)]
-    return [_document(each, f"{name}[{index}]") for index, each in enumerate(given)]
+        return [_to_manifest_input(given, name)]
+    return [_to_manifest_input(each, f"{name}[{index}]") for index, each in enumerate(given)]
 
 
-def _document(given: Document, name: str) -> str | PastedText:
+def _to_manifest_input(given: ManifestSource, name: str) -> str | PastedText:
     if isinstance(given, str) and "\n" in given:
         return PastedText(name, given)
     if isinstance(given, str | PathLike):
         return fspath(given)
     try:
-        return PastedText(name, json.dumps(dict(given), default=_as_text))
+        return PastedText(name, json.dumps(dict(given), default=_datetime_to_json))
     except (TypeError, ValueError) as error:
         raise CannotDo(f"{name} must be a manifest of plain data, or a path: {error}") from error
 
 
-def _as_text(value: object) -> str:
-    """A reader of YAML makes objects of times."""
+def _datetime_to_json(value: object) -> str:
+    """Serialize a datetime, which a YAML reader makes of a time. Raises TypeError for other values."""
     if not isinstance(value, datetime):
         raise TypeError(f"it has a value of type {type(value).__name__}")
     return value.isoformat()

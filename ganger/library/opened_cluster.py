@@ -21,12 +21,19 @@ from ganger.cli.source.local_questions import LocalQuestions
 from ganger.cli.targets import NameQuery, PeriodQuery, narrow_source_to_target, parse_named_targets
 from ganger.domain.log.events import PAYLOADS
 from ganger.history.log_pages import LogPage
-from ganger.history.times.moments import span_of
-from ganger.library.arguments import Document, When, documents, moment_text, quietly, several
+from ganger.history.times.moments import parse_span_us
+from ganger.library.arguments import (
+    ManifestSource,
+    When,
+    as_name_tuple,
+    moment_text,
+    silence_cli_output,
+    to_manifest_inputs,
+)
 from ganger.replay.replay import ReplayResult, StoredLog, replay, snapshots_of
-from ganger.report.totals import GroupBy, Report, grouping_fault
+from ganger.report.totals import GroupBy, Report, grouping_error_message
 from ganger.sources.api_server.opening import needs_kind_discovery
-from ganger.whatif.deleted_jobs import kind_to_delete
+from ganger.whatif.deleted_jobs import parse_kind_to_delete
 from ganger.whatif.whatif import DEADLINE_S, WhatIf
 from ganger.why.answer.explanation import LEVELS, Explanation
 from ganger.why.story.items import StoryPage
@@ -34,7 +41,7 @@ from ganger.worker.listed_cluster import ListedCluster
 
 
 class OpenedCluster:
-    """What `ganger.open` returns. It is closed by `with`, by `close`, or when it is no longer used.
+    """A cluster from `ganger.open`. It is closed by `with`, by `close`, or when it is no longer used.
 
     A name is `KIND/NAME` or a name alone, as on the command line. A point in time is a position of the log, a
     `datetime`, an age as a `timedelta`, or a text as for `--at`. Each question raises GangerError.
@@ -67,12 +74,12 @@ class OpenedCluster:
         level: int = 1,
         deadline: float | None = None,
     ) -> Explanation:
-        """Why a job, a group or a Pod has not started, and what would start it.
+        """Explain why a job, a group or a Pod has not started, and what would start it.
 
         The search for remedies ends after a number of tries, or after `deadline` seconds.
         """
-        _check_choice("level", level, LEVELS)
-        with self._asking_about(name, namespace) as (questions, target):
+        _validate_choice("level", level, LEVELS)
+        with self._open_questions_about(name, namespace) as (questions, target):
             deadline = deadline if level else 0.0
             found, _ = questions.why(target, at=moment_text(at, "at"), level=level, deadline=deadline)
         return found
@@ -87,17 +94,17 @@ class OpenedCluster:
         types: str | Iterable[str] = (),
     ) -> LogPage:
         """The events of a job or an object, oldest first. `types`, such as `GroupAttempted`, select some."""
-        for each in (types := several(types)):
-            _check_choice("types", each, sorted(PAYLOADS))
-        with self._asking_about(name, namespace) as (questions, target):
-            return questions.events(target, _period(since, until), types)
+        for each in (types := as_name_tuple(types)):
+            _validate_choice("types", each, sorted(PAYLOADS))
+        with self._open_questions_about(name, namespace) as (questions, target):
+            return questions.events(target, _parse_period(since, until), types)
 
     def story(
         self, name: str, *, namespace: str | None = None, since: When | None = None, until: When | None = None
     ) -> StoryPage:
         """The history in few items: each wait once, with its length and its cause."""
-        with self._asking_about(name, namespace) as (questions, target):
-            return questions.story(target, _period(since, until), newest_first=False, limit=None)
+        with self._open_questions_about(name, namespace) as (questions, target):
+            return questions.story(target, _parse_period(since, until), newest_first=False, limit=None)
 
     def report(
         self,
@@ -108,14 +115,16 @@ class OpenedCluster:
         until: When | None = None,
     ) -> Report:
         """The GPU-hours and waits of all jobs, or of those in `namespace`. `rows()` has them as a table."""
-        if fault := grouping_fault(by):
+        if fault := grouping_error_message(by):
             raise CannotDo(f"by: {by!r} {fault}")
-        with self._asking() as questions:
-            return questions.report(_period(since, until, may_be_future=True), by=by, namespace=namespace)
+        with self._open_questions() as questions:
+            return questions.report(
+                _parse_period(since, until, may_be_future=True), by=by, namespace=namespace
+            )
 
     def whatif(
         self,
-        manifests: Document | Iterable[Document] = (),
+        manifests: ManifestSource | Iterable[ManifestSource] = (),
         *,
         namespace: str | None = None,
         at: When | None = None,
@@ -123,30 +132,32 @@ class OpenedCluster:
         add_nodes: Mapping[str, int] | None = None,
         cordon: str | Iterable[str] = (),
         drain: str | Iterable[str] = (),
-        configuration: Document | None = None,
+        configuration: ManifestSource | None = None,
         span: str | timedelta | None = None,
         deadline: float = DEADLINE_S,
         dry_run: Literal["none", "server"] = "none",
     ) -> WhatIf:
-        """Which jobs a change affects. It is simulated on a copy, for `span` or until nothing more happens.
+        """Simulate a change on a copy, for `span` or until nothing happens, and return the affected jobs.
 
         `manifests` are dicts, paths, or YAML text. `add_nodes` has the number of new nodes by the node that
         they are like. The answer is not `complete` if the simulation takes more than `deadline` seconds.
         With `dry_run="server"`, the API server checks and completes the manifests, and stores nothing.
         """
-        _check_choice("dry_run", dry_run, ("none", "server"))
+        _validate_choice("dry_run", dry_run, ("none", "server"))
         home, added = namespace or self._namespace, add_nodes or {}
-        with self._asking() as questions:
-            applied, deleted = documents(manifests, "manifests"), several(delete)
-            config = None if configuration is None else documents(configuration, "configuration")[0]
+        with self._open_questions() as questions:
+            applied, deleted = to_manifest_inputs(manifests, "manifests"), as_name_tuple(delete)
+            config = None if configuration is None else to_manifest_inputs(configuration, "configuration")[0]
             changes = RequestedChanges(
                 namespace=home,
                 config=None if config is None else read_configuration(config),
-                delete=parse_named_targets(deleted, home, kind_to_delete) if deleted else (),
+                delete=parse_named_targets(deleted, home, parse_kind_to_delete) if deleted else (),
                 apply=read_change_manifests(self._settings, applied)
                 if applied and dry_run == "none"
                 else None,
-                nodes=parse_node_changes(list(added.values()), list(added), several(cordon), several(drain)),
+                nodes=parse_node_changes(
+                    list(added.values()), list(added), as_name_tuple(cordon), as_name_tuple(drain)
+                ),
             )
             if dry_run == "server":
                 if (observed := self._settings.observed) is None or observed.files or not applied:
@@ -158,17 +169,17 @@ class OpenedCluster:
 
     def replay(self, *, against_current: bool = False) -> ReplayResult:
         """Make each decision of the log again. The result is `same`, or has the first `divergence`."""
-        with self._asking() as questions:
+        with self._open_questions() as questions:
             if isinstance(questions.cluster, ListedCluster):
                 raise CannotDo("a saved or running cluster has no decisions to replay: open a log or a store")
             log = questions.cluster.log
             return replay(StoredLog(log), snapshots=snapshots_of(log), against_current=against_current)
 
     @contextmanager
-    def _asking(self) -> Iterator[LocalQuestions]:
+    def _open_questions(self) -> Iterator[LocalQuestions]:
         if not self._finalizer.alive:
             raise CannotDo("the cluster is closed: call ganger.open again")
-        with quietly(), self._source.open_for_question(self._settings) as (questions, notes):
+        with silence_cli_output(), self._source.open_for_question(self._settings) as (questions, notes):
             assert isinstance(questions, LocalQuestions), "no server is asked"
             try:
                 yield questions
@@ -176,25 +187,27 @@ class OpenedCluster:
                 self.notes = tuple(dict.fromkeys((*notes, *questions.cluster.notes)))
 
     @contextmanager
-    def _asking_about(self, name: str, namespace: str | None) -> Iterator[tuple[LocalQuestions, NameQuery]]:
-        """The source is read again for a custom kind, and a running cluster also for another namespace."""
+    def _open_questions_about(
+        self, name: str, namespace: str | None
+    ) -> Iterator[tuple[LocalQuestions, NameQuery]]:
+        """Also yield the parsed name. Reread for a custom kind, or a running cluster's other namespace."""
         words: tuple[str, ...] = tuple(name.split()) or ("",)
         if (before := self._settings.observed) is not None:
-            with quietly():
+            with silence_cli_output():
                 place = before.namespace if before.files else namespace or self._namespace
                 words, observed = narrow_source_to_target(words, replace(before, namespace=place))
             kind = observed.kind if needs_kind_discovery(observed.kind) else before.kind
             self._settings = replace(self._settings, observed=replace(observed, kind=kind))
-        with self._asking() as questions:
+        with self._open_questions() as questions:
             yield questions, NameQuery(words, namespace or self._namespace, only=namespace is not None)
 
 
-def _check_choice(name: str, value: object, choices: Iterable[object]) -> None:
+def _validate_choice(name: str, value: object, choices: Iterable[object]) -> None:
     if value not in (known := list(choices)):
         raise CannotDo(f"{name}: {value!r} must be one of {', '.join(map(str, known))}")
 
 
-def _period(since: When | None, until: When | None, *, may_be_future: bool = False) -> PeriodQuery:
+def _parse_period(since: When | None, until: When | None, *, may_be_future: bool = False) -> PeriodQuery:
     return PeriodQuery(
         moment_text(since, "since", may_be_future=may_be_future),
         moment_text(until, "until", may_be_future=may_be_future),
@@ -206,7 +219,7 @@ def _span_text(span: str | timedelta | None) -> str | None:
         return None
     text = f"{span // timedelta(seconds=1)}s" if isinstance(span, timedelta) else span
     try:
-        span_of(text)
+        parse_span_us(text)
     except ValueError as error:
         raise CannotDo(f"span: {text!r} {error}") from error
     return text

@@ -1,4 +1,4 @@
-"""`ganger.open`: tells which kind of source is meant, and opens it."""
+"""`ganger.open`: determines which kind of source is meant, and opens it."""
 
 from collections.abc import Sequence
 from dataclasses import replace
@@ -9,7 +9,7 @@ from ganger.cli.errors import CannotDo
 from ganger.cli.manifest_files import read_job_kinds
 from ganger.cli.settings import DEFAULT_CLUSTER, DEFAULT_NAMESPACE, DEFAULT_STORE, ObservedCluster, Settings
 from ganger.domain.nodes.plugins.installed import set_plugin_loader
-from ganger.library.arguments import StrPath, quietly
+from ganger.library.arguments import StrPath, silence_cli_output
 from ganger.library.opened_cluster import OpenedCluster
 from ganger.store.location import is_store_location
 from ganger.worker.load_plugins import load_installed_plugin
@@ -32,10 +32,10 @@ def open(  # noqa: A001 - as in `gzip.open`
     first. `kinds` are the files of `--kinds`. Raises GangerError, with the message of the command.
     """
     set_plugin_loader(load_installed_plugin)
-    with quietly():
-        settings = _settings(source, cluster, context, kubeconfig)
+    with silence_cli_output():
+        settings = _settings_for_source(source, cluster, context, kubeconfig)
         if kinds is not None:
-            settings = replace(settings, declarations=read_job_kinds(_paths_in(kinds)))
+            settings = replace(settings, declarations=read_job_kinds(_as_path_list(kinds)))
         if (observed := settings.observed) is None:
             return OpenedCluster(settings, namespace or DEFAULT_NAMESPACE)
         if not observed.files:
@@ -46,17 +46,17 @@ def open(  # noqa: A001 - as in `gzip.open`
         return OpenedCluster(settings, namespace or DEFAULT_NAMESPACE)
 
 
-def _paths_in(given: StrPath | Sequence[StrPath] | None) -> list[str]:
+def _as_path_list(given: StrPath | Sequence[StrPath] | None) -> list[str]:
     return [fspath(each) for each in ([given] if isinstance(given, str | PathLike) else given or ())]
 
 
-def _settings(
+def _settings_for_source(
     source: StrPath | Sequence[StrPath] | None,
     cluster: str | None,
     context: str | None,
     kubeconfig: StrPath | None,
 ) -> Settings:
-    places = _paths_in(source)
+    places = _as_path_list(source)
     if bool(places) == (context is not None or kubeconfig is not None):
         raise CannotDo("give either a file or a store, or context= or kubeconfig= for a running cluster")
     if "" in places:

@@ -12,15 +12,15 @@ from typing import Final
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.plan.load import CannotPlan
 
-_CONNECT_S: Final = 5
+_CONNECT_TIMEOUT_S: Final = 5
 
 
 @contextmanager
-def processes(count: int | None) -> Iterator[Executor]:
-    """So many, or one for each core. Runs that are under way at the end are not waited for."""
+def process_pool(count: int | None) -> Iterator[Executor]:
+    """Yield a pool of `count` processes, or one for each core. Unfinished runs are killed at the end."""
     cores = len(os.sched_getaffinity(0)) if hasattr(os, "sched_getaffinity") else os.cpu_count()
     others = set(multiprocessing.active_children())
-    pool = ProcessPoolExecutor(count or cores, initializer=_follow_parent)
+    pool = ProcessPoolExecutor(count or cores, initializer=_init_pool_process)
     try:
         yield pool
     finally:
@@ -29,8 +29,8 @@ def processes(count: int | None) -> Iterator[Executor]:
         pool.shutdown(cancel_futures=True)
 
 
-def _follow_parent() -> None:
-    """Ctrl-C and errors are the parent's to report. When it has gone, even by SIGKILL, this process ends."""
+def _init_pool_process() -> None:
+    """Leave Ctrl-C and errors to the parent, and exit when the parent is gone, even by SIGKILL."""
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     os.dup2(os.open(os.devnull, os.O_WRONLY), 2)
     parent = multiprocessing.parent_process()
@@ -44,11 +44,11 @@ def _follow_parent() -> None:
 
 
 @contextmanager
-def dask_cluster(address: str) -> Iterator[Executor]:
+def dask_executor(address: str) -> Iterator[Executor]:
     """Raises CannotPlan if the cluster cannot make the runs, also later. At the end, its runs are stopped."""
     try:
-        from ganger.plan.on_dask import DaskRuns
+        from ganger.plan.on_dask import DaskExecutor
     except ModuleNotFoundError as error:
         raise CannotPlan("--dask needs the extra `dask`: install ganger with [dask]") from error
-    with DaskRuns(address, _CONNECT_S).watched(SCHEDULER) as executor:
+    with DaskExecutor(address, _CONNECT_TIMEOUT_S).monitor_cluster(SCHEDULER) as executor:
         yield executor

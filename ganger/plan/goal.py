@@ -10,31 +10,31 @@ from typing import Final, NamedTuple
 from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import count_noun
-from ganger.plan.job_sets import GoalRun, SetWaits, set_waits, waited_in_vain
-from ganger.plan.load import Job, Load
-from ganger.plan.run import Run
+from ganger.plan.job_sets import GoalRun, SetWaits, unstarted_wait_us, waits_of_job_set
+from ganger.plan.load import Load, LoadJob
+from ganger.plan.run import RunFigures
 from ganger.plan.waits import WaitSeconds
 
-FIGURES: Final = ("mean", "p95", "max")
+GOAL_FIGURES: Final = ("mean", "p95", "max")
 
-_MORE: Final = (110, 135, 200)
-_FEWER: Final = (95, 88, 75)
+_STEPS_UP: Final = (110, 135, 200)
+_STEPS_DOWN: Final = (95, 88, 75)
 """Steps from the last number, in percent. Crowded runs are slow, so those down are small."""
 
 
-class Goal(NamedTuple):
+class WaitGoal(NamedTuple):
     """Every job starts, none is stranded, and the `figure` of the waits is at most `seconds`.
 
     A job that is deleted while it waits need not start, if it has waited at most `seconds` by then.
-    A goal for the longest wait also holds for each Pod that is owed a node (`waits.py`).
-    In a GoalRun, it holds for the counted jobs and for those elsewhere, each on their own (`job_sets.py`).
+    A goal for the longest wait also applies to each Pod that is owed a node (`waits.py`).
+    In a GoalRun, it applies to the counted jobs and to those elsewhere, each on their own (`job_sets.py`).
     """
 
     figure: str
     seconds: float
     in_each_group: bool = False
 
-    def is_met_by(self, run: Run | SetWaits) -> bool:
+    def is_met_by(self, run: RunFigures | SetWaits) -> bool:
         if isinstance(run, GoalRun):
             return self.is_met_by(run.counted) and self.is_met_by(run.elsewhere)
         pods = run.pod_waits
@@ -49,19 +49,21 @@ class Goal(NamedTuple):
         return float(getattr(waits, self.figure))
 
 
-def enough(met: Mapping[int, bool]) -> int | None:
-    """The fewest nodes that have `met` the goal."""
+def fewest_sufficient_nodes(met: Mapping[int, bool]) -> int | None:
+    """Return the fewest nodes that have `met` the goal; None if no number has."""
     return min((nodes for nodes, is_met in met.items() if is_met), default=None)
 
 
-def next_to_try(met: Mapping[int, bool], most: int) -> list[int]:
+def next_node_counts(met: Mapping[int, bool], most: int) -> list[int]:
     """Numbers of nodes up to `most`, after those in `met`; none once the answer is known."""
-    fewest = enough(met)
+    fewest = fewest_sufficient_nodes(met)
     if fewest is None:
         largest = max(met)
-        wanted = {min(largest * percent // 100 + 1, most) for percent in _MORE} if largest < most else set()
+        wanted = (
+            {min(largest * percent // 100 + 1, most) for percent in _STEPS_UP} if largest < most else set()
+        )
     elif (too_few := max((nodes for nodes in met if nodes < fewest), default=None)) is None:
-        wanted = {fewest * percent // 100 for percent in _FEWER}
+        wanted = {fewest * percent // 100 for percent in _STEPS_DOWN}
     elif fewest - too_few > 1:
         wanted = {too_few + (fewest - too_few) * quarter // 4 for quarter in (1, 2, 3)}
     else:
@@ -78,23 +80,28 @@ _LONGER_WAIT_FACTOR: Final = 2
 """Such a job is tried with so many times the goal's limit or its wait in the run, whichever is longer."""
 
 
-def deciding_open_waits(
-    goal: Goal, load: Load, numbers: Sequence[int], waits: Mapping[int, int], by: str
+def decisive_open_wait_jobs(
+    goal: WaitGoal, load: Load, numbers: Sequence[int], waits: Mapping[int, int], by: str
 ) -> list[str]:
-    """The names of such jobs among `numbers`, if these jobs would miss the goal with longer waits."""
-    unknown = [each for each in numbers if each in waits and _is_open(load, load.jobs[each], waits[each])]
+    """Return the names of jobs with an open wait, if longer waits of theirs would miss the goal."""
+    unknown = [
+        each for each in numbers if each in waits and _has_open_wait(load, load.jobs[each], waits[each])
+    ]
     if not unknown or not any(pods.is_measured for job in load.jobs for pods in job.pods):
         return []
     longer = {each: _LONGER_WAIT_FACTOR * max(waits[each], round(goal.seconds * SECOND)) for each in unknown}
-    if goal.is_met_by(set_waits(load, numbers, {**waits, **longer}, by)):
+    if goal.is_met_by(waits_of_job_set(load, numbers, {**waits, **longer}, by)):
         return []
     return [load.jobs[each].name for each in unknown]
 
 
-def _is_open(load: Load, job: Job, wait_us: int) -> bool:
-    """A delay of the controllers is no such wait, unless the job was not seen to wait much longer."""
+def _has_open_wait(load: Load, job: LoadJob, wait_us: int) -> bool:
+    """Return True if the job still waited when the record ended, and waits in the run, too.
+
+    A delay of the controllers is no such wait, unless the job was not seen to wait much longer.
+    """
     still_waits = load.end_us is not None and job.waited_us is None and job.deleted_after_us is None
-    return still_waits and wait_us - job.delay_us > min(NOISE_S * SECOND, waited_in_vain(load, job) // 2)
+    return still_waits and wait_us - job.delay_us > min(NOISE_S * SECOND, unstarted_wait_us(load, job) // 2)
 
 
 # Whether a run of the unchanged cluster is so far from the record that no verdict on a goal can rest on it.
@@ -110,22 +117,24 @@ def _is_open(load: Load, job: Job, wait_us: int) -> bool:
 # In cases 2 and 3, a difference of a few seconds is not far: a run does not resolve it.
 
 
-_FACTOR: Final = 2
+_MAX_ERROR_FACTOR: Final = 2
 NOISE_S: Final = 15
 """A Pod's backoff in kube-scheduler lasts up to 10 seconds, and controllers take a few more."""
 
 
-class Replayed(NamedTuple):
+class RealAndRunWaits(NamedTuple):
     """The waits of the same jobs, as they were and in a run."""
 
     real: SetWaits
     ran: SetWaits
 
 
-def replayed(load: Load, numbers: Sequence[int], waits: Mapping[int, int], by: str) -> Replayed:
-    """Of the jobs with these `numbers`, which have these `waits` in a run.
+def compare_with_record(
+    load: Load, numbers: Sequence[int], waits: Mapping[int, int], by: str
+) -> RealAndRunWaits:
+    """Return the recorded and the simulated waits of the jobs with these `numbers`.
 
-    Of a job that never started, the record tells only that it waited up to some time. So its wait in the run
+    Of a job that never started, the record shows only that it waited up to some time. So its wait in the run
     counts only up to that time, too.
     """
     real, ran = dict[int, int](), dict[int, int]()
@@ -134,38 +143,42 @@ def replayed(load: Load, numbers: Sequence[int], waits: Mapping[int, int], by: s
         if job.waited_us is not None:
             real[number] = job.waited_us
             ran.update({number: waits[number]} if number in waits else {})
-        elif not job.is_in_place and (at_least := waited_in_vain(load, job)):
+        elif not job.is_already_running and (at_least := unstarted_wait_us(load, job)):
             real[number], ran[number] = at_least, min(waits.get(number, at_least), at_least)
-    return Replayed(set_waits(load, list(real), real, by), set_waits(load, list(real), ran, by))
+    return RealAndRunWaits(
+        waits_of_job_set(load, list(real), real, by), waits_of_job_set(load, list(real), ran, by)
+    )
 
 
-def why_far(goal: Goal, one: Replayed) -> str | None:
-    """How the run differs, as a clause; None if it is not far from the record."""
+def describe_model_mismatch(goal: WaitGoal, one: RealAndRunWaits) -> str | None:
+    """Return a clause on how the run differs; None if it is not far from the record."""
     if never := one.ran.never_started:
         return f"it never starts {count_noun(never, 'job')} that did start"
-    for where, real, ran in _figures(goal, one):
-        is_off = max(real, ran) > _FACTOR * min(real, ran) and abs(real - ran) > goal.seconds / 2
+    for where, real, ran in _real_and_run_figures(goal, one):
+        is_off = max(real, ran) > _MAX_ERROR_FACTOR * min(real, ran) and abs(real - ran) > goal.seconds / 2
         if abs(real - ran) > NOISE_S and (is_off or ran <= goal.seconds < real):
-            return _difference(goal, where, real, ran)
+            return _describe_difference(goal, where, real, ran)
     return None
 
 
-def near_miss(goal: Goal, one: Replayed) -> str | None:
-    """As `why_far`, if the run meets the goal and the record missed it, but they are too close to be far."""
-    for where, real, ran in _figures(goal, one):
+def describe_near_miss(goal: WaitGoal, one: RealAndRunWaits) -> str | None:
+    """As `describe_model_mismatch`, if the run meets the goal and the record missed it, but they are too
+    close to be far.
+    """
+    for where, real, ran in _real_and_run_figures(goal, one):
         if ran <= goal.seconds < real <= ran + NOISE_S:
-            return _difference(goal, where, real, ran)
+            return _describe_difference(goal, where, real, ran)
     return None
 
 
-def _figures(goal: Goal, one: Replayed) -> Iterator[tuple[str, float, float]]:
+def _real_and_run_figures(goal: WaitGoal, one: RealAndRunWaits) -> Iterator[tuple[str, float, float]]:
     """For each row that must meet the goal: words for the row, its real figure, and that of the run."""
     yield "", goal.figure_of(one.real.wait_seconds), goal.figure_of(one.ran.wait_seconds)
     for real, ran in zip(one.real.groups, one.ran.groups, strict=True) if goal.in_each_group else ():
         yield f" in {real.name}", goal.figure_of(real.wait_seconds), goal.figure_of(ran.wait_seconds)
 
 
-def _difference(goal: Goal, where: str, real: float, ran: float) -> str:
+def _describe_difference(goal: WaitGoal, where: str, real: float, ran: float) -> str:
     missed = ", which misses the goal" if ran <= goal.seconds < real else ""
     wait = f"the {goal.figure} wait{where} is {format_seconds(ran)}"
     return f"{wait} in the run, but it was {format_seconds(real)}{missed}"

@@ -20,16 +20,16 @@ from ganger.domain.nodes.eligibility import fits_if_empty
 from ganger.domain.quota.objects import KueueWorkload, QuotaObjects
 from ganger.domain.quota.stops import cluster_queue_of
 from ganger.domain.state.stored_manifests import read_node
-from ganger.plan.load import Job, Load
-from ganger.plan.node_pool import selects_by_name
-from ganger.plan.queues.objects import objects_over_time
-from ganger.plan.run import Run
-from ganger.plan.waits import GroupWaits, OwedNodes, PodWaits, WaitSeconds, groups_of, wait_seconds
+from ganger.plan.load import Load, LoadJob
+from ganger.plan.node_pool import any_pod_selects_node_name
+from ganger.plan.queues.objects import quota_objects_over_time
+from ganger.plan.run import RunFigures
+from ganger.plan.waits import GroupWaits, OwedNodes, PodWaits, WaitSeconds, summarize_waits, waits_by_group
 from ganger.plan.withdrawals import Withdrawn
 
 
 class JobSets(NamedTuple):
-    """Each set has indexes of `Load.jobs`."""
+    """The indexes in `Load.jobs` of each set of jobs."""
 
     counted: tuple[int, ...]
     elsewhere: tuple[int, ...]
@@ -50,7 +50,7 @@ class SetWaits(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     withdrawn: Withdrawn = Withdrawn()
 
 
-class GoalRun(Run, frozen=True, kw_only=True, rename="camel"):
+class GoalRun(RunFigures, frozen=True, kw_only=True, rename="camel"):
     """A run of a plan with a goal."""
 
     counted: SetWaits
@@ -58,11 +58,13 @@ class GoalRun(Run, frozen=True, kw_only=True, rename="camel"):
     without_gpus: SetWaits
 
 
-def job_sets(load: Load, pool: Sequence[int]) -> JobSets:
-    """`pool` has the indexes of the nodes whose number varies."""
+def split_jobs_for_goal(load: Load, pool: Sequence[int]) -> JobSets:
+    """Split the jobs into the three sets. `pool` has the indexes of the nodes whose number varies."""
     nodes = [read_node(msgspec.Raw(load.nodes[each].manifest)) for each in pool]
-    can_use = [True] * len(load.jobs) if len(pool) == len(load.nodes) else list(_can_use(load, nodes))
-    have_gpus = list(load.have_gpus())
+    can_use = (
+        [True] * len(load.jobs) if len(pool) == len(load.nodes) else list(_jobs_can_use_nodes(load, nodes))
+    )
+    have_gpus = list(load.jobs_have_gpus())
     jobs = list(enumerate(zip(have_gpus, can_use, strict=True)))
     nodes_have_gpus = node_cards(nodes[0].labels, nodes[0].allocatable).total > 0
     nodes_have_gpus |= any(has and can for _, (has, can) in jobs)
@@ -75,40 +77,42 @@ def job_sets(load: Load, pool: Sequence[int]) -> JobSets:
     return JobSets(tuple(counted), tuple(elsewhere), tuple(others), counts_gpu_jobs, nodes_have_gpus)
 
 
-def _can_use(load: Load, nodes: Sequence[NodeFacts]) -> Iterator[bool]:
+def _jobs_can_use_nodes(load: Load, nodes: Sequence[NodeFacts]) -> Iterator[bool]:
     """Whether a Pod of each job could be on one of `nodes`. Of a job with GPUs, only Pods with GPUs count."""
-    shapes = load.shapes()
-    different = nodes if selects_by_name(load) else nodes[:1]
+    shapes = load.pod_shapes()
+    different = nodes if any_pod_selects_node_name(load) else nodes[:1]
     fits = {number: any(fits_if_empty(node, shape) for node in different) for number, shape in shapes.items()}
     with_gpus = {number for number, shape in shapes.items() if gpu_amounts(shape.requests)}
-    versions = [objects for _, objects in objects_over_time(load)] if load.queues else []
+    versions = [objects for _, objects in quota_objects_over_time(load)] if load.queues else []
 
     @cache
-    def has_flavors(namespace: str, local_queue: str, queue: str, template: int) -> bool:
+    def queue_has_flavors(namespace: str, local_queue: str, queue: str, template: int) -> bool:
         asked = {name for name, _ in shapes[template].requests}
-        found = (_has_flavors(each, namespace, local_queue, queue, asked, nodes) for each in versions)
+        found = (
+            _has_flavors_for_nodes(each, namespace, local_queue, queue, asked, nodes) for each in versions
+        )
         answers = [each for each in found if each is not None]
         return any(answers) or not answers
 
-    def can_use(job: Job, template: int) -> bool:
+    def template_can_use_nodes(job: LoadJob, template: int) -> bool:
         if job.workload is None or not fits[template]:
             return fits[template]
-        return has_flavors(job.namespace, job.workload.local_queue, job.queue, template)
+        return queue_has_flavors(job.namespace, job.workload.local_queue, job.queue, template)
 
     for job in load.jobs:
         templates = {each.template for each in (*job.pods, *job.later)}
-        yield any(can_use(job, each) for each in templates & with_gpus or templates)
+        yield any(template_can_use_nodes(job, each) for each in templates & with_gpus or templates)
 
 
-def _has_flavors(
+def _has_flavors_for_nodes(
     objects: QuotaObjects,
     namespace: str,
     local_queue: str,
     queue: str,
-    asked: set[str],
+    requested: set[str],
     nodes: Sequence[NodeFacts],
 ) -> bool | None:
-    """Whether a job's ClusterQueue has flavors of `nodes` for what is `asked`; None without a queue."""
+    """Whether a job's ClusterQueue has flavors of `nodes` for what is `requested`; None without a queue."""
     workload = KueueWorkload(namespace=namespace, name="", queue=local_queue)
     found = cluster_queue_of(objects, workload) if local_queue else objects.cluster_queues.get(queue)
     if found is None:
@@ -118,35 +122,37 @@ def _has_flavors(
         for name, flavor in objects.flavors.items()
         if any(flavor.node_labels.items() <= node.labels.items() for node in nodes)
     }
-    return all(suitable.intersection(each.flavors) for each in found.groups if asked & {*each.resources})
+    return all(suitable.intersection(each.flavors) for each in found.groups if requested & {*each.resources})
 
 
-def only(load: Load, numbers: Sequence[int]) -> Load:
+def load_with_jobs(load: Load, numbers: Sequence[int]) -> Load:
     """`load` with the jobs that have these indexes, which ascend."""
     return replace(load, jobs=tuple(load.jobs[each] for each in numbers))
 
 
-def set_waits(
+def waits_of_job_set(
     load: Load, numbers: Sequence[int], waits: Mapping[int, int], by: str, owed: OwedNodes | None = None
 ) -> SetWaits:
-    """Of the jobs with these `numbers`. `waits` has the microseconds of those that started, by index."""
-    some = only(load, numbers)
+    """Summarize the waits of the jobs `numbers`. `waits` has microseconds by index, if they started."""
+    some = load_with_jobs(load, numbers)
     own = {index: waits[number] for index, number in enumerate(numbers) if number in waits}
-    groups = groups_of(some, own, by)
+    groups = waits_by_group(some, own, by)
     names = [job.name for job in load.jobs]
     not_started = (job for index, job in enumerate(some.jobs) if index not in own)
-    deleted = [waited_in_vain(load, job) for job in not_started if job.deleted_after_us is not None]
+    deleted = [unstarted_wait_us(load, job) for job in not_started if job.deleted_after_us is not None]
     return SetWaits(
         jobs=sum(each.jobs for each in groups),
         never_started=sum(each.never_started for each in groups),
-        wait_seconds=wait_seconds([(own[n], gpus) for n, gpus in enumerate(some.gpus()) if n in own]),
-        pod_waits=PodWaits() if owed is None else owed.waits(names, frozenset(numbers)),
+        wait_seconds=summarize_waits(
+            [(own[n], gpus) for n, gpus in enumerate(some.gpus_per_job()) if n in own]
+        ),
+        pod_waits=PodWaits() if owed is None else owed.summarize_pod_waits(names, frozenset(numbers)),
         groups=groups,
         withdrawn=Withdrawn(len(deleted), round(max(deleted, default=0) / SECOND, 3)),
     )
 
 
-def waited_in_vain(load: Load, job: Job) -> int:
+def unstarted_wait_us(load: Load, job: LoadJob) -> int:
     """The microseconds until a job that never started was deleted, or the record ended; 0 if unknown."""
     end = load.end_us if job.deleted_after_us is None else job.submitted_us + job.deleted_after_us
     return 0 if end is None else max(end - max(job.submitted_us, load.begin_us) + job.delay_us, 0)

@@ -33,8 +33,8 @@ class CannotPlan(GangerError):
     """The load or the question is not one that can be answered; the message says why."""
 
 
-class Template(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """What Pods or groups have in common: all but their names. `spec` is JSON."""
+class LoadTemplate(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The common part of equal Pods or groups: all but their names. `spec` is JSON."""
 
     spec: bytes
     namespace: str = NAMESPACE
@@ -42,7 +42,7 @@ class Template(msgspec.Struct, frozen=True, array_like=True, gc=False):
     annotations: tuple[tuple[str, str], ...] = ()
 
 
-class Pods(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class LoadPods(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """`count` Pods of a job, by the number of their template. Without `run_us` they never end.
 
     `group` is the number of their PodGroup in the job. With a `node`, they have run there since `started_us`.
@@ -62,7 +62,7 @@ class Pods(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Whether they had a node in the real log."""
 
 
-class Group(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class LoadGroup(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A group of a job, by the number of its template; `parent` is the number of the one above.
 
     Jobs whose groups have the same `uid` are in one gang.
@@ -74,7 +74,7 @@ class Group(msgspec.Struct, frozen=True, array_like=True, gc=False):
     uid: str | None = None
 
 
-class Workload(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class LoadWorkload(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """A job as Kueue sees it. Without `pod_sets`, they are those of the job's Pods.
 
     `local_queue` is in the job's namespace. If it is empty, the job's `queue` names its ClusterQueue.
@@ -91,10 +91,10 @@ class Workload(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """Whether Pods that have ended return their quota before the job has ended."""
     create_us: int | None = None
     release_us: int | None = None
-    """Its own `Delays`, where the record has them."""
+    """Its own `KueueDelays`, where the record has them."""
 
 
-class QueueChange(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class KueueChange(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """One of Kueue's objects, or a Namespace, from this time on. `manifest` is JSON; None: it is deleted."""
 
     at_us: int
@@ -103,8 +103,8 @@ class QueueChange(msgspec.Struct, frozen=True, array_like=True, gc=False):
     manifest: bytes | None
 
 
-class Delays(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """How long Kueue and the controllers of jobs take for their steps."""
+class KueueDelays(msgspec.Struct, frozen=True, array_like=True, gc=False):
+    """The delays of the steps of Kueue and of the job controllers."""
 
     admit_us: int = 0
     """From the creation of a job until Kueue sees it."""
@@ -118,8 +118,8 @@ class Delays(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """From when quota is free until Kueue tries the Workloads again that it has put aside."""
 
 
-class Job(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_only=True):
-    """What `ganger report` calls a job. Parents come before their children in `groups`.
+class LoadJob(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_only=True):
+    """A job of a load, as `ganger report` defines a job. Parents come before their children in `groups`.
 
     Its `pods` are submitted together, when it could first be tried. Its wait begins `delay_us` before that,
     while its Pods are made or gated, and ends when as many as it `needs` have nodes. Only then does it gain
@@ -134,17 +134,17 @@ class Job(msgspec.Struct, frozen=True, array_like=True, gc=False, kw_only=True):
     created_us: int
     submitted_us: int
     delay_us: int = 0
-    pods: tuple[Pods, ...]
+    pods: tuple[LoadPods, ...]
     needs: int
-    later: tuple[Pods, ...] = ()
-    groups: tuple[Group, ...] = ()
+    later: tuple[LoadPods, ...] = ()
+    groups: tuple[LoadGroup, ...] = ()
     waited_us: int | None = None
-    workload: Workload | None = None
+    workload: LoadWorkload | None = None
     deleted_after_us: int | None = None
 
     @property
-    def is_in_place(self) -> bool:
-        """Whether it ran already. It takes room, and its wait does not count."""
+    def is_already_running(self) -> bool:
+        """True if the job ran before the load began. It uses capacity, and its wait does not count."""
         return sum(each.count for each in self.pods if each.node is not None) >= self.needs
 
 
@@ -156,7 +156,7 @@ class NodeChange(msgspec.Struct, frozen=True, array_like=True, gc=False):
     pods: int = 0
 
 
-class Node(msgspec.Struct, frozen=True, array_like=True, gc=False):
+class LoadNode(msgspec.Struct, frozen=True, array_like=True, gc=False):
     """The usual manifest of a node in JSON, and the templates of its static Pods and those of DaemonSets.
 
     With a `history`, it exists only from the first change on. Without one, it is always as usual.
@@ -169,15 +169,15 @@ class Node(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
 
 class Load(msgspec.Struct, frozen=True, kw_only=True):
-    """`jobs` are in the order of their submission. Those before `begin_us` are there when a run begins.
+    """The input of a run. `jobs` are sorted by submission; those before `begin_us` exist when it begins.
 
     `left_out` counts other jobs by the reason. `limits` are sentences on what a run cannot know of this load.
     """
 
     begin_us: int
-    nodes: tuple[Node, ...]
-    templates: tuple[Template, ...]
-    jobs: tuple[Job, ...]
+    nodes: tuple[LoadNode, ...]
+    templates: tuple[LoadTemplate, ...]
+    jobs: tuple[LoadJob, ...]
     has_made_nodes: bool = False
     """Whether `nodes` are those of `--node`, whose labels are not known."""
     is_recorded: bool = False
@@ -189,60 +189,60 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
     end_us: int | None = None
     """The end of the record. A job that had not started by then has waited at least so long."""
     limits: tuple[str, ...] = ()
-    queues: tuple[QueueChange, ...] = ()
+    queues: tuple[KueueChange, ...] = ()
     """In the order of time. Without any, no job waits for admission."""
     fair_sharing: bool = False
-    delays: Delays = Delays()
+    delays: KueueDelays = KueueDelays()
     gpu_resources: tuple[str, ...] = ()
     """The cluster's setting `gpuResources`."""
 
-    def shapes(self) -> dict[int, PodShape]:
-        """That of each template of a Pod, by its number."""
-        return {number: spec.shape for number, spec in self._specs().items()}
+    def pod_shapes(self) -> dict[int, PodShape]:
+        """Return the shape of each Pod template, by its number."""
+        return {number: spec.shape for number, spec in self._pod_specs().items()}
 
     def highest_priority(self) -> int:
-        """Among the Pods and the groups of the jobs."""
+        """Return the highest priority among the Pods and the groups of the jobs."""
         numbers = {each.template for job in self.jobs for each in (*job.pods, *job.later)}
         numbers.update(each.template for job in self.jobs for each in job.groups)
         specs = {self.templates[each].spec for each in numbers}
         return max((msgspec.json.decode(each).get("priority") or 0 for each in specs), default=0)
 
-    def _specs(self) -> dict[int, SchedulingSpec]:
+    def _pod_specs(self) -> dict[int, SchedulingSpec]:
         numbers = sorted({each.template for job in self.jobs for each in (*job.pods, *job.later)})
         read = {spec: read_template(spec) for spec in {self.templates[each].spec for each in numbers}}
         return {each: read[self.templates[each].spec] for each in numbers}
 
-    def gpus(self) -> Iterator[Gpus]:
-        """What each job requests. The nodes tell what part of a card that is."""
+    def gpus_per_job(self) -> Iterator[Gpus]:
+        """Yield the GPUs that each job requests. The nodes determine what part of a card that is."""
         added = (NodeAdded(key=each.name, object=msgspec.Raw(each.manifest)) for each in self.nodes)
         fold(state := State(), [Event(position, 0, each) for position, each in enumerate(added, 1)])
         state.gpu_claims.named = self.gpu_resources
         counts = GpuCounts(state)
         of_pod = {
-            n: counts.of_spec(self.templates[n].namespace, spec).own for n, spec in self._specs().items()
+            n: counts.of_spec(self.templates[n].namespace, spec).own for n, spec in self._pod_specs().items()
         }
         return (sum(of_pod[each.template] * each.count for each in job.pods) for job in self.jobs)
 
-    def have_gpus(self) -> Iterator[bool]:
-        """Whether each job requests any, if only in its later Pods."""
+    def jobs_have_gpus(self) -> Iterator[bool]:
+        """Yield for each job whether it requests GPUs, if only in its later Pods."""
         whole = tuple(replace(job, pods=(*job.pods, *job.later)) if job.later else job for job in self.jobs)
-        return map(bool, replace(self, jobs=whole).gpus())
+        return map(bool, replace(self, jobs=whole).gpus_per_job())
 
-    def sped_up(self, factor: int | Fraction) -> "Load":
+    def with_speedup(self, factor: int | Fraction) -> "Load":
         """Jobs arrive, and nodes and queues change, `factor` times as fast. Jobs run as long as before."""
 
-        def sooner(at: int) -> int:
+        def scale_time(at: int) -> int:
             return at if at < self.begin_us else self.begin_us + (at - self.begin_us) // factor
 
-        if self.jobs and sooner(self.jobs[-1].submitted_us) > LATEST // 2:
+        if self.jobs and scale_time(self.jobs[-1].submitted_us) > LATEST // 2:
             raise CannotPlan("--speedup is too small: the jobs would last for thousands of years")
         jobs = (
-            replace(job, created_us=sooner(job.created_us), submitted_us=sooner(job.submitted_us))
+            replace(job, created_us=scale_time(job.created_us), submitted_us=scale_time(job.submitted_us))
             for job in self.jobs
         )
-        queues = (replace(change, at_us=sooner(change.at_us)) for change in self.queues)
+        queues = (replace(change, at_us=scale_time(change.at_us)) for change in self.queues)
         nodes = (
-            replace(node, history=tuple(replace(each, at_us=sooner(each.at_us)) for each in node.history))
+            replace(node, history=tuple(replace(each, at_us=scale_time(each.at_us)) for each in node.history))
             for node in self.nodes
         )
         return (
@@ -250,13 +250,13 @@ class Load(msgspec.Struct, frozen=True, kw_only=True):
         )
 
 
-class Templates(dict[Template, int]):
-    """Numbers equal templates alike."""
+class TemplateIndex(dict[LoadTemplate, int]):
+    """Assigns each distinct template a number."""
 
     def __init__(self) -> None:
-        self._in_order: list[Template] = []
+        self._in_order: list[LoadTemplate] = []
 
-    def __missing__(self, template: Template) -> int:
+    def __missing__(self, template: LoadTemplate) -> int:
         self[template] = len(self)
         self._in_order.append(template)
         return self[template]
@@ -267,7 +267,7 @@ class Templates(dict[Template, int]):
         spec = {**msgspec.json.decode(template.spec), "activeDeadlineSeconds": seconds}
         return self[replace(template, spec=canonical_json(spec))]
 
-    def without_selected(self, number: int, labels: set[str]) -> int:
+    def without_selector_labels(self, number: int, labels: set[str]) -> int:
         """The number of a template like that of `number`, whose nodeSelector has none of `labels`."""
         spec = msgspec.json.decode((template := self._in_order[number]).spec)
         kept = {
@@ -275,14 +275,14 @@ class Templates(dict[Template, int]):
         }
         return self[replace(template, spec=canonical_json({**spec, "nodeSelector": kept} if kept else spec))]
 
-    def of(
+    def number_of_manifest(
         self, manifest: Mapping[str, Any], *, without: tuple[str, ...] = (), notes: tuple[str, ...] = ()
     ) -> int:
-        """That of `manifest`, `without` some fields of its spec, and with the annotations in `notes`."""
+        """Return the number of `manifest`'s template, `without` some fields, with the annotations `notes`."""
         metadata, spec = manifest["metadata"], manifest.get("spec", {})
         annotations = metadata.get("annotations") or {}
         return self[
-            Template(
+            LoadTemplate(
                 canonical_json({field: value for field, value in spec.items() if field not in without}),
                 metadata["namespace"],
                 tuple(sorted((metadata.get("labels") or {}).items())),
@@ -292,26 +292,35 @@ class Templates(dict[Template, int]):
 
 
 def load_of_trace(trace: Trace) -> Load:
-    """The jobs that `ganger simulate` would submit. Fractions of seconds are kept."""
-    templates, jobs = Templates(), []
-    known: dict[tuple[object, ...], tuple[int, tuple[Group, ...]]] = {}
+    """Build a load of the jobs that `ganger simulate` would submit, with fractions of seconds."""
+    templates, jobs = TemplateIndex(), []
+    templates_by_key: dict[tuple[object, ...], tuple[int, tuple[LoadGroup, ...]]] = {}
     is_measured = any(job.submit_s % 1 or (job.duration_s or 0) % 1 for job in trace.jobs)
     for job in trace.jobs:
         if job.duration_s is None:
             continue
         run_us, pods = int(min(job.duration_s, job.limit_s or job.duration_s) * SECOND), []
         place = job.namespace, job.queue, job.gpu_models
-        groups: tuple[Group, ...] = ()
+        groups: tuple[LoadGroup, ...] = ()
         for count, requests in job.pod_sets:
             like = (job.is_gang and job.min_count, job.limit_s, job.priority, place, *requests.items())
-            if like not in known:
-                groups = (Group(templates.of(job.group())),) if job.is_gang else ()
-                known[like] = templates.of(job.pod(job.name, requests), without=("schedulingGroup",)), groups
-            template, groups = known[like]
-            pods.append(Pods(template, count, run_us, 0 if groups else None, is_measured=is_measured))
+            if like not in templates_by_key:
+                groups = (
+                    (LoadGroup(templates.number_of_manifest(job.pod_group_manifest())),)
+                    if job.is_gang
+                    else ()
+                )
+                templates_by_key[like] = (
+                    templates.number_of_manifest(
+                        job.pod_manifest(job.name, requests), without=("schedulingGroup",)
+                    ),
+                    groups,
+                )
+            template, groups = templates_by_key[like]
+            pods.append(LoadPods(template, count, run_us, 0 if groups else None, is_measured=is_measured))
         at = VIRTUAL_START_US + int(job.submit_s * SECOND)
         jobs.append(
-            Job(
+            LoadJob(
                 name=job.name,
                 namespace=job.namespace,
                 queue=job.cluster_queue or job.queue or "",
@@ -321,12 +330,12 @@ def load_of_trace(trace: Trace) -> Load:
                 needs=job.min_count if groups else 1,
                 groups=groups,
                 waited_us=None if job.wait_s is None else int(job.wait_s * SECOND),
-                workload=None if job.cluster_queue is None else Workload(priority=job.priority),
+                workload=None if job.cluster_queue is None else LoadWorkload(priority=job.priority),
             )
         )
     return Load(
         begin_us=VIRTUAL_START_US,
-        nodes=tuple(Node(each["metadata"]["name"], canonical_json(each)) for each in trace.nodes),
+        nodes=tuple(LoadNode(each["metadata"]["name"], canonical_json(each)) for each in trace.nodes),
         templates=tuple(templates),
         jobs=tuple(jobs),
         is_recorded=any(job.waited_us is not None for job in jobs),
@@ -337,21 +346,21 @@ def load_of_trace(trace: Trace) -> Load:
     )
 
 
-def without_misfits(load: Load) -> Load:
+def drop_jobs_fitting_no_node(load: Load) -> Load:
     """`load` without the jobs that have a Pod which fits no node. Raises CannotPlan if no job is left."""
     manifests = {each.manifest for node in load.nodes for each in node.history or (node,)}
     nodes = [read_node(msgspec.Raw(each)) for each in manifests if each is not None]
-    shapes = load.shapes()
+    shapes = load.pod_shapes()
     fitting = {shape for shape in set(shapes.values()) if any(fits_if_empty(node, shape) for node in nodes)}
-    jobs: dict[bool, list[Job]] = {True: [], False: []}
+    jobs: dict[bool, list[LoadJob]] = {True: [], False: []}
     for job in load.jobs:
-        jobs[job.is_in_place or all(shapes[each.template] in fitting for each in job.pods)].append(job)
+        jobs[job.is_already_running or all(shapes[each.template] in fitting for each in job.pods)].append(job)
     left_out, without_gpus = dict(load.left_out), dict(load.left_out_without_gpus)
     if misfits := jobs[False]:
-        with_gpus = list(compress(misfits, replace(load, jobs=tuple(misfits)).have_gpus()))
+        with_gpus = list(compress(misfits, replace(load, jobs=tuple(misfits)).jobs_have_gpus()))
         reason = f"fit no node, such as {(with_gpus or misfits)[0].name}"
         left_out[reason], without_gpus[reason] = len(misfits), len(misfits) - len(with_gpus)
-    if all(job.is_in_place for job in jobs[True]):
+    if all(job.is_already_running for job in jobs[True]):
         reasons = "".join(f"; {count} {reason}" for reason, count in left_out.items())
         raise CannotPlan(f"no job to plan with was submitted in this time{reasons}")
     return replace(load, jobs=tuple(jobs[True]), left_out=left_out, left_out_without_gpus=without_gpus)

@@ -1,4 +1,4 @@
-"""The memory that a plan may take. Only Linux tells; elsewhere nothing is refused or limited."""
+"""Limits the memory of a plan. Only Linux reports free memory; elsewhere nothing is refused or limited."""
 
 import resource
 from collections.abc import Iterator
@@ -13,25 +13,27 @@ from ganger.plan.load import CannotPlan, Load
 _POD_BYTES: Final = 600
 _NODE_BYTES: Final = 1500
 """Less than was measured, so that no run is refused which would fit."""
-_LIMITS: Final = {resource.RLIMIT_AS: "VmSize", resource.RLIMIT_DATA: "VmData"}
-_OF_CONTAINER: Final = ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes")
+_USAGE_FIELD_BY_RLIMIT: Final = {resource.RLIMIT_AS: "VmSize", resource.RLIMIT_DATA: "VmData"}
+_CGROUP_LIMIT_FILES: Final = ("/sys/fs/cgroup/memory.max", "/sys/fs/cgroup/memory/memory.limit_in_bytes")
 
 
 @contextmanager
-def within_free_memory() -> Iterator[None]:
+def limit_to_free_memory() -> Iterator[None]:
     """Let this process and its children get a MemoryError where the kernel would kill them."""
     before = resource.getrlimit(resource.RLIMIT_DATA)
-    if (free := free_memory()) is not None:
-        resource.setrlimit(resource.RLIMIT_DATA, (_sizes("self/status")["VmData"] + free, before[1]))
+    if (free := free_memory_bytes()) is not None:
+        resource.setrlimit(
+            resource.RLIMIT_DATA, (_read_proc_sizes("self/status")["VmData"] + free, before[1])
+        )
     try:
         yield
     finally:
         resource.setrlimit(resource.RLIMIT_DATA, before)
 
 
-def refuse_too_large(load: Load, nodes: int) -> None:
+def require_memory_for_run(load: Load, nodes: int) -> None:
     """Raises CannotPlan if a run of `load` with so many `nodes` cannot fit into the free memory."""
-    pods, free = _pods_at_once(load), free_memory()
+    pods, free = _peak_pod_count(load), free_memory_bytes()
     if free is not None and (needed := pods * _POD_BYTES + nodes * _NODE_BYTES) > free:
         raise CannotPlan(
             f"a run with {nodes} nodes and {pods} Pods at once needs at least {needed >> 20} MiB of memory, "
@@ -39,29 +41,29 @@ def refuse_too_large(load: Load, nodes: int) -> None:
         )
 
 
-def free_memory() -> int | None:
+def free_memory_bytes() -> int | None:
     """The bytes that this process can still take, by its machine, its container and its ulimit."""
-    machine, own = _sizes("meminfo"), _sizes("self/status")
+    machine, own = _read_proc_sizes("meminfo"), _read_proc_sizes("self/status")
     if "MemAvailable" not in machine or "VmData" not in own:
         return None
     free = [machine["MemAvailable"] + machine["SwapFree"]]
-    for path in _OF_CONTAINER:
+    for path in _CGROUP_LIMIT_FILES:
         with suppress(OSError, ValueError):  # there is no such file, or it says "max"
             free.append(int(Path(path).read_text(encoding="ascii")) - own["VmRSS"])
-    for kind, used in _LIMITS.items():
+    for kind, used in _USAGE_FIELD_BY_RLIMIT.items():
         if (most := resource.getrlimit(kind)[0]) != resource.RLIM_INFINITY:
             free.append(most - own[used])
     return max(min(free), 0)
 
 
-def _sizes(name: str) -> dict[str, int]:
+def _read_proc_sizes(name: str) -> dict[str, int]:
     path = Path("/proc", name)
     lines = path.read_text(encoding="ascii", errors="replace").splitlines() if path.exists() else []
     return {line.split(":")[0]: int(line.split()[1]) * 1024 for line in lines if line.endswith(" kB")}
 
 
-def _pods_at_once(load: Load) -> int:
-    """The most that exist together even if no job waits. A job in a queue has no Pods yet."""
+def _peak_pod_count(load: Load) -> int:
+    """Return the most Pods that exist at once even if no job waits. A queued job has no Pods yet."""
     ends: list[tuple[int, int]] = []
     most = now = 0
     for job in load.jobs:

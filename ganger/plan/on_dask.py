@@ -19,16 +19,16 @@ from ganger.plan.load import CannotPlan
 
 _T = TypeVar("_T")
 _POLL_S: Final = 0.5
-_PATIENCE_S: Final = 15
-"""How long the cluster may be without a worker or an answer. A nanny restarts a worker in a few seconds."""
-_VERSION: Final = (
+_LOST_TIMEOUT_S: Final = 15
+"""Seconds that the cluster may be without a worker or an answer. A nanny restarts a worker sooner."""
+_VERSION_EXPRESSION: Final = (
     "__import__('importlib.util').util.find_spec('ganger') and "
     "__import__('ganger.domain.log.scheduler_version', fromlist=['']).SCHEDULER"
 )
-"""What the scheduler and the workers are asked. It needs no function of ours, which they may lack."""
+"""Evaluated on the scheduler and the workers. It calls no function of ours, which they may lack."""
 
 
-class DaskRuns(Executor):
+class DaskExecutor(Executor):
     """Raises CannotPlan if the scheduler at `address` does not answer within `connect_s` seconds."""
 
     def __init__(self, address: str, connect_s: float) -> None:
@@ -47,14 +47,14 @@ class DaskRuns(Executor):
         """Raises CannotPlan if the cluster is lost."""
         if self._client.status != "running":
             raise CannotPlan(self._problem)
-        return self._executor.submit(_while_wanted, fn, *args, **kwargs)
+        return self._executor.submit(_run_until_cancelled, fn, *args, **kwargs)
 
     @contextmanager
-    def watched(self, version: str) -> Iterator[Executor]:
-        """Raises CannotPlan if the cluster lacks this `version` of ganger or a worker, or is lost."""
+    def monitor_cluster(self, version: str) -> Iterator[Executor]:
+        """Yield this executor. Raises CannotPlan if the cluster lacks `version` or a worker, or is lost."""
         try:
-            self._check(version)
-            Thread(target=self._watch, daemon=True).start()
+            self._require_version(version)
+            Thread(target=self._close_when_cluster_lost, daemon=True).start()
             yield self
         except KilledWorker as error:
             raise CannotPlan(
@@ -73,33 +73,34 @@ class DaskRuns(Executor):
         with self._closing, suppress(TimeoutError):  # a scheduler that is lost does not answer
             self._client.close()
 
-    def _check(self, version: str) -> None:
-        workers = self._client.run(eval, _VERSION, on_error="return")
+    def _require_version(self, version: str) -> None:
+        workers = self._client.run(eval, _VERSION_EXPRESSION, on_error="return")
         if not workers:
             raise CannotPlan(f"{self._scheduler} has no worker")
         found = {f"the Dask worker at {address}": has for address, has in sorted(workers.items())}
-        found[self._scheduler] = self._client.run_on_scheduler(eval, _VERSION)  # it unpacks each task
+        # It unpacks each task.
+        found[self._scheduler] = self._client.run_on_scheduler(eval, _VERSION_EXPRESSION)
         for where, has in found.items():
             if has != version:
                 has = has if isinstance(has, str) else "no ganger"
                 raise CannotPlan(f"{where} has {has}, but this is {version}")
 
-    def _watch(self) -> None:
+    def _close_when_cluster_lost(self) -> None:
         """Close the client of a cluster that is lost, which cancels the runs."""
         client, seen = self._client, monotonic()
         while not self._ended.wait(_POLL_S):
             try:
-                if client.nthreads(callback_timeout=_PATIENCE_S):
+                if client.nthreads(callback_timeout=_LOST_TIMEOUT_S):
                     seen = monotonic()
-                elif monotonic() - seen > _PATIENCE_S:
-                    self._problem = f"{self._scheduler} has had no worker for {_PATIENCE_S} seconds"
+                elif monotonic() - seen > _LOST_TIMEOUT_S:
+                    self._problem = f"{self._scheduler} has had no worker for {_LOST_TIMEOUT_S} seconds"
                     break
             except (OSError, RuntimeError):
                 break
         self._close()
 
 
-def _while_wanted(function: Callable[..., _T], /, *args: Any, **kwargs: Any) -> _T:
+def _run_until_cancelled(function: Callable[..., _T], /, *args: Any, **kwargs: Any) -> _T:
     """Call `function` in a thread of its own, and stop it when Dask has cancelled this task."""
     worker = get_worker()
     task = worker.state.tasks[worker.get_current_task()]

@@ -1,6 +1,6 @@
 """A job of a load, from its row in the report and the Pods that it had.
 
-The row says what the job is, when it was admitted, and when the Pods that it needs had nodes. The Pods that
+The row shows what the job is, when it was admitted, and when the Pods that it needs had nodes. The Pods that
 it had by then are its *members*, which a run submits together. A Pod that came later either replaced a
 member, or is one of the job's `later` Pods. A failed member of a gang runs until its successor ends. A
 preempted member runs as long as its successor, since a run makes its own victims.
@@ -18,10 +18,10 @@ from msgspec.structs import replace
 from ganger.domain.gpus.cards import gpu_amounts
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.state import objects
-from ganger.plan.load import Group, Job, Pods, Templates
+from ganger.plan.load import LoadGroup, LoadJob, LoadPods, TemplateIndex
 from ganger.report.rows import JobRow
 
-NOT_OF_A_POD: Final = (
+OMITTED_POD_FIELDS: Final = (
     "nodeName",
     "schedulerName",
     "schedulingGates",
@@ -31,11 +31,11 @@ NOT_OF_A_POD: Final = (
 )
 SEEN_LATE: Final = 5 * SECOND
 """A creationTimestamp has whole seconds. The log's own time is better, unless a list found the Pod later."""
-_WITHOUT_LIKE_S: Final = 3600
+_DEFAULT_RUN_TIME_S: Final = 3600
 
 
 @dataclass(eq=False, slots=True)
-class RecordedPod:
+class ObservedPodLife:
     """A Pod, as it was when it was last seen. `template` is None for one that a run cannot have.
 
     It is `ready` when it exists without gates. One that `was_found` on a node is ready since its start.
@@ -71,19 +71,21 @@ class RecordedPod:
 
 
 class RecordedJobs:
-    """Makes the jobs of a log that is read from `begin` to `end`. `lives` are those of all its jobs."""
+    """Builds the jobs of a log that is read from `begin` to `end`. `lives` are the Pods of all its jobs."""
 
-    def __init__(self, lives: Iterable[RecordedPod], templates: Templates, begin: int, end: int) -> None:
+    def __init__(
+        self, lives: Iterable[ObservedPodLife], templates: TemplateIndex, begin: int, end: int
+    ) -> None:
         self._templates, self.begin, self._end = templates, begin, end
         times: dict[object, list[int]] = {}
         for life in lives:
             if life.bound_us is not None and life.ended_us is not None and not life.is_cut_short:
-                for like in _likes(life):
+                for like in _similarity_keys(life):
                     times.setdefault(like, []).append(life.ended_us - life.bound_us)
         self._medians = {like: median_low(each) for like, each in times.items()}
 
-    def job(self, row: JobRow, lives: list[RecordedPod]) -> Job | None:
-        """None if it never had the Pods that it needs without gates."""
+    def build_job(self, row: JobRow, lives: list[ObservedPodLife]) -> LoadJob | None:
+        """Build the job of `row`; None if it never had the Pods that it needs without gates."""
         begin, needs = self.begin, row.needs
         lives = sorted((each for each in lives if each.ready_us < LATEST), key=lambda each: each.ready_us)
         if not lives:
@@ -97,11 +99,11 @@ class RecordedJobs:
 
         # 2. Its members. Pods that failed or were deleted before it had its nodes have been replaced.
         complete = max(lives[-1].ready_us if row.bound is None else row.bound, first[-1], begin)
-        lives = [each for each in lives if not _was_given_up(each, complete, row)]
+        lives = [each for each in lives if not _was_abandoned_before_start(each, complete, row)]
         members = [each for each in lives if each.ready_us <= complete]
         if len(members) < (needs if row.bound is None else 1):
             return None
-        later = _without_successors(members, lives[len(members) :])
+        later = _drop_replacement_pods(members, lives[len(members) :])
         needs = 0 if row.bound is not None and row.bound < begin else min(needs, len(members))
         if sum(each.was_found for each in members) < needs:
             for life in members:  # if these ended before the others had nodes, a gang could never start
@@ -118,29 +120,33 @@ class RecordedJobs:
         numbers = {subject: number for number, subject in enumerate(groups)}
 
         waits_from = max(admitted, begin)  # no run can shorten the wait before the load begins
-        job = Job(
+        job = LoadJob(
             name=f"{row.kind}/{row.namespace}/{row.name}",
             namespace=row.namespace,
             queue=row.queue,
             created_us=row.created,
             submitted_us=submitted,
             delay_us=max(submitted - waits_from, 0),
-            pods=_counted(self._pods(each, numbers, 0) for each in members),
+            pods=_merge_equal_pods(self._to_load_pods(each, numbers, 0) for each in members),
             needs=needs,
-            later=_counted(self._pods(each, numbers, each.ready_us - complete) for each in later),
+            later=_merge_equal_pods(
+                self._to_load_pods(each, numbers, each.ready_us - complete) for each in later
+            ),
             groups=tuple(
-                Group(template, group.kind, numbers.get(f"{objects.COMPOSITE}/{group.parent_key}"), group.uid)
+                LoadGroup(
+                    template, group.kind, numbers.get(f"{objects.COMPOSITE}/{group.parent_key}"), group.uid
+                )
                 for group, template in groups.values()
             ),
         )
-        if job.is_in_place:
+        if job.is_already_running:
             return job
         if row.bound is None:
             return job if row.ended is None else replace(job, deleted_after_us=max(row.ended - submitted, 0))
         return replace(job, waited_us=max(row.bound - waits_from, 0))
 
-    def _pods(self, life: RecordedPod, numbers: dict[str, int], after_us: int) -> Pods:
-        template, run_us, is_measured = life.template, self._run_time(life), life.pod.run_us is None
+    def _to_load_pods(self, life: ObservedPodLife, numbers: dict[str, int], after_us: int) -> LoadPods:
+        template, run_us, is_measured = life.template, self._estimate_run_time(life), life.pod.run_us is None
         assert template is not None
         if (limit_s := life.limit_s) is not None:
             if is_measured and life.bound_us and life.ended_us and run_us and not life.is_cut:
@@ -149,35 +155,42 @@ class RecordedJobs:
             template = self._templates.with_deadline(template, limit_s)
         group = numbers[life.groups[-1][0].subject] if life.groups else None
         node, since = (life.pod.node, life.bound_us) if life.was_found and not after_us else (None, None)
-        return Pods(template, 1, run_us, group, node, since, is_measured, after_us, life.bound_us is not None)
+        return LoadPods(
+            template, 1, run_us, group, node, since, is_measured, after_us, life.bound_us is not None
+        )
 
-    def _run_time(self, life: RecordedPod) -> int | None:
-        """None: for ever. If it is not known, it is the median of the most similar Pods that have ended."""
+    def _estimate_run_time(self, life: ObservedPodLife) -> int | None:
+        """Return the run time; None: for ever. If unknown, the median of the most similar ended Pods."""
         if life.pod.run_us is not None:
             return life.pod.run_us
         if life.bound_us is not None and life.ended_us is not None and not life.is_cut:
             return life.ended_us - life.bound_us
         if not life.pod.spec.ends and (life.ended_us is None or life.is_cut):
             return None
-        known = (self._medians[each] for each in _likes(life) if each in self._medians)
-        usual = next(known, _WITHOUT_LIKE_S * SECOND)
+        known = (self._medians[each] for each in _similarity_keys(life) if each in self._medians)
+        usual = next(known, _DEFAULT_RUN_TIME_S * SECOND)
         return max(usual, 0 if life.bound_us is None else (life.ended_us or self._end) - life.bound_us)
 
 
-def _likes(life: RecordedPod) -> tuple[object, ...]:
-    """Pods are similar if they have the same spec, else if they request the same GPUs, else in any case."""
+def _similarity_keys(life: ObservedPodLife) -> tuple[object, ...]:
+    """Return keys for similar Pods, the closest first: same shape, same GPU requests, any Pod."""
     shape = life.pod.spec.shape
     return shape, gpu_amounts(shape.requests), None
 
 
-def _was_given_up(life: RecordedPod, complete: int, row: JobRow) -> bool:
+def _was_abandoned_before_start(life: ObservedPodLife, complete: int, row: JobRow) -> bool:
     if life.ended_us is None or life.has_succeeded or life.is_cut:
         return False
     return life.ended_us < complete or (life.bound_us is None and row.bound is not None)
 
 
-def _without_successors(members: list[RecordedPod], later: list[RecordedPod]) -> list[RecordedPod]:
-    """The `later` Pods that replace neither a victim nor a member of their PodGroup."""
+def _drop_replacement_pods(
+    members: list[ObservedPodLife], later: list[ObservedPodLife]
+) -> list[ObservedPodLife]:
+    """The `later` Pods that replace neither a victim nor a member of their PodGroup.
+
+    A replaced member gets the end, or the run time, of its replacement.
+    """
     leaving: dict[str | None, list[tuple[int, int]]] = {}
     for number, member in enumerate(members):
         if member.groups or member.was_preempted:
@@ -199,5 +212,5 @@ def _without_successors(members: list[RecordedPod], later: list[RecordedPod]) ->
     return others
 
 
-def _counted(pods: Iterable[Pods]) -> tuple[Pods, ...]:
+def _merge_equal_pods(pods: Iterable[LoadPods]) -> tuple[LoadPods, ...]:
     return tuple(replace(each, count=count) for each, count in Counter(pods).items())

@@ -29,43 +29,43 @@ from ganger.domain.state.totals import is_extended_resource
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, KUEUE_KINDS, KUEUE_WORKLOAD
 from ganger.history.observed_preemptions import PREEMPTION_REASONS
 from ganger.history.times.moments import Moment
-from ganger.plan.load import Job, Load, Node, NodeChange, QueueChange, Templates
-from ganger.plan.recorded_jobs import NOT_OF_A_POD, SEEN_LATE, RecordedJobs, RecordedPod
+from ganger.plan.load import KueueChange, Load, LoadJob, LoadNode, NodeChange, TemplateIndex
+from ganger.plan.recorded_jobs import OMITTED_POD_FIELDS, SEEN_LATE, ObservedPodLife, RecordedJobs
 from ganger.plan.recorded_workloads import RecordedWorkloads
-from ganger.report.pod_life import Seen
+from ganger.report.pod_life import SeenTime
 from ganger.report.tracker import JobTracker
 from ganger.worker.cluster import Cluster
 from ganger.worker.folded_log import first_state
 
-_NOT_OF_A_GROUP: Final = (FOLLOWERS, "parentCompositePodGroupName", "resourceClaims")
-_OF_NODES: Final = ("DaemonSet", "Node")
+_OMITTED_GROUP_FIELDS: Final = (FOLLOWERS, "parentCompositePodGroupName", "resourceClaims")
+_DAEMON_OWNER_KINDS: Final = ("DaemonSet", "Node")
 """The owners of Pods that come with a node."""
-_QUEUES: Final = {"kueue.x-k8s.io": "Kueue", "volcano.sh": "Volcano", "run.ai": "KAI"}
-"""By how the API groups of their objects end."""
+_QUEUE_SYSTEMS: Final = {"kueue.x-k8s.io": "Kueue", "volcano.sh": "Volcano", "run.ai": "KAI"}
+"""The names of queueing systems, by the suffix of their API groups."""
 
 
-def load_of_store(cluster: Cluster, since: Moment | None, until: Moment | None) -> Load:
+def read_load_from_store(cluster: Cluster, since: Moment | None, until: Moment | None) -> Load:
     """The jobs that ran or waited at `since`, and those submitted up to `until`, with their later ends."""
     state = first_state(cluster.log) if since is None else cluster.state_at(since.position)
-    reading = LoadReading(cluster, state, None if until is None else until.now)
+    reading = LoadBuilder(cluster, state, None if until is None else until.now)
     begin = since.now if since is not None and since.position else state.at
     for stored in cluster.log.read(state.position, cluster.state.position):
         event = EVENT_READER.decode_event(stored.type, stored.line)
         begin = begin or event.at
-        reading.see(event)
-    return reading.load(begin)
+        reading.apply_event(event)
+    return reading.build_load(begin)
 
 
-class LoadReading:
+class LoadBuilder:
     """Makes a load from the events after `state`, of the jobs that are submitted up to `until`."""
 
     def __init__(self, cluster: Cluster, state: State, until: int | None) -> None:
         self._cluster, self._state, self._until = cluster, state, until
-        self._tracker, self._templates = JobTracker(cluster, state), Templates()
+        self._tracker, self._templates = JobTracker(cluster, state), TemplateIndex()
         self._group_templates: dict[int, int] = {}
-        self._lives: dict[str, RecordedPod] = {}
+        self._lives: dict[str, ObservedPodLife] = {}
         """Of the Pods that have not ended, by key."""
-        self.of_jobs: list[RecordedPod] = []
+        self.of_jobs: list[ObservedPodLife] = []
         """Of all Pods but those that come with a node."""
         self._complete: set[str] = set()
         """The uids of the root groups that have had their quorum."""
@@ -77,41 +77,43 @@ class LoadReading:
         alive = [pod for pod in state.pods.values() if not pod.terminal]
         manifests = cluster.manifests_at([pod.manifest for pod in alive])
         for pod in sorted(alive, key=lambda pod: pod.arrival):
-            self._add(pod, manifests[pod.manifest], pod.queued_us)
+            self._add_pod(pod, manifests[pod.manifest], pod.queued_us)
 
-    def see(self, event: ev.Event) -> None:
+    def apply_event(self, event: ev.Event) -> None:
         payload, state = event.payload, self._state
         if isinstance(payload, ev.PodDeleted) and payload.key in self._lives:
-            self._note_job(self._lives[payload.key])
-        self._tracker.follow((event,))
-        self._queues.see(payload)
-        self._workloads.see(payload)
+            self._update_job_and_deadline(self._lives[payload.key])
+        self._tracker.fold_events((event,))
+        self._queues.apply_event(payload)
+        self._workloads.apply_event(payload)
         match payload:
             case ev.PodAdded() if not state.pods[payload.key].terminal:
-                self._add(state.pods[payload.key], msgspec.json.decode(payload.object), event.at)
+                self._add_pod(state.pods[payload.key], msgspec.json.decode(payload.object), event.at)
             case ev.PodUpdated(key=key, times=times):  # it may have ended while nothing was recorded
-                self._follow(key, Seen(event.at).when(times.finished if times else None), payload.object)
+                self._update_pod_life(
+                    key, SeenTime(event.at).best_time(times.finished if times else None), payload.object
+                )
             case (
                 ev.PodDeleted(key=key) | ev.PodBound(pod=key) | ev.PodPlaced(pod=key) | ev.PodEvicted(pod=key)
             ):
-                self._follow(key, event.at)
+                self._update_pod_life(key, event.at)
             case ev.Added() | ev.Updated() if (kind := ev.kind_of(payload)).endswith("PodGroup"):
                 for leaf in state.leaves_of(kind, payload.key):
                     members = state.members_of(leaf)
                     for key in (*members.bound, *members.pending, *members.foreign):
-                        self._follow(key, event.at)
+                        self._update_pod_life(key, event.at)
             case ev.NodeAdded(key=key) | ev.NodeUpdated(key=key) | ev.NodeDeleted(key=key):
                 self._nodes.note(key)
             case _:
                 pass
 
-    def _add(self, pod: objects.Pod, manifest: dict[str, Any], at: int) -> None:
+    def _add_pod(self, pod: objects.Pod, manifest: dict[str, Any], at: int) -> None:
         owners = manifest["metadata"].get("ownerReferences") or ()
-        owner = next((each for each in owners if each.get("kind") in _OF_NODES), None)
+        owner = next((each for each in owners if each.get("kind") in _DAEMON_OWNER_KINDS), None)
         daemon = owner and (
             f"{pod.namespace}/{owner.get('name')}" if owner["kind"] == "DaemonSet" else pod.key
         )
-        life = self._lives[pod.key] = RecordedPod(
+        life = self._lives[pod.key] = ObservedPodLife(
             pod, self._template_of(pod, manifest), daemon, pod.node is not None
         )
         if daemon is None:
@@ -121,24 +123,27 @@ class LoadReading:
             life.ready_us = life.bound_us = at if pod.started_us is None else pod.started_us
         elif not pod.spec.gates:
             life.ready_us = pod.created_us if pod.created_us < at - SEEN_LATE else at
-        self._follow(pod.key, at)
+        self._update_pod_life(pod.key, at)
 
     def _template_of(self, pod: objects.Pod, manifest: dict[str, Any]) -> int | None:
         notes = (KAI_PREFERRED, PREFERRED_TOPOLOGY, REQUIRED_TOPOLOGY)
-        return None if pod.spec.entries else self._templates.of(manifest, without=NOT_OF_A_POD, notes=notes)
+        return (
+            None
+            if pod.spec.entries
+            else self._templates.number_of_manifest(manifest, without=OMITTED_POD_FIELDS, notes=notes)
+        )
 
-    def _follow(self, key: str, at: int, manifest: object = None) -> None:
-        """Note what has become of the Pod `key`."""
+    def _update_pod_life(self, key: str, at: int, manifest: object = None) -> None:
         life, pod = self._lives.get(key), self._state.pods.get(key)
         if life is None:
             return
-        self._note_job(life)
+        self._update_job_and_deadline(life)
         if pod is None or pod.terminal or pod.deletion is not None:
             life.leaves_us = min(life.leaves_us, at)
         if pod is not None and not pod.terminal:  # an eviction can be called off
             life.was_preempted = pod.disruption is not None and pod.disruption.reason in PREEMPTION_REASONS
         if life.daemon is not None and life.template is not None and life.pod.node is not None:
-            self._nodes.note_daemon(
+            self._nodes.record_daemon_pod(
                 life.pod.node, life.daemon, None if life.leaves_us < LATEST else life.template
             )
         if pod is None or pod.terminal:
@@ -152,17 +157,17 @@ class LoadReading:
         if life.ready_us == LATEST and not pod.spec.gates:
             life.ready_us = at
         if pod.group is not None and (life.bound_us is None or not life.groups):
-            self._note_groups(life, pod.group)
+            self._update_pod_groups(life, pod.group)
         if life.bound_us is None and pod.bound_to is not None:
             life.bound_us = at
-            self._keep_in_domain(life, pod.bound_to)
+            self._pin_leader_to_domain(life, pod.bound_to)
 
-    def _note_job(self, life: RecordedPod) -> None:
-        """Its job and its deadline can change until the Pod has gone, since objects arrive in any order."""
-        life.job = self._tracker.id_of(life.pod) or life.job
+    def _update_job_and_deadline(self, life: ObservedPodLife) -> None:
+        """The job and the deadline can change until the Pod is gone: objects arrive in any order."""
+        life.job = self._tracker.row_id_of(life.pod) or life.job
         life.limit_s = max_run_seconds(self._state, life.pod) or life.limit_s
 
-    def _note_groups(self, life: RecordedPod, key: str) -> None:
+    def _update_pod_groups(self, life: ObservedPodLife, key: str) -> None:
         life.group, chain = key, self._state.chain_to_root(key)
         if chain.root is not None:
             life.groups = tuple((each, self._group_template(each)) for each in reversed(chain.groups))
@@ -171,8 +176,8 @@ class LoadReading:
             if (followers := chain.groups[0].followers_of(life.pod)) is not None:
                 life.leads_in = followers.topology_key
 
-    def _keep_in_domain(self, life: RecordedPod, node: str) -> None:
-        """The followers of a leader select the domain of its node. So in a run, it has to go there too."""
+    def _pin_leader_to_domain(self, life: ObservedPodLife, node: str) -> None:
+        """Make a leader select its node's topology domain, since its followers select that domain."""
         key, nodes = life.leads_in, self._state.nodes
         if key is not None and node in nodes and (domain := nodes.facts(node).labels.get(key)) is not None:
             manifest = self._cluster.manifest_at(life.pod.manifest)
@@ -185,21 +190,21 @@ class LoadReading:
         if group.manifest not in self._group_templates:
             manifest = self._cluster.manifest_at(group.manifest)
             manifest["metadata"].pop("labels", None)
-            self._group_templates[group.manifest] = self._templates.of(
-                manifest, without=_NOT_OF_A_GROUP, notes=(SYSTEM_ANNOTATION,)
+            self._group_templates[group.manifest] = self._templates.number_of_manifest(
+                manifest, without=_OMITTED_GROUP_FIELDS, notes=(SYSTEM_ANNOTATION,)
             )
         return self._group_templates[group.manifest]
 
-    def load(self, begin: int) -> Load:
+    def build_load(self, begin: int) -> Load:
         for life in self._lives.values():
-            self._note_job(life)
-        jobs, left_out, without_gpus = self._jobs(begin)
+            self._update_job_and_deadline(life)
+        jobs, left_out, without_gpus = self._build_jobs(begin)
         # After the window, nodes matter only to the jobs that still wait.
         starts = (job.submitted_us + (job.waited_us or 0) for job in jobs)
         last = LATEST if self._until is None else max(self._until, *starts, 0)
         return Load(
             begin_us=begin,
-            nodes=self._nodes.nodes(self._cluster, begin, last),
+            nodes=self._nodes.build_nodes(self._cluster, begin, last),
             templates=tuple(self._templates),
             jobs=tuple(sorted(jobs, key=lambda job: job.submitted_us)),
             is_recorded=True,
@@ -207,27 +212,27 @@ class LoadReading:
             left_out_without_gpus=without_gpus,
             with_fractions=len(self._with_fractions),
             end_us=self._state.at,
-            limits=tuple(self._limits()),
+            limits=tuple(self._limitation_notes()),
             queues=self._queues.changes(begin),
             fair_sharing=self._queues.fair_sharing,
-            delays=self._workloads.delays(),
+            delays=self._workloads.median_delays(),
             gpu_resources=self._state.gpu_claims.named,
         )
 
-    def _jobs(self, begin: int) -> tuple[list[Job], Counter[str], Counter[str]]:
+    def _build_jobs(self, begin: int) -> tuple[list[LoadJob], Counter[str], Counter[str]]:
         """The jobs in the order of their first Pods, those left out by reason, and those without GPUs."""
-        rows = {row.id: row for row in (*self._tracker.take_closed()[0], *self._tracker.open_rows())}
+        rows = {row.id: row for row in (*self._tracker.pop_closed_rows()[0], *self._tracker.open_rows())}
         until = LATEST if self._until is None else self._until
-        lives_of: dict[str | None, list[RecordedPod]] = {}
+        lives_of: dict[str | None, list[ObservedPodLife]] = {}
         for life in self.of_jobs:
             lives_of.setdefault(life.job, []).append(life)
-        queued = self._workloads.of_jobs(lives_of) if self._queues.has_queues else {}
+        queued = self._workloads.workloads_by_job(lives_of) if self._queues.has_queues else {}
         recorded = RecordedJobs(self.of_jobs, self._templates, begin, self._state.at)
         jobs, unsure, without_gpus = [], Counter[str](), Counter[str]()
         for row in (rows[each] for each in dict.fromkeys([*lives_of, *rows]) if each in rows):
             lives = lives_of.get(row.id, [])
             is_over = row.bound is not None or (row.ended is not None and row.ended < begin)
-            if row.created > until or row.kind in _OF_NODES or (is_over and not lives):
+            if row.created > until or row.kind in _DAEMON_OWNER_KINDS or (is_over and not lives):
                 continue
             roots = {each.groups[0][0].uid for each in lives if each.groups}
             is_complete = row.bound is not None or roots <= self._complete
@@ -241,20 +246,22 @@ class LoadReading:
                 left_out["claim devices"] += 1
             elif row.id in queued:
                 for each in queued[row.id]:
-                    made = self._workloads.job(each, row, recorded, self._queues.node_labels)
+                    made = self._workloads.build_job(each, row, recorded, self._queues.node_labels)
                     if isinstance(made, str):
                         left_out[made] += 1
                     elif made.submitted_us <= until:
                         jobs.append(made)
-            elif not is_complete or (job := recorded.job(row, lives)) is None:
+            elif not is_complete or (job := recorded.build_job(row, lives)) is None:
                 left_out["never had all their Pods, or kept their gates"] += 1
             elif job.submitted_us <= until:
                 jobs.append(job)
         return jobs, unsure + without_gpus, without_gpus
 
-    def _limits(self) -> list[str]:
+    def _limitation_notes(self) -> list[str]:
         kinds = [kind for kind, some in self._state.read_objects.items() if some and "Queue." in kind]
-        systems = sorted({name for end, name in _QUEUES.items() if any(kind.endswith(end) for kind in kinds)})
+        systems = sorted(
+            {name for end, name in _QUEUE_SYSTEMS.items() if any(kind.endswith(end) for kind in kinds)}
+        )
         unknown = [name for name in systems if name != "Kueue" or not self._queues.has_queues]
         return [
             *(f"the queues of {name}: in a run, only nodes keep a job waiting" for name in unknown),
@@ -265,7 +272,7 @@ class LoadReading:
 
 
 def config_of_store(state: State) -> ev.SchedulerConfigured:
-    """How the cluster decides, for Pods that name no scheduler. Of another scheduler, a log knows nothing."""
+    """Return the cluster's configuration for the default scheduler; the defaults if others schedule it."""
     if state.others_decide:
         return ev.SchedulerConfigured()
     profile = state.config.profile_of((state.schedules or state.config.scheduler_names)[0])
@@ -276,7 +283,7 @@ def config_of_store(state: State) -> ev.SchedulerConfigured:
 # The nodes of a log, each with its history and its daemons.
 
 
-class _Version(NamedTuple):
+class _NodeVersion(NamedTuple):
     """A node from the time `at` on, when it had so many `pods`. Without `facts`, it is deleted."""
 
     at: int
@@ -286,11 +293,11 @@ class _Version(NamedTuple):
 
 
 class RecordedNodes:
-    """Follows `state` from now on."""
+    """Tracks the versions and the daemon Pods of the nodes in `state`."""
 
     def __init__(self, state: State) -> None:
         self._state = state
-        self._versions: dict[str, list[_Version]] = {}
+        self._versions: dict[str, list[_NodeVersion]] = {}
         self._created: dict[str, int] = {}
         self._daemons: dict[str, dict[str, int]] = {}
         self._most_daemons: dict[str, tuple[int, ...]] = {}
@@ -298,20 +305,20 @@ class RecordedNodes:
             self.note(name)
 
     def note(self, name: str) -> None:
-        """The node was added, updated or deleted. A heartbeat or a new image is no change."""
+        """Record that a node was added, updated or deleted. A heartbeat or a new image is no change."""
         state, versions = self._state, self._versions.setdefault(name, [])
         at, pods = state.at, sum(state.nodes.pods(name).values())
         if (record := state.node_records.get(name)) is None:
-            versions.append(_Version(at, None, 0, pods))
+            versions.append(_NodeVersion(at, None, 0, pods))
             return
         facts, last = replace(state.nodes.facts(name), images={}), versions[-1] if versions else None
         self._created.setdefault(name, record.created_us)
         if (last is None or last.facts is None) and record.created_us < at - SEEN_LATE:
             at = max(record.created_us, last.at if last else 0)
         if last is None or last.facts != facts:
-            versions.append(_Version(at, facts, record.manifest, pods))
+            versions.append(_NodeVersion(at, facts, record.manifest, pods))
 
-    def note_daemon(self, node: str, owner: str, template: int | None) -> None:
+    def record_daemon_pod(self, node: str, owner: str, template: int | None) -> None:
         """`owner` has a Pod of `template` on `node`; with None, it has none there any more."""
         daemons = self._daemons.setdefault(node, {})
         if template is None:
@@ -321,8 +328,8 @@ class RecordedNodes:
         if len(daemons) >= len(self._most_daemons.get(node, ())):
             self._most_daemons[node] = tuple(daemons.values())
 
-    def nodes(self, cluster: Cluster, begin: int, last: int) -> tuple[Node, ...]:
-        """With the changes up to `last`. A node that is older than `begin` is there from the beginning."""
+    def build_nodes(self, cluster: Cluster, begin: int, last: int) -> tuple[LoadNode, ...]:
+        """Return the nodes with their changes up to `last`. One older than `begin` is there at the start."""
         kept = {name: [x for x in versions if x.at <= last] for name, versions in self._versions.items()}
         found = cluster.manifests_at([x.position for versions in kept.values() for x in versions if x.facts])
         manifests = {position: canonical_json(manifest) for position, manifest in found.items()}
@@ -333,18 +340,18 @@ class RecordedNodes:
             history = [NodeChange(x.at, manifests[x.position] if x.facts else None, x.pods) for x in versions]
             if min(self._created[name], versions[0].at) <= begin:
                 history[0] = replace(history[0], at_us=0)
-            usual = manifests[_usual(versions, min(last, self._state.at)).position]
+            usual = manifests[_typical_node_version(versions, min(last, self._state.at)).position]
             is_constant = len(history) == 1 and not history[0].at_us
             nodes.append(
-                Node(name, usual, self._most_daemons.get(name, ()), () if is_constant else tuple(history))
+                LoadNode(name, usual, self._most_daemons.get(name, ()), () if is_constant else tuple(history))
             )
         return tuple(nodes)
 
 
-def _usual(versions: list[_Version], end: int) -> _Version:
+def _typical_node_version(versions: list[_NodeVersion], end: int) -> _NodeVersion:
     """The version that lasted longest among those in which the node was in service and had its devices."""
 
-    def rank(version: _Version, until: int) -> tuple[object, ...]:
+    def rank(version: _NodeVersion, until: int) -> tuple[object, ...]:
         if (facts := version.facts) is None:
             return ()
         in_service = not facts.unschedulable and all(map(is_safe_to_tolerate, facts.taints))
@@ -363,41 +370,41 @@ _KINDS: Final = {each.name: each.kind.name for each in KUEUE_KINDS if each is no
 
 
 class RecordedQueues:
-    """Follows `state` from now on. Kueue can add the `node_labels` to the selector of a Pod."""
+    """Tracks Kueue's objects in `state`. Kueue can add the `node_labels` to the selector of a Pod."""
 
     def __init__(self, state: State) -> None:
         self.node_labels: set[str] = set()
         self.fair_sharing = self.has_queues = False
         self._state = state
-        self._changes: list[tuple[int, QueueChange]] = []
+        self._changes: list[tuple[int, KueueChange]] = []
         """With each change, the creation of its object if the log sees that for the first time."""
         self._last: dict[tuple[str, str], bytes | None] = {}
         for kind in _KINDS:
             for key in sorted(state.read_objects.get(kind, ())):
-                self._object(kind, key)
+                self._record_kueue_object(kind, key)
         for name in sorted(state.other_objects.get(NAMESPACE.name, ())):
-            self._namespace(name)
+            self._record_namespace(name)
 
-    def see(self, payload: ev.Payload) -> None:
+    def apply_event(self, payload: ev.Payload) -> None:
         match payload:
             case ev.ObjectObserved(kind=kind) | ev.ObjectGone(kind=kind) if kind in _KINDS:
-                self._object(kind, payload.key)
+                self._record_kueue_object(kind, payload.key)
             case ev.NamespaceAdded() | ev.NamespaceUpdated():
-                self._namespace(payload.key)
+                self._record_namespace(payload.key)
             case _:
                 pass
 
-    def changes(self, begin: int) -> tuple[QueueChange, ...]:
-        """An object that is older than `begin` counts from then, even if a list brought it later."""
+    def changes(self, begin: int) -> tuple[KueueChange, ...]:
+        """Return the changes by time. An object older than `begin` counts from then, even if listed later."""
         dated = (
-            QueueChange(begin if created <= begin else each.at_us, each.kind, each.key, each.manifest)
+            KueueChange(begin if created <= begin else each.at_us, each.kind, each.key, each.manifest)
             for created, each in self._changes
         )
         return tuple(sorted(dated, key=lambda each: each.at_us)) if self.has_queues else ()
 
-    def _object(self, kind: str, key: str) -> None:
+    def _record_kueue_object(self, kind: str, key: str) -> None:
         if (found := self._state.read_objects[kind].get(key)) is None:
-            self._note(_KINDS[kind], key, None, self._state.at)
+            self._append_if_changed(_KINDS[kind], key, None, self._state.at)
             return
         manifest = found.manifest
         spec, status, metadata = manifest.get("spec", {}), manifest.pop("status", {}), manifest["metadata"]
@@ -407,19 +414,21 @@ class RecordedQueues:
             spec.get("nodeLabels", ()), (x.get("nodeLabel") for x in spec.get("levels", ()))
         )
         manifest["metadata"] = {name: metadata[name] for name in ("name", "namespace") if name in metadata}
-        self._note(_KINDS[kind], key, manifest, parse_time_or(metadata.get("creationTimestamp"), 0))
+        self._append_if_changed(
+            _KINDS[kind], key, manifest, parse_time_or(metadata.get("creationTimestamp"), 0)
+        )
 
-    def _namespace(self, name: str) -> None:
+    def _record_namespace(self, name: str) -> None:
         labels = {
             **self._state.nodes.pods_on_nodes.namespaces.get(name, {}),
             "kubernetes.io/metadata.name": name,
         }
-        self._note(NAMESPACE.name, name, {"metadata": {"name": name, "labels": labels}}, 0)
+        self._append_if_changed(NAMESPACE.name, name, {"metadata": {"name": name, "labels": labels}}, 0)
 
-    def _note(self, kind: str, key: str, manifest: dict[str, Any] | None, created: int) -> None:
+    def _append_if_changed(self, kind: str, key: str, manifest: dict[str, Any] | None, created: int) -> None:
         body, at = None if manifest is None else canonical_json(manifest), self._state.at
         if body != self._last.get((kind, key)):
             self._changes.append(
-                (at if (kind, key) in self._last else created, QueueChange(at, kind, key, body))
+                (at if (kind, key) in self._last else created, KueueChange(at, kind, key, body))
             )
             self._last[kind, key] = body

@@ -1,7 +1,7 @@
 """The jobs of a log that waited in Kueue's queues, and the delays of the controllers.
 
 Kueue admits Workloads, so each one is a job of the load: a LeaderWorkerSet has one for each replica. A run
-decides anew what the queues had decided. So a job keeps nothing of its admission: not the time, not the
+decides anew what the queues had decided. So a job retains nothing of its admission: not the time, not the
 flavor, and of the runs between its evictions only the last.
 """
 
@@ -28,24 +28,25 @@ from ganger.domain.workloads.jobs.registry import READERS, kind_names
 from ganger.domain.workloads.queues.kueue.reading import KueueReading
 from ganger.domain.workloads.queues.kueue.workloads import admission_gates
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_WORKLOAD
-from ganger.plan.load import Delays, Job, Templates, Workload
-from ganger.plan.recorded_jobs import NOT_OF_A_POD, SEEN_LATE, RecordedJobs, RecordedPod
-from ganger.report.pod_life import Seen
+from ganger.plan.load import KueueDelays, LoadJob, LoadWorkload, TemplateIndex
+from ganger.plan.recorded_jobs import OMITTED_POD_FIELDS, SEEN_LATE, ObservedPodLife, RecordedJobs
+from ganger.report.pod_life import SeenTime
 from ganger.report.rows import JobRow
 from ganger.report.tracker import JobTracker
 
 _KIND: Final = KUEUE_WORKLOAD.name
-_RECLAIMING: Final = {"Pod", *kind_names(each for each in READERS if each.returns_quota_early)}
+_RECLAIMING_OWNERS: Final = {"Pod", *kind_names(each for each in READERS if each.returns_quota_early)}
 """The owners of Workloads that can have reclaimable Pods. Source: Kueue 0.19, pkg/controller/jobs."""
 _REQUEUE_US: Final = SECOND
 """Source: Kueue 0.19, requeueBatchPeriod."""
 
 
 @dataclass(eq=False, slots=True)
-class Queued:
+class RecordedWorkload:
     """A Workload, as it was when it was first admitted or last waited. `job` is the id of its row.
 
-    `evictions` are when each began and when the quota was free. In `pauses` a user kept it out of its queue.
+    `evictions` are when each began and when the quota was free. In `pauses` a user had deactivated or gated
+    it.
     """
 
     found: ReadObject
@@ -57,22 +58,22 @@ class Queued:
     is_running: bool = False
     evictions: list[list[int]] = field(default_factory=list)
     pauses: list[list[int]] = field(default_factory=list)
-    lives: list[RecordedPod] = field(default_factory=list)
+    lives: list[ObservedPodLife] = field(default_factory=list)
     is_whole_job: bool = True
 
-    def read(self, whole: Section, seen: Seen) -> None:
+    def update_from_manifest(self, whole: Section, seen: SeenTime) -> None:
         """Raises ValueError as a Section does."""
         names = ("QuotaReserved", "Evicted", "Finished")
         said = (whole.at("status").first_true_condition("", name) for name in names)
-        reserved, evicted, finished = (seen.when(each.since or None) if each else None for each in said)
+        reserved, evicted, finished = (seen.best_time(each.since or None) if each else None for each in said)
         if self.is_running and (evicted or not reserved) and not finished:
             self.evictions.append([evicted or seen.at, LATEST])
         self.is_running = bool(reserved and not evicted)
         self.admitted, self.finished = self.admitted or reserved, self.finished or finished
         if self.is_running or not reserved:
-            _end(self.evictions, seen.at)
+            _close_last_period(self.evictions, seen.at)
         if whole.at("spec").fields.get("active", True) and not admission_gates(whole):
-            _end(self.pauses, seen.at)
+            _close_last_period(self.pauses, seen.at)
         elif not self.is_paused:
             self.pauses.append([seen.at, LATEST])
 
@@ -80,10 +81,10 @@ class Queued:
     def is_paused(self) -> bool:
         return bool(self.pauses) and self.pauses[-1][1] == LATEST
 
-    def last_run(self) -> list[RecordedPod]:
+    def pods_of_last_run(self) -> list[ObservedPodLife]:
         """The Pods of its last run. Marks those that an eviction has cut short, unless it ended the job."""
         ends = [free for _, free in self.evictions[: -1 if self.is_paused else None]]
-        runs: dict[int, list[RecordedPod]] = {}
+        runs: dict[int, list[ObservedPodLife]] = {}
         for life in (each for each in self.lives if each.ready_us < LATEST):
             runs.setdefault(number := bisect_right(ends, life.ready_us), []).append(life)
             life.is_cut = number < len(ends) and not life.has_succeeded
@@ -91,62 +92,68 @@ class Queued:
 
 
 class RecordedWorkloads:
-    """Follows the State of `tracker` from now on. `limits` are what a run cannot know of its jobs."""
+    """Tracks the Workloads in the State of `tracker`. `limits` are what a run cannot know of its jobs."""
 
     def __init__(
-        self, tracker: JobTracker, templates: Templates, group_template: Callable[[objects.Group], int]
+        self, tracker: JobTracker, templates: TemplateIndex, group_template: Callable[[objects.Group], int]
     ) -> None:
         self.limits: set[str] = set()
         self._tracker, self._state = tracker, tracker.state
         self._templates, self._group_template = templates, group_template
-        self._all: dict[str, Queued] = {}
-        self._samples: dict[str, list[int]] = {name: [] for name in Delays.__struct_fields__}
+        self._all: dict[str, RecordedWorkload] = {}
+        self._samples: dict[str, list[int]] = {name: [] for name in KueueDelays.__struct_fields__}
         for _, found in sorted(self._state.read_objects.get(_KIND, {}).items()):
-            self._read(found)
+            self._update_workload(found)
 
-    def see(self, payload: ev.Payload) -> None:
+    def apply_event(self, payload: ev.Payload) -> None:
         if isinstance(payload, ev.ObjectObserved) and payload.kind == _KIND:
-            self._read(self._state.read_objects[_KIND][payload.key])
+            self._update_workload(self._state.read_objects[_KIND][payload.key])
 
-    def _read(self, found: ReadObject) -> None:
-        whole, seen = Section(found.manifest), Seen(self._state.at)
+    def _update_workload(self, found: ReadObject) -> None:
+        whole, seen = Section(found.manifest), SeenTime(self._state.at)
         name = f"{found.key}/{found.arrival}"
-        with suppress(ValueError):  # `of_jobs` tells of a Workload that cannot be read
+        with suppress(ValueError):  # `workloads_by_job` reports a Workload that cannot be read
             if name not in self._all:
-                self._all[name] = Queued(found, seen.when(whole.at("metadata").time("creationTimestamp")))
+                self._all[name] = RecordedWorkload(
+                    found, seen.best_time(whole.at("metadata").time("creationTimestamp"))
+                )
             queued = self._all[name]
             queued.found = queued.found if queued.admitted else found
-            self._note_job(queued)
-            queued.read(whole, seen)
+            self._update_job_and_group(queued)
+            queued.update_from_manifest(whole, seen)
 
-    def _note_job(self, queued: Queued) -> None:
+    def _update_job_and_group(self, queued: RecordedWorkload) -> None:
         key, groups = queued.found.key, self._state.groups
         group = groups.get(suffixed_gang_key(key, "Kueue")) or groups.get(key)
         if group is not None and group.uid == queued.found.uid:
-            queued.job = self._tracker.id_of(group) or queued.job
+            queued.job = self._tracker.row_id_of(group) or queued.job
             queued.groups = ((group, self._group_template(group)),)
 
-    def of_jobs(self, lives_of: Mapping[str | None, list[RecordedPod]]) -> dict[str | None, list[Queued]]:
-        """The Workloads of each row, with their Pods. It ends the following, as it changes the State."""
+    def workloads_by_job(
+        self, lives_of: Mapping[str | None, list[ObservedPodLife]]
+    ) -> dict[str | None, list[RecordedWorkload]]:
+        """Return the Workloads of each row, with their Pods. Call it last: it changes the State."""
         self._state.read_objects[_KIND] = {name: each.found for name, each in self._all.items()}
         self._reading = KueueReading(self._state)
-        found: dict[str | None, list[Queued]] = {}
+        found: dict[str | None, list[RecordedWorkload]] = {}
         for name, queued in sorted(self._all.items(), key=lambda each: each[1].created):
-            self._note_job(queued)
+            self._update_job_and_group(queued)
             if name in self._reading.stored:
                 found.setdefault(queued.job, []).append(queued)
             else:
                 self.limits.add("Workloads that cannot be read: their jobs need no quota")
         for job, some in found.items():
-            found[job] = self._with_pods(some, lives_of.get(job, []) if job else [])
+            found[job] = self._assign_pods_to_workloads(some, lives_of.get(job, []) if job else [])
         return found
 
-    def _with_pods(self, some: list[Queued], lives: list[RecordedPod]) -> list[Queued]:
-        """Those of a job's Workloads that count. One that left without Pods was made anew, or is history."""
-        by_key: dict[str, list[Queued]] = {}
+    def _assign_pods_to_workloads(
+        self, some: list[RecordedWorkload], lives: list[ObservedPodLife]
+    ) -> list[RecordedWorkload]:
+        """Return the job's Workloads that count. One that left without Pods was recreated, or is past."""
+        by_key: dict[str, list[RecordedWorkload]] = {}
         for each in some:
             by_key.setdefault(each.groups[0][0].key if each.groups else "", []).append(each)
-        is_elastic = any(self._reading.stored[_name(each)].replaces for each in some)
+        is_elastic = any(self._reading.stored[_workload_id(each)].replaces for each in some)
         if len(some) > 1 and (is_elastic or any(life.group not in by_key for life in lives)):
             self.limits.add("jobs that change their size: they keep the quota of their first Workload")
             some = [next((each for each in some if each.admitted), some[-1])]
@@ -159,41 +166,47 @@ class RecordedWorkloads:
         kept = {*waiting, *(each for each in some if each.lives)} or {some[-1]}
         for each in kept:
             each.is_whole_job = len(kept) == 1
-            each.last_run()
+            each.pods_of_last_run()
         return [each for each in some if each in kept]
 
-    def job(self, queued: Queued, row: JobRow, recorded: RecordedJobs, labels: set[str]) -> Job | str:
+    def build_job(
+        self, queued: RecordedWorkload, row: JobRow, recorded: RecordedJobs, labels: set[str]
+    ) -> LoadJob | str:
         """The job, or why it is left out. `labels` are those that Kueue adds to node selectors."""
-        workload, begin = self._reading.objects.workloads[_name(queued)], recorded.begin
+        workload, begin = self._reading.objects.workloads[_workload_id(queued)], recorded.begin
         counts = workload.reservation.counts if workload.reservation else {}
         sets = tuple(replace(each, count=counts.get(each.name, each.count)) for each in workload.pod_sets)
         if any(each.min_count for each in sets):
             self.limits.add("partial admission: a job has the size that it had")
         if not queued.is_whole_job:
             row = replace(row, created=queued.created, needs=sum(each.count for each in sets))
-            row = replace(row, name=f"{row.name}/{workload.name}", bound=_bound(queued.lives, row.needs))
+            row = replace(
+                row, name=f"{row.name}/{workload.name}", bound=_time_of_nth_binding(queued.lives, row.needs)
+            )
         if row.bound is None and queued.is_paused:
             return "were deactivated and never started"
 
         # 1. Its Pods, without the flavor and the topology domain that they got.
-        lives = queued.last_run()
+        lives = queued.pods_of_last_run()
         added = labels.difference(*(each.node_selector for each in sets))
         for life in lives:
             assert life.template is not None
-            life.template = self._templates.without_selected(life.template, added)
-        bound = _bound(lives, min(row.needs, len(lives))) if queued.evictions else row.bound
+            life.template = self._templates.without_selector_labels(life.template, added)
+        bound = _time_of_nth_binding(lives, min(row.needs, len(lives))) if queued.evictions else row.bound
         # A Pod that got its node early has waited for the others, unless one ended before all had nodes.
         together = all((life.ended_us or LATEST) > (bound or 0) for life in lives)
         for life in lives:
             if together and bound and life.bound_us and not life.was_found:
                 life.bound_us = max(life.bound_us, bound)
-        job = recorded.job(replace(row, admitted=queued.admitted, bound=bound), lives)
-        delays = self._measure(queued, row, job, lives) if job is not None and row.created > begin else {}
+        job = recorded.build_job(replace(row, admitted=queued.admitted, bound=bound), lives)
+        delays = (
+            self._measure_delays(queued, row, job, lives) if job is not None and row.created > begin else {}
+        )
         if job is None:
-            lives = list(self._unmade_pods(queued, workload))
+            lives = list(self._pods_from_templates(queued, workload))
             if any(life.pod.spec.entries for life in lives):
                 return "claim devices"
-            job = recorded.job(replace(row, bound=None, needs=min(row.needs, len(lives))), lives)
+            job = recorded.build_job(replace(row, bound=None, needs=min(row.needs, len(lives))), lives)
         if job is None:
             return "never had all their Pods, or kept their gates"
 
@@ -210,21 +223,23 @@ class RecordedWorkloads:
             created_us=comes,
             submitted_us=comes,
             delay_us=paused,
-            waited_us=None if row.bound is None or job.is_in_place else max(row.bound - since, 0),
-            workload=Workload(
+            waited_us=None if row.bound is None or job.is_already_running else max(row.bound - since, 0),
+            workload=LoadWorkload(
                 workload.queue,
                 workload.priority,
                 sets,
                 together,
                 self._state.others_decide,
-                reclaims=owners <= _RECLAIMING,
+                reclaims=owners <= _RECLAIMING_OWNERS,
                 create_us=delays.get("create_us"),
                 release_us=delays.get("release_us"),
             ),
         )
 
-    def _unmade_pods(self, queued: Queued, workload: KueueWorkload) -> Iterator[RecordedPod]:
-        """Those of its templates. Like the Pods of an admitted job, they tolerate the taints of flavors."""
+    def _pods_from_templates(
+        self, queued: RecordedWorkload, workload: KueueWorkload
+    ) -> Iterator[ObservedPodLife]:
+        """Yield Pods for a Workload that had none. Like admitted Pods, they tolerate flavors' taints."""
         state, flavors = self._state, self._reading.objects.flavors.values()
         tolerations = [{"key": x.key, "operator": "Exists"} for each in flavors for x in each.tolerations]
         for pods, written in zip(workload.pod_sets, queued.found.manifest["spec"]["podSets"], strict=False):
@@ -234,17 +249,22 @@ class RecordedWorkloads:
             spec |= {"priority": priority.value} if priority else {}
             labels = {**made.get("metadata", {}).get("labels", {}), "kueue.x-k8s.io/podset": pods.name}
             metadata = {"namespace": workload.namespace, "labels": labels}
-            template = self._templates.of({"metadata": metadata, "spec": spec}, without=NOT_OF_A_POD)
+            template = self._templates.number_of_manifest(
+                {"metadata": metadata, "spec": spec}, without=OMITTED_POD_FIELDS
+            )
             at = queued.created
             pod = objects.Pod(
                 "", "", read_template(canonical_json(spec)), None, None, "Pending", 0, 0, 0, at, at
             )
             yield from (
-                RecordedPod(pod, template, None, False, at, groups=queued.groups) for _ in range(pods.count)
+                ObservedPodLife(pod, template, None, False, at, groups=queued.groups)
+                for _ in range(pods.count)
             )
 
-    def _measure(self, queued: Queued, row: JobRow, job: Job, lives: list[RecordedPod]) -> dict[str, int]:
-        """The delays of one job, by their names in `Delays`. They also count for the medians."""
+    def _measure_delays(
+        self, queued: RecordedWorkload, row: JobRow, job: LoadJob, lives: list[ObservedPodLife]
+    ) -> dict[str, int]:
+        """The delays of one job, by their names in `KueueDelays`. They also count for the medians."""
         own, ended = (
             {"admit_us": queued.created - row.created},
             max(life.ended_us or LATEST for life in lives),
@@ -258,22 +278,22 @@ class RecordedWorkloads:
         self._samples["evict_us"] += (free - start for start, free in queued.evictions if free < LATEST)
         return own
 
-    def delays(self) -> Delays:
+    def median_delays(self) -> KueueDelays:
         """The medians of the jobs so far. If none was evicted, that takes as long as the end of a job."""
         known = {name: max(median_low(each), 0) for name, each in self._samples.items() if each}
-        return Delays(**{"evict_us": known.get("release_us", 0), **known}, requeue_us=_REQUEUE_US)
+        return KueueDelays(**{"evict_us": known.get("release_us", 0), **known}, requeue_us=_REQUEUE_US)
 
 
-def _name(queued: Queued) -> str:
+def _workload_id(queued: RecordedWorkload) -> str:
     return f"{queued.found.key}/{queued.found.arrival}"
 
 
-def _end(periods: list[list[int]], at: int) -> None:
+def _close_last_period(periods: list[list[int]], at: int) -> None:
     if periods:
         periods[-1][1] = min(periods[-1][1], at)
 
 
-def _bound(lives: list[RecordedPod], needs: int) -> int | None:
-    """When so many of them had got nodes."""
+def _time_of_nth_binding(lives: list[ObservedPodLife], needs: int) -> int | None:
+    """Return when `needs` of the Pods had got nodes; None if fewer did."""
     times = sorted(each.bound_us for each in lives if each.bound_us is not None)
     return times[needs - 1] if 0 < needs <= len(times) else None

@@ -4,7 +4,7 @@ Under the policy `kube-scheduler`, each Pod that ends wakes most of the queue, a
 attempts are refused. They cannot simply be left out: a refusal sends its entity to the end of the queue and
 doubles its backoff, which decides who gets the next free node. But a run reads none of their reasons.
 
-So an entity is only moved in the queue (`repeat_refusal`) if both of these hold:
+So an entity is only moved in the queue (`repeat_refusal`) if both of these are true:
 
 - It lacks room even if it preempts all that it may (`CapacityBound`). Other filters can only take room away.
 - A refusal would be the only effect of the attempt (`_can_only_be_refused`).
@@ -46,7 +46,7 @@ from ganger.worker.cycle_worker import VIRTUAL_TIME_LIMITS, Limits, Listener, Wo
 
 
 class UnloggedCluster:
-    """A `Schedulable` in memory. `manifests` has those that its owner keeps, by their positions.
+    """A `Schedulable` in memory. `manifests` has those that its owner stores, by their positions.
 
     `before_fold` gets each batch before the State does.
     """
@@ -99,16 +99,17 @@ class UnloggedCluster:
 # They then have the same timestamp, the same backoff and the same wake condition, so they are woken together
 # again.
 #
-# Such entities form a line. Only its first entity stays in the queue, and its fields stand for all. If it is
-# refused and nothing can come between it and the last, the whole line is refused in one step. Otherwise the
-# second entity returns to the queue and becomes the first. Before an event that could concern an entity of a
-# line, all of that line return. So the reducer and the cycle never see that an entity was away.
+# Such entities form a bucket. Only its first entity stays in the queue, and its fields stand for all. If it
+# is refused and nothing can come between it and the last, the whole bucket is refused in one step. Otherwise
+# the second entity returns to the queue and becomes the first. Before an event that could concern an entity
+# of a
+# bucket, all of that bucket return. So the reducer and the cycle never see that an entity was away.
 
 
-_ABOUT_A_GROUP: Final = (ev.PodGroupAdded, ev.PodGroupUpdated, ev.PodGroupDeleted)
+_POD_GROUP_EVENTS: Final = (ev.PodGroupAdded, ev.PodGroupUpdated, ev.PodGroupDeleted)
 
 
-class Refusal(NamedTuple):
+class CertainRefusal(NamedTuple):
     """`entity` gets no nodes for its pending `pods`."""
 
     entity: Entity
@@ -117,8 +118,8 @@ class Refusal(NamedTuple):
 
 
 @dataclass(eq=False, slots=True)
-class _Line:
-    """`entities` are in their order. The line was refused `times`, of which each has `counted` some."""
+class _Bucket:
+    """Equal `entities` in order. The bucket was refused `times`; each has `counted` some of these."""
 
     asks: RefusedRequest
     entities: deque[Entity] = field(default_factory=deque)
@@ -127,70 +128,73 @@ class _Line:
 
 
 class EqualEntities:
-    """The lines in `state`. `before` must see all events before they are folded."""
+    """The buckets of equal entities in `state`.
+
+    `requeue_affected` must see all events before they are folded.
+    """
 
     def __init__(self, state: State) -> None:
         self._state = state
-        self._line_of: dict[str, _Line] = {}
-        self._last: Refusal | None = None
+        self._line_of: dict[str, _Bucket] = {}
+        self._last: CertainRefusal | None = None
         """The first of the entities that were refused last."""
 
-    def leads(self, entity: Entity) -> bool:
+    def represents_bucket(self, entity: Entity) -> bool:
         """Whether `entity` of the queue stands for others."""
         return entity.name in self._line_of
 
-    def refuse(self, refused: Refusal, now: int, is_calm: Callable[[], bool]) -> int:
-        """Repeat the refusal of an entity that is due, if possible with its line. Returns how many that were.
+    def refuse(self, refused: CertainRefusal, now: int, is_calm: Callable[[], bool]) -> int:
+        """Repeat the refusal of a due entity, if possible with its bucket. Return how many were refused.
 
-        `is_calm` tells that nothing but decisions would happen at `now`.
+        `is_calm` returns whether nothing but decisions would happen at `now`.
         """
         entity, asks, pods = refused
-        line = self._line_of.get(entity.name)
-        if line is not None and not (is_calm() and self._comes_in_a_row(line, now)):
-            self.take_out(entity)
-            line = None
+        bucket = self._line_of.get(entity.name)
+        if bucket is not None and not (is_calm() and self._is_bucket_due_in_a_row(bucket, now)):
+            self.detach_from_bucket(entity)
+            bucket = None
         repeat_refusal(self._state, entity, pods, asks, now)
         count = 1
-        if line is not None:
-            line.times = line.counted[entity.name] = line.times + 1
-            count = len(line.entities)
-        if self._last is not None and self._may_follow(self._last, refused):
-            self._join(self._last.entity, entity, asks)
+        if bucket is not None:
+            bucket.times = bucket.counted[entity.name] = bucket.times + 1
+            count = len(bucket.entities)
+        if self._last is not None and self._may_share_bucket(self._last, refused):
+            self._merge_buckets(self._last.entity, entity, asks)
         else:
             self._last = refused
         return count
 
-    def take_out(self, entity: Entity) -> None:
+    def detach_from_bucket(self, entity: Entity) -> None:
         """Let `entity`, which is in the queue, stand for itself alone."""
-        if (line := self._line_of.get(entity.name)) is None:
+        if (bucket := self._line_of.get(entity.name)) is None:
             return
-        self._state.queue.put(self._up_to_date(line, line.entities[1]), line.asks)
-        del self._line_of[entity.name], line.counted[line.entities.popleft().name]
-        if len(line.entities) == 1:
-            del self._line_of[line.entities[0].name]
+        self._state.queue.put(self._sync_entity_fields(bucket, bucket.entities[1]), bucket.asks)
+        del self._line_of[entity.name], bucket.counted[bucket.entities.popleft().name]
+        if len(bucket.entities) == 1:
+            del self._line_of[bucket.entities[0].name]
 
-    def before(self, payloads: Sequence[ev.Payload]) -> None:
+    def requeue_affected(self, payloads: Sequence[ev.Payload]) -> None:
         """Return to the queue the entities that `payloads` could concern."""
         self._last = None
         for payload in payloads if self._line_of else ():
-            if (name := _entity_of(payload)) is None:
-                self.return_all()
+            if (name := _entity_affected_by(payload)) is None:
+                self.requeue_all()
             elif name in self._line_of:
-                self._return(self._line_of[name])
+                self._requeue_bucket(self._line_of[name])
 
-    def return_all(self) -> None:
+    def requeue_all(self) -> None:
         self._last = None
-        for line in dict.fromkeys(self._line_of.values()):
-            self._return(line)
+        for bucket in dict.fromkeys(self._line_of.values()):
+            self._requeue_bucket(bucket)
 
-    def _return(self, line: _Line) -> None:
-        while len(line.entities) > 1:
-            self.take_out(line.entities[0])
+    def _requeue_bucket(self, bucket: _Bucket) -> None:
+        while len(bucket.entities) > 1:
+            self.detach_from_bucket(bucket.entities[0])
 
-    def _up_to_date(self, line: _Line, entity: Entity) -> Entity:
+    def _sync_entity_fields(self, bucket: _Bucket, entity: Entity) -> Entity:
         """`entity`, with the fields that it would have if it had stayed in the queue."""
-        state, first = self._state, line.entities[0]
-        missed, line.counted[entity.name] = line.times - line.counted[entity.name], line.times
+        state, first = self._state, bucket.entities[0]
+        missed, bucket.counted[entity.name] = bucket.times - bucket.counted[entity.name], bucket.times
         entity.attempts += missed
         entity.unschedulable += missed
         for pod in state.pending_of(entity):
@@ -199,32 +203,32 @@ class EqualEntities:
         entity.wakes_on, entity.woken = first.wakes_on, first.woken
         return entity
 
-    def _comes_in_a_row(self, line: _Line, now: int) -> bool:
-        """Whether no other entity is due before the last of `line`. Its first leaves the queue."""
-        queue, last = self._state.queue, self._up_to_date(line, line.entities[-1])
-        queue.drop(line.entities[0].name)
+    def _is_bucket_due_in_a_row(self, bucket: _Bucket, now: int) -> bool:
+        """Whether no other entity is due before the bucket's last. Drops its first from the queue."""
+        queue, last = self._state.queue, self._sync_entity_fields(bucket, bucket.entities[-1])
+        queue.drop(bucket.entities[0].name)
 
-        def turn(entity: Entity) -> tuple[Any, ...]:
+        def queue_order_key(entity: Entity) -> tuple[Any, ...]:
             is_early = queue.lane_of(entity, now) is not Lane.ACTIVE
             return is_early, entity.due_us if is_early else 0, entity.sort_key()
 
-        return (other := queue.first_due(now)) is None or turn(last) < turn(other)
+        return (other := queue.first_due(now)) is None or queue_order_key(last) < queue_order_key(other)
 
-    def _may_follow(self, earlier: Refusal, later: Refusal) -> bool:
+    def _may_share_bucket(self, earlier: CertainRefusal, later: CertainRefusal) -> bool:
         """Whether `later` is equal to `earlier` and next in order. No event has come between the two."""
         (first, asks, pods), (entity, own_asks, own_pods) = earlier, later
         if asks != own_asks or first.timestamp != entity.timestamp or self._state.queue.by_clock:
             return False
-        line = self._line_of.get(first.name)
+        bucket = self._line_of.get(first.name)
         return (
-            (first if line is None else line.entities[-1]).arrival < entity.arrival
+            (first if bucket is None else bucket.entities[-1]).arrival < entity.arrival
             and first.is_pod == entity.is_pod
-            and all(self._may_stand_in_a_line(each, asks) for each in (first, entity))
-            and _have_one_peer(pods) == _have_one_peer(own_pods)
+            and all(self._may_join_a_bucket(each, asks) for each in (first, entity))
+            and _share_one_peer_key(pods) == _share_one_peer_key(own_pods)
         )
 
-    def _may_stand_in_a_line(self, entity: Entity, asks: RefusedRequest) -> bool:
-        """It must be a Pod or a PodGroup, whose backoff grows no more."""
+    def _may_join_a_bucket(self, entity: Entity, asks: RefusedRequest) -> bool:
+        """Only a Pod or a PodGroup may, and only once its backoff has stopped growing."""
         config = self._state.config
         now, later = (
             backoff_us(count, asks.pods, initial=config.initial_backoff_us, longest=config.max_backoff_us)
@@ -232,30 +236,32 @@ class EqualEntities:
         )
         return now == later and not entity.is_short and (entity.is_pod or entity.kind == POD_GROUP)
 
-    def _join(self, first: Entity, entity: Entity, asks: RefusedRequest) -> None:
-        """Put the line of `entity` behind that of `first`. The entities of the shorter line move."""
-        front, back = (self._line_of.get(each.name) or self._alone(each, asks) for each in (first, entity))
+    def _merge_buckets(self, first: Entity, entity: Entity, asks: RefusedRequest) -> None:
+        """Put the bucket of `entity` behind that of `first`. The entities of the smaller bucket move."""
+        front, back = (
+            self._line_of.get(each.name) or self._new_bucket(each, asks) for each in (first, entity)
+        )
         self._state.queue.drop(entity.name)
         shorter, longer = (back, front) if len(back.entities) <= len(front.entities) else (front, back)
         for each in shorter.entities:
-            self._line_of[self._up_to_date(shorter, each).name] = longer
+            self._line_of[self._sync_entity_fields(shorter, each).name] = longer
             longer.counted[each.name] = longer.times
         if longer is front:
             front.entities.extend(back.entities)
         else:
             back.entities.extendleft(reversed(front.entities))
 
-    def _alone(self, entity: Entity, asks: RefusedRequest) -> _Line:
-        line = self._line_of[entity.name] = _Line(asks, deque([entity]), counted={entity.name: 0})
-        return line
+    def _new_bucket(self, entity: Entity, asks: RefusedRequest) -> _Bucket:
+        bucket = self._line_of[entity.name] = _Bucket(asks, deque([entity]), counted={entity.name: 0})
+        return bucket
 
 
-def _have_one_peer(pods: Sequence[Pod]) -> bool:
+def _share_one_peer_key(pods: Sequence[Pod]) -> bool:
     """The one input of `helpful_change_kind` that `RefusedRequest` leaves out."""
     return len({pod.spec.peer for pod in pods}) <= 1
 
 
-def _entity_of(payload: ev.Payload) -> str | None:
+def _entity_affected_by(payload: ev.Payload) -> str | None:
     """The only Pod or PodGroup in the queue that `payload` can change; None if it may change any."""
     match payload:
         case ev.PodAdded() | ev.PodUpdated() | ev.PodDeleted():
@@ -265,13 +271,13 @@ def _entity_of(payload: ev.Payload) -> str | None:
         case ev.GroupAttempted():
             return payload.entity
         case _:
-            return f"{POD_GROUP}/{payload.key}" if isinstance(payload, _ABOUT_A_GROUP) else None
+            return f"{POD_GROUP}/{payload.key}" if isinstance(payload, _POD_GROUP_EVENTS) else None
 
 
 class SkippingWorker(Worker):
-    """For virtual time: `Limits.seconds` does not end a run of decisions.
+    """A Worker that skips attempts that are certain to be refused. It ignores `Limits.seconds`.
 
-    `has_writes` tells whether the owner would append something after the present step.
+    `has_writes` returns whether the owner would append something after the present step.
     """
 
     skipped = skipped_at = 0
@@ -289,13 +295,13 @@ class SkippingWorker(Worker):
         super().__init__(cluster, limits=limits, pod_gc=False)
         self.equal = EqualEntities(cluster.state)
         self._has_writes = has_writes
-        cluster.before_fold = self.equal.before
+        cluster.before_fold = self.equal.requeue_affected
 
-    def next_end(self) -> int | None:
+    def next_kubelet_due(self) -> int | None:
         """When a Pod next starts or ends."""
         return self._kubelet.next_due(self.cluster.state)
 
-    def start_at_once(self, pod: Pod, highest_priority: int) -> None:
+    def start_pod_without_event(self, pod: Pod, highest_priority: int) -> None:
         """Start `pod`, which has just been bound, without an event, unless a decision could notice that.
 
         The kubelet would start it after this run of decisions. Until then, the missing start time matters to
@@ -324,38 +330,38 @@ class SkippingWorker(Worker):
         return True
 
     def decide_due(self) -> bool:
-        """Nodes act between two runs of decisions, so a run must end exactly where that of Worker does."""
+        """Make the due decisions. Nodes act between two runs of them, so stop exactly where Worker does."""
         state, now = self.cluster.state, self.cluster.clock.now()
         if state.policy is not None:
             return self._decide_under_policy(state, now)
         entity = state.queue.first_due(now)
         if entity is None:
             return False
-        several_due = state.queue.has_several_due or self.equal.leads(entity)
+        several_due = state.queue.has_several_due or self.equal.represents_bucket(entity)
         decisions, events = self.limits.decisions if several_due else 1, self.limits.events
-        may_fit = _bound(state)
+        may_fit = _cached_may_fit(state)
         while entity is not None:
             if (refused := _certain_refusal(state, entity, may_fit)) is not None:
-                count = self.equal.refuse(refused, now, self._is_calm)
+                count = self.equal.refuse(refused, now, self._has_only_decisions_due)
                 self.skipped, self.skipped_at = self.skipped + count, now
-                decisions, events = self._left_after(count, decisions, events)
+                decisions, events = self._budget_left_after(count, decisions, events)
             else:
-                self.equal.take_out(entity)
+                self.equal.detach_from_bucket(entity)
                 decision = decide_for(state, entity, now)
                 decisions, events = decisions - 1, events - len(self.cluster.commit(decision))
                 if decision.victims:
                     break
-                may_fit = _bound(state)
+                may_fit = _cached_may_fit(state)
             entity = state.queue.first_due(now) if decisions > 0 and events > 0 else None
         return True
 
-    def _is_calm(self) -> bool:
+    def _has_only_decisions_due(self) -> bool:
         """Whether nothing would happen between this run of decisions and the next."""
-        due = earliest(self.next_end(), next_bind_deadline(self.cluster.state))
+        due = earliest(self.next_kubelet_due(), next_bind_deadline(self.cluster.state))
         is_due = due is not None and due <= self.cluster.clock.now()
         return not (is_due or self._controllers.has_work or self._has_writes())
 
-    def _left_after(self, refusals: int, decisions: int, events: int) -> tuple[int, int]:
+    def _budget_left_after(self, refusals: int, decisions: int, events: int) -> tuple[int, int]:
         """The decisions and events that a run has left after `refusals`, which may span several runs."""
         if (beyond := refusals - min(decisions, events)) <= 0:
             return decisions - refusals, events - refusals
@@ -363,13 +369,17 @@ class SkippingWorker(Worker):
         return self.limits.decisions - in_last_run, self.limits.events - in_last_run
 
 
-def _bound(state: State) -> Callable[[Demand], bool]:
-    """`CapacityBound.may_fit`, which keeps its answers until a node or a Pod on a node changes."""
-    return state.cached(_bound, tuple(state.queue.last_changes), lambda: cache(CapacityBound(state).may_fit))
+def _cached_may_fit(state: State) -> Callable[[Demand], bool]:
+    """Return `CapacityBound.may_fit`, cached until a node or a Pod on a node changes."""
+    return state.cached(
+        _cached_may_fit, tuple(state.queue.last_changes), lambda: cache(CapacityBound(state).may_fit)
+    )
 
 
-def _certain_refusal(state: State, entity: Entity, may_fit: Callable[[Demand], bool]) -> Refusal | None:
-    """The refusal that an attempt of `entity` would repeat; None if only an attempt can tell."""
+def _certain_refusal(
+    state: State, entity: Entity, may_fit: Callable[[Demand], bool]
+) -> CertainRefusal | None:
+    """The refusal that an attempt of `entity` would repeat; None if that takes an attempt."""
     if entity.verdict is not LastOutcome.REJECTED or entity.changed > entity.snapshot:
         return None
     pods, asks = list(state.pending_of(entity)), state.queue.last_request(entity)
@@ -377,7 +387,7 @@ def _certain_refusal(state: State, entity: Entity, may_fit: Callable[[Demand], b
         asks = asks._replace(demand=demand_of(state, entity))
     if asks.demand is None or state.has_claims(pods) or may_fit(asks.demand):
         return None
-    return Refusal(entity, asks, pods)
+    return CertainRefusal(entity, asks, pods)
 
 
 def _can_only_be_refused(state: State, entity: Entity, pods: Sequence[Pod]) -> bool:

@@ -13,26 +13,26 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.stored_manifests import read_template
 from ganger.plan.changing_nodes import ChangingNodes
-from ganger.plan.load import Job, Load, Node, Pods
-from ganger.plan.queues.jobs import without_loose_gangs
-from ganger.plan.queues.kueue import Admissions, was_admitted
+from ganger.plan.load import Load, LoadJob, LoadNode, LoadPods
+from ganger.plan.queues.jobs import ungroup_kueue_gangs
+from ganger.plan.queues.kueue import KueueGate, was_admitted
 from ganger.plan.repeated_refusals import SkippingWorker, UnloggedCluster
 from ganger.plan.run_objects import (
     RunObjects,
-    deletion_of,
     manifest_of_victim,
     name_in_run,
-    report_of_start,
+    pod_deleted_event,
+    pod_started_event,
 )
-from ganger.plan.waits import GroupWaits, OwedNodes, PodWaits, WaitSeconds, groups_of, wait_seconds
+from ganger.plan.waits import GroupWaits, OwedNodes, PodWaits, WaitSeconds, summarize_waits, waits_by_group
 from ganger.plan.withdrawals import Withdrawals, Withdrawn
 from ganger.simulate.job_controller import JobController, SimulatedJob
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cycle_worker import earliest
 
 
-class Run(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """What came of `jobs` under `policy` with so many `nodes`.
+class RunFigures(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
+    """The result of a run of `jobs` under `policy` with so many `nodes`.
 
     `gpu_use` is the used part of the GPU time from the run's first event to its last; None without any.
     With `nodes_as_recorded`, the nodes came and went, and there were at most so many.
@@ -56,45 +56,52 @@ class Run(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 def run_load(
     load: Load,
-    nodes: Sequence[Node],
+    nodes: Sequence[LoadNode],
     config: ev.SchedulerConfigured,
     *,
     policy: str,
     count: int,
     by: str = "queue",
     on_end: Callable[[Mapping[int, int], OwedNodes], None] = lambda _waits, _owed: None,
-) -> Run:
-    """`policy` and `count` only name the run. Its `groups` are `by` namespace, queue or size.
+) -> RunFigures:
+    """Simulate `load` on `nodes`. `policy` and `count` only label the result; `by` groups its waits.
 
     `on_end` gets the microseconds that each job has waited until its start, by its index in `load.jobs`.
     """
-    load = load if config.gpu is not None else without_loose_gangs(load)
-    running = Running(load, nodes, config)
-    for number, job in sorted(enumerate(map(_as_it_comes, load.jobs)), key=lambda each: each[1].submitted_us):
+    load = load if config.gpu is not None else ungroup_kueue_gangs(load)
+    running = RunController(load, nodes, config)
+    for number, job in sorted(
+        enumerate(map(_with_arrival_time, load.jobs)), key=lambda each: each[1].submitted_us
+    ):
         # Nothing is decided before the Pods that are in place have taken their nodes.
-        if job.submitted_us > load.begin_us or (job.submitted_us == load.begin_us and not job.is_in_place):
-            running.await_arrival(job.submitted_us)
+        if job.submitted_us > load.begin_us or (
+            job.submitted_us == load.begin_us and not job.is_already_running
+        ):
+            running.advance_to_arrival(job.submitted_us)
         running.submit(job, number)
-    allocated, allocatable = running.use.until(running.finish())
+    allocated, allocatable = running.use.gpu_time_until(running.finish())
     waits = running.waits
     on_end(waits, running.owed)
-    jobs = sum(not job.is_in_place for job in load.jobs)
-    return Run(
+    jobs = sum(not job.is_already_running for job in load.jobs)
+    return RunFigures(
         policy=policy,
         nodes=count,
         jobs=jobs,
         never_started=jobs - len(waits),
         gpu_use=round(allocated / allocatable, 3) if allocatable else None,
-        wait_seconds=wait_seconds([(waits[n], gpus) for n, gpus in enumerate(load.gpus()) if n in waits]),
-        groups=groups_of(load, waits, by),
+        wait_seconds=summarize_waits(
+            [(waits[n], gpus) for n, gpus in enumerate(load.gpus_per_job()) if n in waits]
+        ),
+        groups=waits_by_group(load, waits, by),
         attempts=running.attempts,
         withdrawn=running.withdrawals.result,
         preemptions=running.preemptions,
-        pod_waits=running.owed.waits([job.name for job in load.jobs]),
+        pod_waits=running.owed.summarize_pod_waits([job.name for job in load.jobs]),
     )
 
 
-def _as_it_comes(job: Job) -> Job:
+def _with_arrival_time(job: LoadJob) -> LoadJob:
+    """Return `job`, submitted at its creation if Kueue has yet to admit it."""
     if job.workload is None or was_admitted(job):
         return job
     return msgspec.structs.replace(job, submitted_us=job.created_us)
@@ -107,88 +114,90 @@ def _as_it_comes(job: Job) -> Job:
 
 
 @dataclass(eq=False, slots=True)
-class _Active(SimulatedJob):
+class _ActiveJob(SimulatedJob):
     """A job that was submitted and has not ended. `groups` are the names of its groups.
 
     `pods` are its Pods so far, by key. So many of each template are `left` to end, also the later ones.
     It is `gathering` from the creation of its Pods until those that it needs have nodes.
     """
 
-    job: Job
+    job: LoadJob
     number: int
     groups: list[str] = field(default_factory=list)
-    pods: dict[str, Pods] = field(default_factory=dict)
+    pods: dict[str, LoadPods] = field(default_factory=dict)
     left: dict[int, int] = field(default_factory=dict)
     was_in_place: bool = False
     is_gathering: bool = True
     preempted_us: int | None = None
 
 
-class Running(JobController[_Active]):
-    """`waits` has the microseconds of each job that has started, by its number."""
+class RunController(JobController[_ActiveJob]):
+    """Drives the jobs of one run. `waits` has the microseconds of each started job, by its number."""
 
-    def __init__(self, load: Load, nodes: Sequence[Node], config: ev.SchedulerConfigured) -> None:
+    def __init__(self, load: Load, nodes: Sequence[LoadNode], config: ev.SchedulerConfigured) -> None:
         clock = VirtualClock(load.begin_us)
         self._cluster = cluster = UnloggedCluster(clock)
-        self._skipping = SkippingWorker(cluster, has_writes=self._has_writes)
+        self._skipping = SkippingWorker(cluster, has_writes=self._has_pending_writes)
         super().__init__(self._skipping, clock)
         self.waits: dict[int, int] = {}
         self.preemptions = 0
         self.owed, self.withdrawals = OwedNodes(), Withdrawals()
         self._state, self._begin_us = cluster.state, load.begin_us
-        self._admissions = Admissions(load)
+        self._admissions = KueueGate(load)
         self._objects = RunObjects(self._admissions.templates)
-        self._active: dict[int, _Active] = {}
+        self._active: dict[int, _ActiveJob] = {}
         self._chosen: set[str] = set()
         """The nodes to which this run has bound a Pod."""
         self._next: list[ev.Payload] = []
         """What follows from the last events."""
-        self._shrunk: dict[int, _Active] = {}
+        self._shrunk: dict[int, _ActiveJob] = {}
         """The jobs of which Kueue has yet to learn that Pods have ended."""
-        self._later: list[tuple[int, int, int, _Active]] = []
+        self._later: list[tuple[int, int, int, _ActiveJob]] = []
         """A heap of the later Pods to make: when, the number of their job, and their index in it."""
         self._all_have_come = False
         self._highest_priority = load.highest_priority()
         cluster.append([config.for_scheduler(DEFAULT_SCHEDULER)])
-        self._nodes = ChangingNodes(load, nodes, cluster, self._objects.daemon)
+        self._nodes = ChangingNodes(load, nodes, cluster, self._objects.daemon_added_event)
 
-    def submit(self, job: Job, number: int) -> None:
+    def submit(self, job: LoadJob, number: int) -> None:
         now, came = (
             self._clock.now(),
             max(job.submitted_us, self._begin_us),
         )  # no run can shorten an earlier wait
-        active = self._active[number] = _Active(JobLifecycle(came - job.delay_us), job.needs, 0, job, number)
-        if job.is_in_place:
+        active = self._active[number] = _ActiveJob(
+            JobLifecycle(came - job.delay_us), job.needs, 0, job, number
+        )
+        if job.is_already_running:
             active.was_in_place = True
-            self.owed.start(number, now)
-            self._has_nodes(active)
+            self.owed.mark_job_started(number, now)
+            self._on_job_got_nodes(active)
         if job.deleted_after_us is not None:
-            self.withdrawals.plan(number, job.submitted_us + job.deleted_after_us)
-        if not self._admissions.must_wait(job, number):
-            self._create(active)
+            self.withdrawals.schedule_deletion(number, job.submitted_us + job.deleted_after_us)
+        if not self._admissions.submit_job(job, number):
+            self._create_job_objects(active)
             if job.workload is not None and was_admitted(job):
-                self._admissions.shrink(number, active.left, now)
+                self._admissions.reclaim_quota(number, active.left, now)
 
     def finish(self) -> int:
         """Do all that happens after the last submission. Returns the time of the last event."""
         self._all_have_come = True
-        self.advance(None)
+        self.run_until(None)
         self.attempts += self._skipping.skipped
         return max(self._state.at, self._skipping.skipped_at)
 
     # The steps of one moment
 
-    def _work(self) -> int | None:
+    def _run_due_work(self) -> int | None:
         now = self._clock.now()
         while True:
-            self._nodes.change(now)
+            self._nodes.apply_due_changes(now)
             for number in self.withdrawals.take_due(now):
-                self._withdraw(number)
+                self._withdraw_job(number)
             if (due := self._admissions.next_due()) is not None and due <= now:
-                self._follow_kueue()
+                self._apply_kueue_decisions()
             while self._worker.step():
-                self._write()
-            self._nodes.delete_drained()
+                self._append_follow_ups()
+            self._nodes.delete_drained_nodes()
             if self._later and self._later[0][0] <= now:
                 self._add_later_pods()
                 continue
@@ -196,121 +205,124 @@ class Running(JobController[_Active]):
             due = earliest(
                 later, self._nodes.next_due(), self.withdrawals.next_due(), self._admissions.next_due()
             )
-            if due is not None or not self._lacks_nodes_for_good():
+            if due is not None or not self._is_stuck_without_nodes():
                 return earliest(due, self._worker.next_due())
-            self._nodes.come_back()
+            self._nodes.restore_all_nodes()
 
-    def _lacks_nodes_for_good(self) -> bool:
+    def _is_stuck_without_nodes(self) -> bool:
         """Whether nothing will come or end any more, while Pods wait that had a node in the record."""
-        if not (self._all_have_come and self._nodes.can_come_back) or self._skipping.next_end() is not None:
+        if (
+            not (self._all_have_come and self._nodes.can_come_back)
+            or self._skipping.next_kubelet_due() is not None
+        ):
             return False
         return bool(self.owed) and self._state.queue.next_due_time() is None
 
-    def _has_writes(self) -> bool:
+    def _has_pending_writes(self) -> bool:
         return bool(self._victims or self._next or self._shrunk)
 
-    def _write(self) -> None:
-        super()._write()
+    def _append_follow_ups(self) -> None:
+        super()._append_follow_ups()
         if self._next:
             payloads, self._next = self._next, []
             self._cluster.append(payloads)
         while self._shrunk:
             number, active = self._shrunk.popitem()
-            self._admissions.shrink(number, active.left, self._clock.now())
+            self._admissions.reclaim_quota(number, active.left, self._clock.now())
 
-    def _follow_kueue(self) -> None:
+    def _apply_kueue_decisions(self) -> None:
         self._worker.let_nodes_act()  # a job that ends now is no victim
-        self._write()
-        for number, admitted in self._admissions.act(self._clock.now()):
+        self._append_follow_ups()
+        for number, admitted in self._admissions.advance_to(self._clock.now()):
             active = self._active[number]
             if admitted is None:
-                self._evict(active)
+                self._evict_job(active)
             else:
                 active.job = admitted
-                self._create(active)
+                self._create_job_objects(active)
 
     # Jobs
 
-    def _create(self, active: _Active) -> None:
+    def _create_job_objects(self, active: _ActiveJob) -> None:
         job, left = active.job, active.left
         for pods in (*job.pods, *job.later):  # the later ones count from now, so that their job stays
             left[pods.template] = left.get(pods.template, 0) + pods.count
         active.groups, payloads = self._objects.add_groups(job, active.number)
         for pods in job.pods:
-            payloads += (self._member(active, pods) for _ in range(pods.count))
-            if pods.node is not None:  # the next Pods must see that these take room
+            payloads += (self._new_pod_event(active, pods) for _ in range(pods.count))
+            if pods.node is not None:  # the next Pods must see that these use capacity
                 self._cluster.append(payloads)
                 payloads = []
         self._cluster.append(payloads)
 
-    def _has_nodes(self, active: _Active) -> None:
+    def _on_job_got_nodes(self, active: _ActiveJob) -> None:
         active.is_gathering, now = False, self._clock.now()
-        self.owed.settle(active.number, now)
+        self.owed.end_pod_wait(active.number, now)
         for index, pods in enumerate(active.job.later):
             heappush(self._later, (now + pods.after_us, active.number, index, active))
 
     def _add_later_pods(self) -> None:
         _, _, index, active = heappop(self._later)
         pods = active.job.later[index]
-        self._cluster.append([self._member(active, pods) for _ in range(pods.count)])
+        self._cluster.append([self._new_pod_event(active, pods) for _ in range(pods.count)])
 
-    def _evict(self, active: _Active) -> None:
+    def _evict_job(self, active: _ActiveJob) -> None:
         now = self._clock.now()
         self._count_preemption(active)
         for key in active.pods:
-            self.owed.settle(key, now)
-        self.owed.owe(active.number, active.number, now)
-        self._delete(active)
+            self.owed.end_pod_wait(key, now)
+        self.owed.begin_pod_wait(active.number, active.number, now)
+        self._delete_job_objects(active)
         active.needs = active.job.needs or sum(each.count for each in active.job.pods)
         active.is_gathering = True
-        active.count(-active.on_nodes, now)
-        self._write()
+        active.add_pods_on_nodes(-active.on_nodes, now)
+        self._append_follow_ups()
 
-    def _withdraw(self, number: int) -> None:
+    def _withdraw_job(self, number: int) -> None:
         if (active := self._active.get(number)) is None:
             return
         if number not in self.waits:
-            self.withdrawals.count(sum(active.life.wait_durations(self._clock.now())))
+            self.withdrawals.record_unstarted_deletion(sum(active.life.wait_durations(self._clock.now())))
         for key in (number, *active.pods):
-            self.owed.forgive(key)
-        self._end(active)
-        self._write()
+            self.owed.discard_pod_wait(key)
+        self._end_job(active)
+        self._append_follow_ups()
 
-    def _end(self, active: _Active) -> None:
+    def _end_job(self, active: _ActiveJob) -> None:
         del self._active[active.number]
-        self._admissions.finish(active.number, self._clock.now())
-        self._delete(active)
+        self._admissions.finish_job(active.number, self._clock.now())
+        self._delete_job_objects(active)
 
-    def _delete(self, active: _Active) -> None:
+    def _delete_job_objects(self, active: _ActiveJob) -> None:
         """Delete the Pods of the job, also the later ones, and its groups."""
         if active.left and active.job.later:
             self._later = [each for each in self._later if each[-1] is not active]
             heapify(self._later)
         for key in active.pods:
             self._job_of.pop(key, None)
-        self._next += map(deletion_of, filter(None, map(self._state.pods.get, active.pods)))
+        self._next += map(pod_deleted_event, filter(None, map(self._state.pods.get, active.pods)))
         self._next += self._objects.delete_groups(active.job, active.groups)
         self._shrunk.pop(active.number, None)
         active.groups, active.pods, active.left = [], {}, {}
 
-    def _count_preemption(self, active: _Active) -> None:
+    def _count_preemption(self, active: _ActiveJob) -> None:
         self.preemptions += active.preempted_us != self._clock.now()
         active.preempted_us = self._clock.now()
 
     # Pods
 
-    def _member(self, active: _Active, pods: Pods, name: str | None = None) -> ev.PodAdded:
+    def _new_pod_event(self, active: _ActiveJob, pods: LoadPods, name: str | None = None) -> ev.PodAdded:
         group = None if pods.group is None else f"{active.job.namespace}/{active.groups[pods.group]}"
-        node = pods.node if pods.node is not None and self._can_keep(pods.node, pods) else None
+        node = pods.node if pods.node is not None and self._can_stay_on_node(pods.node, pods) else None
         now = self._clock.now()
         name = name or name_in_run(active.job, active.number, len(active.pods), is_member=group is not None)
-        added = self._objects.pod(name, pods, group, node, now)
+        added = self._objects.pod_added_event(name, pods, group, node, now)
         self._job_of[added.key], active.pods[added.key] = active, pods
         if node is None and (pods.had_node or pods.node is not None):
-            self.owed.owe(added.key, active.number, now)
+            self.owed.begin_pod_wait(added.key, active.number, now)
         return added
 
-    def _can_keep(self, node: str, pods: Pods) -> bool:
+    def _can_stay_on_node(self, node: str, pods: LoadPods) -> bool:
         """Whether the run has `node`, and has not given away the capacity for one of `pods`."""
         nodes = self._state.nodes
         if node not in self._chosen or node not in nodes:
@@ -318,13 +330,13 @@ class Running(JobController[_Active]):
         free, spec = nodes.free(node), read_template(self._admissions.templates[pods.template].spec)
         return all(int(amount) <= free.get(name, 0) for name, amount in spec.shape.requests)
 
-    def _make_again(self, keys: list[str]) -> None:
+    def _recreate_pods(self, keys: list[str]) -> None:
         for key in keys:
             active = self._job_of[key]
             again = replace(active.pods[key], node=None, started_us=None, had_node=True)
-            self._next.append(self._member(active, again, key.partition("/")[2]))
+            self._next.append(self._new_pod_event(active, again, key.partition("/")[2]))
 
-    def _pod_bound(self, job: _Active, key: str) -> None:
+    def _on_pod_bound(self, job: _ActiveJob, key: str) -> None:
         pod, pods, now = self._state.pods[key], job.pods[key], self._clock.now()
         if pod.started_us is None:  # the scheduler has bound it
             self._chosen.add(str(pod.node))
@@ -332,20 +344,20 @@ class Running(JobController[_Active]):
                 # The annotation and the start time have whole seconds, which would shorten a short job.
                 self._state.writable_pod(key).run_us = pods.run_us + now % SECOND
             if job.job.workload is None or not job.job.workload.starts_together:
-                self._skipping.start_at_once(pod, self._highest_priority)
-        self.owed.settle(key, now)
+                self._skipping.start_pod_without_event(pod, self._highest_priority)
+        self.owed.end_pod_wait(key, now)
         if not job.is_gathering:
             return
         if job.job.workload is not None and job.job.workload.starts_together:
-            self._start_together(job, key)
+            self._sync_run_time_start(job, key)
         if job.on_nodes >= job.needs:
             if job.number not in self.waits and not job.was_in_place:
                 self.waits[job.number] = sum(job.life.wait_durations(now))
-                self.owed.start(job.number, now)
-            self._has_nodes(job)
+                self.owed.mark_job_started(job.number, now)
+            self._on_job_got_nodes(job)
 
-    def _start_together(self, active: _Active, key: str) -> None:
-        """The Pod `key` has got its node. Its run time begins when the last Pod of its job has one, too."""
+    def _sync_run_time_start(self, active: _ActiveJob, key: str) -> None:
+        """Let the run time of the bound Pod `key` begin only when its job has all needed nodes."""
         state, now = self._state, self._clock.now()
         if active.on_nodes < active.needs:
             if active.pods[key].node is None:
@@ -356,18 +368,18 @@ class Running(JobController[_Active]):
             if pod and pod.node and not pod.terminal and pod.run_us is None and pods.run_us is not None:
                 state.writable_pod(other).run_us = now + pods.run_us - (pod.started_us or now - now % SECOND)
                 if pod.started_us is not None:  # the kubelet plans its end at the next event
-                    self._next.append(report_of_start(other, pod.started_us))
+                    self._next.append(pod_started_event(other, pod.started_us))
 
-    def _pod_ended(self, job: _Active, key: str) -> None:
+    def _on_pod_ended(self, job: _ActiveJob, key: str) -> None:
         job.left[template := job.pods[key].template] -= 1
         if not job.left[template]:
             del job.left[template]
         if not job.left:
-            self._end(job)
+            self._end_job(job)
         elif job.job.workload is not None:
             self._shrunk[job.number] = job
 
-    def _pod_evicted(self, evicted: ev.PodEvicted) -> None:
+    def _on_pod_evicted(self, evicted: ev.PodEvicted) -> None:
         if evicted.pod in self._job_of and not evicted.released:
             self._count_preemption(self._job_of[evicted.pod])
         pod = self._state.pods[evicted.pod]

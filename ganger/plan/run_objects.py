@@ -10,22 +10,25 @@ from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.stored_manifests import RUN_SECONDS
-from ganger.plan.load import Job, Pods, Template
-from ganger.simulate.job_controller import uids
+from ganger.plan.load import LoadJob, LoadPods, LoadTemplate
+from ganger.simulate.job_controller import ascending_uids
 
 _encode: Final = msgspec.json.Encoder().encode
 
 
 class RunObjects:
-    """`templates` can grow. Jobs in one gang share their groups, which stay until the last job has gone."""
+    """Builds the events for a run's Pods and groups. Jobs in one gang share their groups.
 
-    def __init__(self, templates: Sequence[Template]) -> None:
-        self._templates, self._uids = templates, uids()
+    Such groups stay until the last job has gone. `templates` can grow.
+    """
+
+    def __init__(self, templates: Sequence[LoadTemplate]) -> None:
+        self._templates, self._uids = templates, ascending_uids()
         self._group_names: dict[str, str] = {}
         self._jobs_in: Counter[str] = Counter()
         """How many jobs in the State have each group, by its name."""
 
-    def add_groups(self, job: Job, number: int) -> tuple[list[str], list[ev.Payload]]:
+    def add_groups(self, job: LoadJob, number: int) -> tuple[list[str], list[ev.Payload]]:
         """The names of the job's groups, and the events for those that are new."""
         names: list[str] = []
         payloads: list[ev.Payload] = []
@@ -35,15 +38,15 @@ class RunObjects:
             self._jobs_in[name] += 1
             if self._jobs_in[name] > 1:
                 continue
-            manifest = _manifest(name, name, template := self._templates[group.template], {})
+            manifest = _build_manifest(name, name, template := self._templates[group.template], {})
             if group.parent is not None:
                 parent = {"parentCompositePodGroupName": names[group.parent]}
                 manifest["spec"] = {**msgspec.json.decode(template.spec), **parent}
-            fields: dict[str, Any] = {"key": f"{job.namespace}/{name}", "object": _raw(manifest)}
+            fields: dict[str, Any] = {"key": f"{job.namespace}/{name}", "object": _to_raw_json(manifest)}
             payloads.append(ev.PAYLOADS[f"{group.kind}Added"](**fields))
         return names, payloads
 
-    def delete_groups(self, job: Job, names: list[str]) -> Iterator[ev.Payload]:
+    def delete_groups(self, job: LoadJob, names: list[str]) -> Iterator[ev.Payload]:
         """`names` are from `add_groups`, or empty if the job has no groups in the State."""
         for name, group in reversed(list(zip(names, job.groups, strict=False))):
             self._jobs_in[name] -= 1
@@ -52,42 +55,48 @@ class RunObjects:
                 gone = ev.PodGroupDeleted if group.kind == POD_GROUP else ev.CompositePodGroupDeleted
                 yield gone(key=f"{job.namespace}/{name}", uid=name)
 
-    def pod(self, name: str, pods: Pods, group: str | None, node: str | None, now: int) -> ev.PodAdded:
-        """One of `pods`. If it was running and has lost its `node`, it has the run time that is left."""
+    def pod_added_event(
+        self, name: str, pods: LoadPods, group: str | None, node: str | None, now: int
+    ) -> ev.PodAdded:
+        """Build the event for one of `pods`. One that ran and has lost its `node` gets its remaining time."""
         template, run_us = self._templates[pods.template], pods.run_us
         if node is None and pods.started_us is not None and run_us is not None:
             run_us = max(run_us - (now - pods.started_us), 0)
         annotations = {} if run_us is None else {RUN_SECONDS: str(run_us // SECOND)}
-        manifest = _manifest(name, next(self._uids), template, annotations)
+        manifest = _build_manifest(name, next(self._uids), template, annotations)
         if node is not None:
             manifest["status"] = {"phase": "Running", "startTime": rfc3339(pods.started_us or now)}
-        return ev.PodAdded(key=f"{template.namespace}/{name}", group=group, node=node, object=_raw(manifest))
+        return ev.PodAdded(
+            key=f"{template.namespace}/{name}", group=group, node=node, object=_to_raw_json(manifest)
+        )
 
-    def daemon(self, template: int, node: str, now: int) -> ev.PodAdded:
-        return self.pod(f"daemon-{next(self._uids)}", Pods(template), None, node, now)
+    def daemon_added_event(self, template: int, node: str, now: int) -> ev.PodAdded:
+        return self.pod_added_event(f"daemon-{next(self._uids)}", LoadPods(template), None, node, now)
 
 
-def name_in_run(job: Job, number: int, index: int, *, is_member: bool = False) -> str:
+def name_in_run(job: LoadJob, number: int, index: int, *, is_member: bool = False) -> str:
     """A unique name for a group or a Pod. It sorts like the name in `simulate`, as names decide ties."""
     name = job.name.rpartition("/")[2]
     return f"{name}-{index} {number}" if is_member else f"{name} {number}-{index}"
 
 
-def deletion_of(pod: Pod) -> ev.PodDeleted:
+def pod_deleted_event(pod: Pod) -> ev.PodDeleted:
     return ev.PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node)
 
 
-def report_of_start(key: str, started_us: int) -> ev.PodUpdated:
-    return ev.PodUpdated(key=key, status=_raw({"phase": "Running", "startTime": rfc3339(started_us)}))
+def pod_started_event(key: str, started_us: int) -> ev.PodUpdated:
+    return ev.PodUpdated(key=key, status=_to_raw_json({"phase": "Running", "startTime": rfc3339(started_us)}))
 
 
 def manifest_of_victim(pod: Pod) -> msgspec.Raw:
-    """What the kubelet reads when the grace period is over."""
+    """Return the minimal manifest that the kubelet reads when a victim's grace period is over."""
     metadata = {"name": pod.name, "namespace": pod.namespace, "uid": pod.uid}
-    return _raw({"metadata": metadata, "spec": {"nodeName": pod.node}})
+    return _to_raw_json({"metadata": metadata, "spec": {"nodeName": pod.node}})
 
 
-def _manifest(name: str, uid: str, template: Template, annotations: dict[str, str]) -> dict[str, Any]:
+def _build_manifest(
+    name: str, uid: str, template: LoadTemplate, annotations: dict[str, str]
+) -> dict[str, Any]:
     metadata = {
         "name": name,
         "namespace": template.namespace,
@@ -98,5 +107,5 @@ def _manifest(name: str, uid: str, template: Template, annotations: dict[str, st
     return {"metadata": metadata, "spec": msgspec.Raw(template.spec)}
 
 
-def _raw(value: object) -> msgspec.Raw:
+def _to_raw_json(value: object) -> msgspec.Raw:
     return msgspec.Raw(_encode(value))

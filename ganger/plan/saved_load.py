@@ -1,6 +1,6 @@
 """The load of a saved or running cluster: the jobs that it still has, with the times in their objects.
 
-A log keeps no Pod's end, and a load takes nothing from a Pod that had ended when it was first seen. So the
+A log stores no Pod's end, and a load takes nothing from a Pod that had ended when it was first seen. So the
 Pods are read as if they still ran, and get their ends afterwards.
 A Job without Pods gets those of its template.
 """
@@ -21,40 +21,40 @@ from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.jobs.readers.batch import parallel_pod_count
 from ganger.domain.workloads.trimming.trimmed_objects import decode_whole
 from ganger.plan.load import CannotPlan, Load
-from ganger.plan.recorded_load import LoadReading
+from ganger.plan.recorded_load import LoadBuilder
 from ganger.sources.reading.files import ObservationSource, ReadTally, TimedObservation, open_file_source
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.listed_cluster import ListedCluster
 
-_MISSING: Final = "jobs that were deleted before the cluster was saved"
-_EARLIER_QUEUES: Final = "changes of the queues before the cluster was saved"
-_WITHOUT_PODS: Final = "the wait for nodes of a Job whose Pods are gone: it is part of its run time"
+_DELETED_JOBS_NOTE: Final = "jobs that were deleted before the cluster was saved"
+_EARLIER_QUEUES_NOTE: Final = "changes of the queues before the cluster was saved"
+_WITHOUT_PODS_NOTE: Final = "the wait for nodes of a Job whose Pods are gone: it is part of its run time"
 
 
-def load_of_saved(path: Path, declarations: Sequence[JobKind] = ()) -> Load:
-    """Raises as `load_of_listed`."""
+def read_load_from_dump(path: Path, declarations: Sequence[JobKind] = ()) -> Load:
+    """Raises as `read_load_from_source`."""
     with open_file_source(path, str(path), tally := ReadTally(declarations=declarations)) as source:
         if source.kind != "objects":
             raise CannotPlan(f"{path} is a log: read it with `ganger log import`, and plan with the store")
-        return load_of_listed(source, str(path), tally.declarations)
+        return read_load_from_source(source, str(path), tally.declarations)
 
 
-def load_of_listed(source: ObservationSource, name: str, declarations: Sequence[JobKind] = ()) -> Load:
-    """It begins with the oldest Pod or Job that has ended. Raises CannotPlan if none has, and BadSource."""
-    clock, history = VirtualClock(0), _History()
-    cluster = ListedCluster(_no_store, "saved", clock=clock)
+def read_load_from_source(source: ObservationSource, name: str, declarations: Sequence[JobKind] = ()) -> Load:
+    """Build a load from the oldest ended Pod or Job on. Raises CannotPlan if none ended, and BadSource."""
+    clock, history = VirtualClock(0), _PodEnds()
+    cluster = ListedCluster(_fail_on_store_use, "saved", clock=clock)
     unread = write_sources_to_log(
         cluster,
         clock,
-        [dataclasses.replace(source, moments=history.read(source.moments))],
+        [dataclasses.replace(source, moments=history.with_pods_running(source.moments))],
         declarations=declarations,
     )
     if history.begin == LATEST:
         raise CannotPlan(f"{name} has no Job or Pod that has ended, so it does not tell how long jobs run")
-    reading = LoadReading(cluster, State(), None)
+    reading = LoadBuilder(cluster, State(), None)
     for position in range(1, cluster.position + 1):
-        reading.see(cluster.event(position))
+        reading.apply_event(cluster.event(position))
     for life in reading.of_jobs:
         pod = life.pod
         life.ready_us = pod.created_us if life.ready_us < LATEST else LATEST
@@ -63,9 +63,9 @@ def load_of_listed(source: ObservationSource, name: str, declarations: Sequence[
             life.was_found = life.bound_us < history.begin
         life.ended_us, life.has_succeeded = history.ends.get(pod.key, (None, False))
         life.leaves_us = life.ended_us or LATEST
-    load = reading.load(history.begin)
-    limits = (*load.limits, _MISSING, *([_WITHOUT_PODS] if history.made else []))
-    limits += (_EARLIER_QUEUES,) if load.queues else ()
+    load = reading.build_load(history.begin)
+    limits = (*load.limits, _DELETED_JOBS_NOTE, *([_WITHOUT_PODS_NOTE] if history.made else []))
+    limits += (_EARLIER_QUEUES_NOTE,) if load.queues else ()
     left_out = {
         **load.left_out,
         **({f"cannot be read, such as {unread[0].key}": len(unread)} if unread else {}),
@@ -75,7 +75,7 @@ def load_of_listed(source: ObservationSource, name: str, declarations: Sequence[
     return replace(load, nodes=nodes, limits=limits, left_out=left_out, is_recorded=has_waits)
 
 
-class _History:
+class _PodEnds:
     """`ends` has when each Pod ended, and whether it succeeded. So many Pods were `made` from templates."""
 
     def __init__(self) -> None:
@@ -83,8 +83,8 @@ class _History:
         self.ends: dict[str, tuple[int | None, bool]] = {}
         self._jobs: dict[str, int | None] = {}
 
-    def read(self, moments: Iterable[TimedObservation]) -> Iterator[TimedObservation]:
-        """`moments`, with Pods that have not ended."""
+    def with_pods_running(self, moments: Iterable[TimedObservation]) -> Iterator[TimedObservation]:
+        """Yield `moments` with ended Pods shown as running, and with Pods for Jobs that have none."""
         found: dict[tuple[str, str], list[TimedObservation]] = {("batch", "Job"): [], ("", "Pod"): []}
         for each in moments:
             found.get((each.seen.api_group, each.seen.kind), []).append(each)
@@ -100,20 +100,24 @@ class _History:
                 place = each.place
                 pods += (
                     (each, pod)
-                    for pod in self._pods_of(Section(decode_whole(each.seen.object)), each, owners)
+                    for pod in self._synthesize_job_pods(
+                        Section(decode_whole(each.seen.object)), each, owners
+                    )
                 )
             for each, pod in pods:
                 place = each.place
                 key = f"{pod.at('metadata').text('namespace')}/{pod.at('metadata').text('name')}"
-                if (running := self._running(key, pod)) is not None:
+                if (running := self._as_running_manifest(key, pod)) is not None:
                     yield TimedObservation(
                         each.at, Observation("ADDED", "", "Pod", running), each.place, key, each.version
                     )
         except ValueError as error:
             raise CannotPlan(f"{place}: {error}") from error
 
-    def _pods_of(self, job: Section, moment: TimedObservation, owners: set[str]) -> Iterator[Section]:
-        """Notes the end of a Job. Its Pods, if it has started and has none."""
+    def _synthesize_job_pods(
+        self, job: Section, moment: TimedObservation, owners: set[str]
+    ) -> Iterator[Section]:
+        """Record the end of a Job. Yield Pods from its template, if it has started and has none."""
         metadata, spec, status = job.at("metadata"), job.at("spec"), job.at("status")
         over, start = status.first_true_condition("", "Complete", "Failed"), status.time("startTime")
         name, uid = metadata.text("name"), metadata.text("uid")
@@ -142,8 +146,8 @@ class _History:
                 }
             )
 
-    def _running(self, key: str, pod: Section) -> dict[str, Any] | None:
-        """Notes a Pod's end: that of its last container, else of its Job. None if it never had a node."""
+    def _as_running_manifest(self, key: str, pod: Section) -> dict[str, Any] | None:
+        """Record a Pod's end (its last container's, else its Job's). None if it ended without a node."""
         metadata, status = pod.at("metadata"), pod.at("status")
         if (phase := status.text("phase")) not in ("Succeeded", "Failed"):
             return dict(pod.fields)
@@ -162,5 +166,5 @@ class _History:
         )
 
 
-def _no_store() -> NoReturn:
+def _fail_on_store_use() -> NoReturn:
     raise AssertionError("the events of a saved cluster stay in memory")

@@ -7,19 +7,19 @@ import msgspec
 
 from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.wording import by_count, count_noun
-from ganger.plan.goal import Goal, Replayed, near_miss, why_far
+from ganger.plan.goal import RealAndRunWaits, WaitGoal, describe_model_mismatch, describe_near_miss
 from ganger.plan.job_sets import GoalRun, JobSets, SetWaits
 from ganger.plan.load import Load
 
 
-class Doubt(msgspec.Struct, frozen=True):
+class GoalDoubt(msgspec.Struct, frozen=True):
     """A reason why the runs cannot tell how many nodes are enough. `message` is a sentence."""
 
     cause: Literal["leftOut", "farFromRecord", "stillWaiting"]
     message: str
 
 
-class Enough(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
+class GoalVerdict(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
     """So many `nodes` meet the goal, and one fewer does not; None if no number does, or with `doubts`.
 
     `estimate` stands in for None: what the runs found despite the doubts, or for the counted jobs alone.
@@ -32,12 +32,12 @@ class Enough(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
     queues: str | None = None
     estimate: int | None = None
     for_gpu_jobs_alone: int | None = None
-    doubts: tuple[Doubt, ...] = ()
+    doubts: tuple[GoalDoubt, ...] = ()
     notes: tuple[str, ...] = ()
 
     @property
-    def found(self) -> int | None:
-        """Where the search ended, whether or not that is an answer."""
+    def searched_node_count(self) -> int | None:
+        """The number of nodes at which the search ended, whether or not that is an answer."""
         return self.estimate if self.nodes is None else self.nodes
 
     @property
@@ -50,9 +50,9 @@ class Enough(msgspec.Struct, frozen=True, omit_defaults=True, rename="camel"):
         return f"{count_noun(self.nodes, 'node')} {by_count(self.nodes, 'is', 'are')} enough"
 
 
-def doubts_of(
-    goal: Goal, load: Load, sets: JobSets, unchanged: Iterable[Replayed], open_waits: Sequence[str]
-) -> tuple[Doubt, ...]:
+def goal_doubts(
+    goal: WaitGoal, load: Load, sets: JobSets, unchanged: Iterable[RealAndRunWaits], open_waits: Sequence[str]
+) -> tuple[GoalDoubt, ...]:
     """`unchanged` compares a run of the unchanged cluster with the record, for each set that is judged.
 
     `open_waits` names the jobs whose waits after the end of the record decide whether the goal is met.
@@ -63,20 +63,20 @@ def doubts_of(
     if count := sum(left_out.values()):
         jobs = count_noun(count, "job") + (" that may need GPUs" if sets.counts_gpu_jobs else "")
         reasons = "; ".join(f"{each} {why}" for why, each in left_out.items())
-        doubts.append(Doubt("leftOut", f"The runs leave out {jobs}: {reasons}."))
+        doubts.append(GoalDoubt("leftOut", f"The runs leave out {jobs}: {reasons}."))
     if load.with_fractions:
         jobs = count_noun(load.with_fractions, "job")
         doubts.append(
-            Doubt("leftOut", f"The runs leave out the GPUs of {jobs}: they are fractions in annotations.")
+            GoalDoubt("leftOut", f"The runs leave out the GPUs of {jobs}: they are fractions in annotations.")
         )
-    if far := next(filter(None, (why_far(goal, each) for each in unchanged)), None):
+    if far := next(filter(None, (describe_model_mismatch(goal, each) for each in unchanged)), None):
         doubts.append(
-            Doubt("farFromRecord", f"A run of the unchanged cluster is far from the record: {far}.")
+            GoalDoubt("farFromRecord", f"A run of the unchanged cluster is far from the record: {far}.")
         )
     if open_waits:
         jobs = f"{count_noun(len(open_waits), 'job')}, such as {open_waits[0]}"
         doubts.append(
-            Doubt(
+            GoalDoubt(
                 "stillWaiting",
                 f"The record ends during the wait of {jobs}. A run only guesses when the jobs in the way "
                 "end. Record for longer, or give an earlier --until.",
@@ -85,18 +85,18 @@ def doubts_of(
     return tuple(doubts)
 
 
-def notes_on_record(goal: Goal, unchanged: Sequence[Replayed] | None) -> Iterator[str]:
+def record_comparison_notes(goal: WaitGoal, unchanged: Sequence[RealAndRunWaits] | None) -> Iterator[str]:
     """For a load with recorded waits. `unchanged` is None if no run could be compared with them."""
     if unchanged is None:
         yield "The real nodes are not known, so no run was checked against the recorded waits."
-    elif near := next(filter(None, (near_miss(goal, each) for each in unchanged)), None):
+    elif near := next(filter(None, (describe_near_miss(goal, each) for each in unchanged)), None):
         yield f"Runs are not exact to a few seconds. With the unchanged cluster, {near}."
 
 
-def notes_of(
-    goal: Goal, sets: JobSets, run: GoalRun, *, for_counted: int | None, alone: int | None
+def uncounted_job_notes(
+    goal: WaitGoal, sets: JobSets, run: GoalRun, *, for_counted: int | None, alone: int | None
 ) -> Iterator[str]:
-    """On `run`, the one at which the search ended. `for_counted` nodes are what the counted jobs need.
+    """Yield notes on `run`, at which the search ended. The counted jobs need `for_counted` nodes.
 
     `alone` is what the jobs with GPUs would need without the others, if that is less.
     """
@@ -111,7 +111,8 @@ def notes_of(
             else f" The jobs that can use it need {count_noun(for_counted, 'node')}."
         )
         yield (
-            f"Jobs that cannot use this kind of node miss the goal: {_miss(goal, run.elsewhere)}. "
+            f"Jobs that cannot use this kind of node miss the goal: "
+            f"{_describe_goal_miss(goal, run.elsewhere)}. "
             f"Vary their nodes with --like.{need}"
         )
     elif for_counted is not None and for_counted < run.nodes:
@@ -123,7 +124,7 @@ def notes_of(
         jobs = f"{count_noun(len(sets.without_gpus), 'job')} without GPUs"
         note = f"The goal does not count the waits of {jobs}."
         if not goal.is_met_by(run.without_gpus):
-            note += f" With {count_noun(run.nodes, 'node')}, {_miss(goal, run.without_gpus)}."
+            note += f" With {count_noun(run.nodes, 'node')}, {_describe_goal_miss(goal, run.without_gpus)}."
         yield note
     if alone is not None:
         yield (
@@ -132,8 +133,8 @@ def notes_of(
         )
 
 
-def _miss(goal: Goal, waits: SetWaits) -> str:
-    """How these jobs miss the goal, as a clause."""
+def _describe_goal_miss(goal: WaitGoal, waits: SetWaits) -> str:
+    """Return a clause on how these jobs miss the goal."""
     pods = waits.pod_waits
     if never := waits.never_started - waits.withdrawn.jobs:
         return f"{never} of these jobs never {by_count(never, 'starts', 'start')}"

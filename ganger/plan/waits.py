@@ -6,11 +6,11 @@ import msgspec
 
 from ganger.domain.kube.times import SECOND
 from ganger.plan.load import Load
-from ganger.report.totals import NO_QUEUE, SIZES, percentile, size_of
+from ganger.report.totals import NO_QUEUE, SIZES, percentile, size_bucket
 
 
 class WaitSeconds(msgspec.Struct, frozen=True, rename="camel"):
-    """Of the jobs that started, to the millisecond. In `gpu_weighted`, a job counts once for each GPU."""
+    """Wait statistics of started jobs, to the millisecond. `gpu_weighted` counts a job once per GPU."""
 
     mean: float = 0
     p95: float = 0
@@ -19,7 +19,7 @@ class WaitSeconds(msgspec.Struct, frozen=True, rename="camel"):
 
 
 class GroupWaits(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
-    """Of the jobs in one namespace or queue, or of one size."""
+    """The waits of the jobs in one namespace or queue, or of one size."""
 
     name: str
     jobs: int
@@ -27,25 +27,25 @@ class GroupWaits(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
     wait_seconds: WaitSeconds
 
 
-def groups_of(load: Load, waits: Mapping[int, int], by: str) -> tuple[GroupWaits, ...]:
-    """`by` namespace, queue or size. `waits` has the microseconds of each job that started, by its index."""
+def waits_by_group(load: Load, waits: Mapping[int, int], by: str) -> tuple[GroupWaits, ...]:
+    """Group `waits` (microseconds of each started job, by its index) `by` namespace, queue or size."""
     members: dict[str, list[tuple[int, int]]] = {}
-    for number, (job, gpus) in enumerate(zip(load.jobs, load.gpus(), strict=True)):
-        if not job.is_in_place:
-            name = {"namespace": job.namespace, "queue": job.queue or NO_QUEUE, "size": size_of(gpus)}[by]
+    for number, (job, gpus) in enumerate(zip(load.jobs, load.gpus_per_job(), strict=True)):
+        if not job.is_already_running:
+            name = {"namespace": job.namespace, "queue": job.queue or NO_QUEUE, "size": size_bucket(gpus)}[by]
             members.setdefault(name, []).append((number, gpus))
     groups = []
     for name in sorted(members, key=SIZES.index if by == "size" else str):
         started = [(waits[number], gpus) for number, gpus in members[name] if number in waits]
-        jobs, figures = len(members[name]), wait_seconds(started)
+        jobs, figures = len(members[name]), summarize_waits(started)
         groups.append(
             GroupWaits(name=name, jobs=jobs, never_started=jobs - len(started), wait_seconds=figures)
         )
     return tuple(groups)
 
 
-def wait_seconds(waits: Sequence[tuple[int, int]]) -> WaitSeconds:
-    """`waits` has the microseconds and the GPUs of each job, in any unit."""
+def summarize_waits(waits: Sequence[tuple[int, int]]) -> WaitSeconds:
+    """Compute statistics of `waits`: for each job its microseconds, and its GPUs in any unit."""
     if not waits:
         return WaitSeconds()
     ordered = sorted(wait for wait, _ in waits)
@@ -82,29 +82,28 @@ class OwedNodes:
         self._started_us: dict[int, int] = {}
         self._longest_us: dict[int, int] = {}
 
-    def start(self, job: int, now: int) -> None:
-        """The wait of the job with this number has ended."""
+    def mark_job_started(self, job: int, now: int) -> None:
         self._started_us[job] = now
 
-    def owe(self, key: Hashable, job: int, now: int) -> None:
+    def begin_pod_wait(self, key: Hashable, job: int, now: int) -> None:
         self._since.setdefault(key, (job, now))
 
-    def settle(self, key: Hashable, now: int) -> None:
-        """The Pod has a node, or needs none any more. Up to the start of its job, its wait is the job's."""
+    def end_pod_wait(self, key: Hashable, now: int) -> None:
+        """Record that the Pod has a node, or needs none. Until its job starts, its wait is the job's."""
         job, since = self._since.pop(key, (-1, now))
         if now > max(since, self._started_us.get(job, now)):
             self._longest_us[job] = max(self._longest_us.get(job, 0), now - since)
 
-    def forgive(self, key: Hashable) -> None:
-        """Its job is deleted."""
+    def discard_pod_wait(self, key: Hashable) -> None:
+        """Forget the wait of a Pod whose job is deleted."""
         self._since.pop(key, None)
 
     def __bool__(self) -> bool:
         """Whether any Pod is owed a node now."""
         return bool(self._since)
 
-    def waits(self, names: list[str], among: Container[int] | None = None) -> PodWaits:
-        """At the end of the run, of all jobs or those `among` these. `names` are by the number of a job."""
+    def summarize_pod_waits(self, names: list[str], among: Container[int] | None = None) -> PodWaits:
+        """Summarize at the end of the run, for all jobs or those `among`. `names` are by job number."""
         among = range(len(names)) if among is None else among
         stranded = {job for job, _ in self._since.values() if job in among} & self._started_us.keys()
         longest = ((wait_us, job) for job, wait_us in self._longest_us.items() if job in among)

@@ -16,13 +16,13 @@ class Withdrawn(msgspec.Struct, frozen=True):
 
 
 class Withdrawals:
-    """Jobs are known by number."""
+    """Schedules and counts the deletions of waiting jobs. Jobs are known by number."""
 
     def __init__(self) -> None:
         self.result = Withdrawn()
         self._due: list[tuple[int, int]] = []
 
-    def plan(self, job: int, at: int) -> None:
+    def schedule_deletion(self, job: int, at: int) -> None:
         heappush(self._due, (at, job))
 
     def next_due(self) -> int | None:
@@ -32,6 +32,5 @@ class Withdrawals:
         while self._due and self._due[0][0] <= now:
             yield heappop(self._due)[1]
 
-    def count(self, waited_us: int) -> None:
-        """A job was deleted before its start."""
+    def record_unstarted_deletion(self, waited_us: int) -> None:
         self.result = Withdrawn(self.result.jobs + 1, max(self.result.max, round(waited_us / SECOND, 3)))

@@ -13,7 +13,7 @@ from typing import Any, Protocol
 
 import msgspec
 
-from ganger.advising.logged_advice import ADVISED, advice_in
+from ganger.advising.logged_advice import ADVISED, decode_advice
 from ganger.domain.kube.kinds import CLAIM_KINDS
 from ganger.domain.log.envelope import Envelope
 from ganger.domain.log.events import (
@@ -37,8 +37,8 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.replay.advise_again import AdviceAgain
-from ganger.replay.decide_again import DecisionsAgain, LoggedAttempt, read_attempt
+from ganger.replay.advice_replayer import AdviceReplayer
+from ganger.replay.decision_replayer import DecisionReplayer, LoggedAttempt, read_attempt
 from ganger.store.beginnings import Start
 from ganger.store.chain import EMPTY_HEAD, ChainChecker, StoredEvent
 from ganger.store.files.archive import read_archive
@@ -46,11 +46,11 @@ from ganger.store.files.compression import open_archive, read_lines
 from ganger.store.log import ATTEMPT, EventLog
 from ganger.store.snapshots import Snapshots
 
-Progress = Callable[[int], None]
+ProgressCallback = Callable[[int], None]
 """Called with the position that was reached, from time to time."""
 
 _PROGRESS_EVERY = 1000
-DECIDED = frozenset(
+DECISION_TYPES = frozenset(
     payload.__name__
     for payload in (
         PodBound,
@@ -69,11 +69,11 @@ DECIDED = frozenset(
 _encode = msgspec.json.Encoder().encode
 
 
-class Source(Protocol):
+class ReplaySource(Protocol):
     """A log that can be read from its beginning several times."""
 
     def beginning(self) -> Start | None:
-        """The State at which it begins, if not at position 1."""
+        """Return the State at which the log begins; None if it begins at position 1."""
         ...
 
     def events(self) -> Iterator[StoredEvent]:
@@ -92,7 +92,7 @@ class StoredLog:
         self.log = log
 
     def beginning(self) -> Start | None:
-        """The State at which it begins, if not at position 1."""
+        """Return the State at which the log begins; None if it begins at position 1."""
         return self.log.read_start()
 
     def events(self) -> Iterator[StoredEvent]:
@@ -111,11 +111,11 @@ class ArchivedLog:
         self.path = Path(path)
 
     def beginning(self) -> Start | None:
-        """The State at which it begins, if not at position 1. Raises BadArchive."""
+        """Return the State at which the log begins; None if at position 1. Raises BadArchive."""
         with open_archive(self.path, "r") as source:
             return read_archive(read_lines(source)).start
 
-    def carried(self) -> Iterator[StoredEvent]:
+    def carried_events(self) -> Iterator[StoredEvent]:
         """The events from before the beginning that a window carries, oldest first. Raises BadArchive."""
         with open_archive(self.path, "r") as source:
             yield from (event for event, _ in read_archive(read_lines(source)).carried)
@@ -195,8 +195,8 @@ class ReplayResult(msgspec.Struct, frozen=True, kw_only=True, rename="camel"):
 
 
 def replay(
-    source: Source,
-    progress: Progress | None = None,
+    source: ReplaySource,
+    progress: ProgressCallback | None = None,
     *,
     snapshots: Snapshots | None = None,
     against_current: bool = False,
@@ -211,7 +211,7 @@ def replay(
 
 
 class _Replay:
-    def __init__(self, source: Source, snapshots: Snapshots | None, against_current: bool) -> None:
+    def __init__(self, source: ReplaySource, snapshots: Snapshots | None, against_current: bool) -> None:
         beginning = source.beginning()
         self._source = source
         self._against_current = against_current
@@ -220,9 +220,9 @@ class _Replay:
         self._state = State() if beginning is None else decode_state(beginning.state.state)
         self._begins = self._state.position
         self._checker = ChainChecker(EMPTY_HEAD if beginning is None else beginning.head)
-        self._again = DecisionsAgain(self._state, source.attempts())
-        advice = ((each.position, advice_in(each)) for each in source.events() if each.type == ADVISED)
-        self._advice = AdviceAgain(self._state, advice)
+        self._again = DecisionReplayer(self._state, source.attempts())
+        advice = ((each.position, decode_advice(each)) for each in source.events() if each.type == ADVISED)
+        self._advice = AdviceReplayer(self._state, advice)
         self._attempts = 0
         self._unseen = 0
         self._elsewhere: dict[str, int] = {}
@@ -235,22 +235,22 @@ class _Replay:
         self._compared = 0
         self._bad: list[BadSnapshot] = []
 
-    def run(self, progress: Progress | None) -> ReplayResult:
+    def run(self, progress: ProgressCallback | None) -> ReplayResult:
         divergence = None
         for stored in self._source.events():
-            self._again.look()
-            self._advice.look()
-            divergence = self._compare(stored, self._checker.check(stored))
+            self._again.replay_due()
+            self._advice.replay_due()
+            divergence = self._compare_event(stored, self._checker.check(stored))
             if divergence is not None:
                 break
             event = EVENT_READER.decode_event(stored.type, stored.line)
-            self._again.see(event)
+            self._again.check_conflicts(event)
             fold(self._state, (event,))
             self._compare_snapshot(stored)
             if progress is not None and stored.position % _PROGRESS_EVERY == 0:
                 progress(stored.position)
         else:
-            divergence = self._leftover()
+            divergence = self._missing_event_divergence()
         if divergence is not None and _has_only_unknown_claims(self._state):
             divergence = msgspec.structs.replace(divergence, claims_unknown=True)
         if progress is not None:
@@ -269,56 +269,59 @@ class _Replay:
             bad_snapshots=tuple(self._bad),
         )
 
-    def _compare(self, stored: StoredEvent, envelope: Envelope) -> Divergence | None:
+    def _compare_event(self, stored: StoredEvent, envelope: Envelope) -> Divergence | None:
         if stored.type == ADVISED:
-            return self._leftover() or self._compare_advice(stored, envelope)
+            return self._missing_event_divergence() or self._compare_advice(stored, envelope)
         if stored.type == ATTEMPT:
-            left = self._leftover()
+            left = self._missing_event_divergence()
             if left is not None:
                 return left
             self._attempt = read_attempt(stored)
             self._batch = None
-            if not self._can_decide(self._attempt.payload):
+            if not self._should_replay(self._attempt.payload):
                 self._folded_batch = envelope.batch
                 return None
             self._attempts += 1
             self._batch = envelope.batch
-            if (late := self._again.overtaken_by(self._attempt)) is not None:
+            if (late := self._again.conflict_position(self._attempt)) is not None:
                 payload = bytes(envelope.payload)
-                return diverged(stored.position, payload, None, self._attempt, overtaken=late)
-            self._expected = deque(self._again.decisions(self._attempt))
+                return build_divergence(stored.position, payload, None, self._attempt, overtaken=late)
+            self._expected = deque(self._again.expected_batch(self._attempt))
         elif envelope.batch != self._batch:
             is_observed = stored.type == PodNominated.__name__ and self._state.observed is not None
-            if stored.type in DECIDED and not is_observed and envelope.batch != self._folded_batch:
-                return diverged(stored.position, bytes(envelope.payload), None)
-            return self._leftover()
-        recorded = self._recorded(stored, envelope)
+            if stored.type in DECISION_TYPES and not is_observed and envelope.batch != self._folded_batch:
+                return build_divergence(stored.position, bytes(envelope.payload), None)
+            return self._missing_event_divergence()
+        recorded = self._recorded_payload(stored, envelope)
         if not self._expected:
-            return diverged(stored.position, recorded, None, self._attempt)
+            return build_divergence(stored.position, recorded, None, self._attempt)
         decided = self._expected.popleft()
         types = stored.type, type(decided).__name__
         if types[0] == types[1] and recorded == _encode(decided):
             return None
-        return diverged(stored.position, recorded, _encode(decided), self._attempt, types=types)
+        return build_divergence(stored.position, recorded, _encode(decided), self._attempt, types=types)
 
     def _compare_advice(self, stored: StoredEvent, envelope: Envelope) -> Divergence | None:
-        advice, again = advice_in(stored), self._advice.take(stored.position)
-        if not self._can_decide(advice):
+        advice, again = decode_advice(stored), self._advice.take(stored.position)
+        if not self._should_replay(advice):
             return None
         self._attempts += 1
-        recorded, decided = self._recorded(stored, envelope), None if again is None else _encode(again)
+        recorded, decided = (
+            self._recorded_payload(stored, envelope),
+            None if again is None else _encode(again),
+        )
         if recorded == decided:
             return None
-        found = diverged(stored.position, recorded, decided)
-        return _of_decision(found, advice)
+        found = build_divergence(stored.position, recorded, decided)
+        return _with_decision_fields(found, advice)
 
-    def _recorded(self, stored: StoredEvent, envelope: Envelope) -> bytes:
+    def _recorded_payload(self, stored: StoredEvent, envelope: Envelope) -> bytes:
         """The payload of `stored`, encoded by this program."""
         if envelope.version == VERSIONS[stored.type]:
             return bytes(envelope.payload)
         return _encode(EVENT_READER.decode_event(stored.type, stored.line).payload)
 
-    def _can_decide(self, attempt: GroupAttempted | Advised) -> bool:
+    def _should_replay(self, attempt: GroupAttempted | Advised) -> bool:
         """Whether to repeat `attempt`. If not, it is counted."""
         if not is_replayed_by_default(attempt.scheduler):
             self._elsewhere[attempt.scheduler] = self._elsewhere.get(attempt.scheduler, 0) + 1
@@ -329,12 +332,14 @@ class _Replay:
             return False
         return True
 
-    def _leftover(self) -> Divergence | None:
+    def _missing_event_divergence(self) -> Divergence | None:
         """The difference if the repeated decision has more events than the recorded batch."""
         self._batch = None
         if not self._expected:
             return None
-        return diverged(self._state.position + 1, None, _encode(self._expected.popleft()), self._attempt)
+        return build_divergence(
+            self._state.position + 1, None, _encode(self._expected.popleft()), self._attempt
+        )
 
     def _compare_snapshot(self, stored: StoredEvent) -> None:
         """Compare the snapshot at the position of `stored`, if the store has one."""
@@ -362,7 +367,7 @@ def snapshots_of(log: EventLog) -> Snapshots:
     return Snapshots(log.store, log.stream, format=FORMAT)
 
 
-def diverged(
+def build_divergence(
     position: int,
     recorded: bytes | None,
     decided: bytes | None,
@@ -375,10 +380,10 @@ def diverged(
 
     `types` are those of the recorded and the decided event.
     """
-    old, new = _leaves(recorded), _leaves(decided)
+    old, new = _flatten_payload(recorded), _flatten_payload(decided)
     if types is not None:
         old["(type)"], new["(type)"] = (_encode(name).decode() for name in types)
-    found = Divergence(
+    divergence = Divergence(
         position=position,
         attempt=position if attempt is None else attempt.position,
         overtaken=overtaken,
@@ -386,14 +391,14 @@ def diverged(
         decided=None if decided is None else msgspec.Raw(decided),
         differences=tuple(
             FieldDifference(path, old.get(path), new.get(path))
-            for path in sorted({*old, *new}, key=_in_order)
+            for path in sorted({*old, *new}, key=_path_sort_key)
             if old.get(path) != new.get(path)
         ),
     )
-    return found if attempt is None else _of_decision(found, attempt.payload)
+    return divergence if attempt is None else _with_decision_fields(divergence, attempt.payload)
 
 
-def _of_decision(divergence: Divergence, decision: GroupAttempted | Advised) -> Divergence:
+def _with_decision_fields(divergence: Divergence, decision: GroupAttempted | Advised) -> Divergence:
     return msgspec.structs.replace(
         divergence,
         entity=decision.entity,
@@ -403,9 +408,9 @@ def _of_decision(divergence: Divergence, decision: GroupAttempted | Advised) -> 
     )
 
 
-def _leaves(payload: bytes | None) -> dict[str, str]:
+def _flatten_payload(payload: bytes | None) -> dict[str, str]:
     """The values in a payload that are not lists or objects, as JSON, by path such as `groups[0].minimum`."""
-    found: dict[str, str] = {}
+    leaves: dict[str, str] = {}
 
     def walk(path: str, value: Any) -> None:
         if isinstance(value, dict) and value:
@@ -415,14 +420,14 @@ def _leaves(payload: bytes | None) -> dict[str, str]:
             for number, part in enumerate(value):
                 walk(f"{path}[{number}]", part)
         else:
-            found[path] = _encode(value).decode()
+            leaves[path] = _encode(value).decode()
 
     if payload is not None:
         walk("", msgspec.json.decode(payload))
-    return found
+    return leaves
 
 
-def _in_order(path: str) -> list[tuple[str, int]]:
+def _path_sort_key(path: str) -> list[tuple[str, int]]:
     """Sorts paths by name, and the items of a list by number."""
     parts = []
     for part in path.split("."):

@@ -1,6 +1,7 @@
 """A Pod of a job: when it got its node, ran and ended, and which GPUs it had meanwhile.
 
-All times follow one rule, that of `Seen.when`. Where no recorder saw them, they come from the objects:
+All times follow one rule, that of `SeenTime.best_time`. Where no recorder saw them, they come from the
+objects:
 
 - A Pod has its node from its condition `PodScheduled` until its last `finishedAt`, and runs from `startTime`.
 - Without a `finishedAt`, it ends with its Job, or when its successor was created.
@@ -20,19 +21,19 @@ from ganger.domain.log.events import PodTimes
 from ganger.domain.state.objects import Pod
 from ganger.domain.workloads.jobs.owners import Maker
 from ganger.domain.workloads.reporters.kubelet import container_reports
-from ganger.report.rows import Period
+from ganger.report.rows import GpuPeriod
 
 _ADMISSION_GATE: Final = "kueue.x-k8s.io/admission"
 
 
-class Seen(NamedTuple):
-    """The log saw a change `at` a time. That is late if the object's own time is over `slack` earlier."""
+class SeenTime(NamedTuple):
+    """The time `at` which the log saw a change: late if the object's own time is over `slack` earlier."""
 
     at: int
     slack: int = 2 * SECOND
 
-    def when(self, own: int | None) -> int:
-        """The log's time is finer than an object's whole seconds, but is wrong for a list or after a gap."""
+    def best_time(self, own: int | None) -> int:
+        """Prefer the log's time, which is finer; use `own` if the log is late, as in a list or a gap."""
         return own if own is not None and own < self.at - self.slack else self.at
 
 
@@ -44,7 +45,7 @@ _ENDED: Final = {"Succeeded": SUCCEEDED, "Failed": OVER}
 
 
 class PodLife(msgspec.Struct, array_like=True, gc=False):
-    """It has had its `gpus` on `node` from `charged` until `released`, and others `before`.
+    """A Pod's times and GPUs: `gpus` on `node` from `charged` until `released`, and others `before`.
 
     `released` is None for a Pod that had ended when it was first seen, until its job finds a time. It
     `is_exact` if it is the Pod's `finishedAt`. `preempted` is when it became a victim. It `is_leaving` if it
@@ -67,50 +68,49 @@ class PodLife(msgspec.Struct, array_like=True, gc=False):
     charged: int = 0
     released: int | None = None
     is_exact: bool = False
-    before: tuple[Period, ...] = ()
+    before: tuple[GpuPeriod, ...] = ()
     is_failing: bool = False
     cannot_start: bool = False
 
     @property
-    def runs(self) -> bool:
-        """Or has succeeded."""
+    def runs_or_succeeded(self) -> bool:
         return self.started is not None and self.stage <= SUCCEEDED and not self.is_failing
 
     @property
-    def is_undated(self) -> bool:
+    def lacks_end_time(self) -> bool:
         return self.stage > ON_NODE and self.released is None and bool(self.node)
 
-    def read(self, pod: Pod, seen: Seen, times: PodTimes | None = None) -> None:
+    def update_from_pod(self, pod: Pod, seen: SeenTime, times: PodTimes | None = None) -> None:
         was_seen, times = self.stage <= ON_NODE, times or _NO_TIMES
         self.is_leaving = pod.phase == "Failed" or pod.deletion is not None
         if pod.node is None:
-            self.charge(self.gpus, seen.at)  # its binding may have failed
+            self.set_gpus(self.gpus, seen.at)  # its binding may have failed
             self.node, self.bound = "", None
             waits = GATED if _ADMISSION_GATE in pod.spec.gates else PENDING
             self.stage = OVER if self.is_leaving or pod.terminal else waits
             return
         self.node, self.stage = pod.node, _ENDED.get(pod.phase, ON_NODE)
         if self.started is None:
-            self._read_start(pod, seen, times.scheduled)
+            self._update_start_times(pod, seen, times.scheduled)
         if self.stage > ON_NODE and self.released is None and (was_seen or times.finished is not None):
-            self.released, self.is_exact = seen.when(times.finished), times.finished is not None
+            self.released, self.is_exact = seen.best_time(times.finished), times.finished is not None
 
-    def _read_start(self, pod: Pod, seen: Seen, scheduled: int | None) -> None:
-        """A `startTime` tells when the kubelet took the Pod. It dates the start if the log missed that."""
+    def _update_start_times(self, pod: Pod, seen: SeenTime, scheduled: int | None) -> None:
+        """Set `bound` and `started`. If the log missed the start, the Pod's `startTime` dates it."""
         phase, own = pod.phase, pod.started_us
         if (phase == "Failed" and self.may_not_have_run) or (phase == "Running" and self.cannot_start):
             return
         self.may_not_have_run = phase == "Failed"
         has_run = phase in ("Running", "Succeeded") or (phase == "Failed" and own and not pod.deletion)
         if self.bound is None or self.bound == seen.at:
-            taken = seen.when(pod.created_us if own is None and has_run and self.bound is None else own)
-            scheduled = min(seen.when(scheduled), pod.condition.since if pod.condition else seen.at)
+            taken = seen.best_time(pod.created_us if own is None and has_run and self.bound is None else own)
+            scheduled = min(seen.best_time(scheduled), pod.condition.since if pod.condition else seen.at)
             self.bound = max(self.created, min(taken, scheduled))
             self.started, self.charged = max(self.bound, taken) if has_run else None, self.bound
         elif has_run:
             self.started = seen.at if phase == "Running" else max(self.bound, own or 0)
 
-    def read_trouble(self, status: Mapping[str, Any], *, has_job_started: bool) -> None:
+    def read_container_failures(self, status: Mapping[str, Any], *, has_job_started: bool) -> None:
         """A Pod has not run if its kubelet rejected it, or if none of its main containers has begun.
 
         A Pod whose containers the runtime cannot start has the phase Running while the kubelet tries again.
@@ -127,24 +127,23 @@ class PodLife(msgspec.Struct, array_like=True, gc=False):
         if self.cannot_start or (self.may_not_have_run and (main or status.get("reason")) and not has_begun):
             self.started = None
 
-    def charge(self, gpus: PodGpus, at: int) -> None:
-        """From `at` on, it has these."""
+    def set_gpus(self, gpus: PodGpus, at: int) -> None:
+        """Record that the Pod has `gpus` from `at` on."""
         if self.node and self.stage == ON_NODE:
-            self.before += tuple(self._periods(at))
+            self.before += tuple(self._current_gpu_periods(at))
             self.charged = at
         self.gpus = gpus
 
-    def periods(self) -> tuple[Period, ...]:
-        """All in which it had GPUs."""
-        if not self.node or self.is_undated:
+    def gpu_periods(self) -> tuple[GpuPeriod, ...]:
+        if not self.node or self.lacks_end_time:
             return self.before
-        return (*self.before, *self._periods(self.released))
+        return (*self.before, *self._current_gpu_periods(self.released))
 
-    def _periods(self, end: int | None) -> Iterator[Period]:
+    def _current_gpu_periods(self, end: int | None) -> Iterator[GpuPeriod]:
         gpus = self.gpus
         if gpus.need is None or (end is not None and end <= self.charged):
             return
         resource = gpus.need.amounts[0][0] if gpus.need.amounts else ""
         for claim, amount in (("", gpus.own), *gpus.shared):
             if amount:
-                yield Period(self.charged, end, amount, self.node, gpus.model, resource, claim)
+                yield GpuPeriod(self.charged, end, amount, self.node, gpus.model, resource, claim)

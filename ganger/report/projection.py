@@ -1,8 +1,9 @@
 """The projection of a cluster: the jobs that the store's cache has, and those of the events since.
 
-The log is folded into a State of its own, so the cluster's lock is not needed. After every `STEP` events,
-the jobs that are over go into the cache with a checkpoint. A first build that is killed goes on from there.
-A reader that cannot write, or that another process has overtaken, folds the same way and saves nothing.
+The log is folded into a State of its own, so the cluster's lock is not needed. After every
+`CHECKPOINT_EVENTS` events, the jobs that are over go into the cache with a checkpoint. A first build that is
+killed goes on from there. A reader that cannot write, or that another process has overtaken, folds the same
+way and saves nothing.
 """
 
 from bisect import bisect_left
@@ -23,8 +24,8 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES, lacks_other_namespaces
 from ganger.history.gaps import OVERDUE_US, gap_notes
-from ganger.history.timeline import DAY, until_now
-from ganger.report.rows import Capacity, JobRow, Period, Projection
+from ganger.history.timeline import DAY, queryable_window
+from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, Projection
 from ganger.report.tracker import FORMAT, JobTracker
 from ganger.store.errors import StoreError
 from ganger.store.log import EventLog
@@ -33,48 +34,50 @@ from ganger.worker.cluster import Cluster
 from ganger.worker.folded_log import first_state
 from ganger.worker.listed_cluster import ListedCluster
 
-STEP: Final = 20_000
+CHECKPOINT_EVENTS: Final = 20_000
 """Events between two checkpoints. Writing the jobs that end in so many takes some hundredths of a second."""
 
 _ROWS_AT_ONCE: Final = 20_000
 """Rows of the cache that are decoded without a look at the time."""
 
-DELETED: Final = (
+DELETED_JOBS_NOTE: Final = (
     "Only what the cluster still has is counted: jobs that were deleted are missing, as are Pods."
 )
 
 _encode = msgspec.json.Encoder().encode  # unlike msgpack, it has no largest integer
 _decode_job = msgspec.json.Decoder(JobRow).decode
-_decode_capacity = msgspec.json.Decoder(list[Capacity]).decode
+_decode_capacity = msgspec.json.Decoder(list[CapacityStep]).decode
 
-_Folded = tuple[list[JobRow], list[Capacity]]
+_Folded = tuple[list[JobRow], list[CapacityStep]]
 
 
-class Unfinished(Exception):
+class ProjectionStopped(Exception):
     """A projection was stopped. If the cache could be saved, the next one goes on from there."""
 
 
-def projection_of(
+def build_projection(
     cluster: Cluster,
     since: int | None = None,
     until: int | None = None,
     stop: Callable[[], bool] = lambda: False,
 ) -> Projection:
-    """At least the jobs that were created in a window, or used or wanted GPUs in it. Times are microseconds.
+    """Project at least the jobs created in a window, or that used or wanted GPUs in it (microseconds).
 
     The cache is brought up to date if the store can be written. Notes name no namespace and no job.
-    Raises Unfinished if it is told to `stop` before it has all rows.
+    Raises Unfinished if `stop` returns True before it has all rows.
     """
     cluster.refresh()  # its State must know the Nodes that another writer has recorded
     log, is_in_memory, observed = cluster.log, isinstance(cluster, ListedCluster), cluster.state.observed
     # It begins with the oldest of all its jobs.
     is_list = observed is not None and observed.source in SNAPSHOT_SOURCES
     jobs, capacity = (
-        _of_memory(cluster, stop) if is_in_memory else _of_log(cluster, 0 if is_list else since or 0, stop)
+        _fold_in_memory(cluster, stop)
+        if is_in_memory
+        else _fold_stored_log(cluster, 0 if is_list else since or 0, stop)
     )
     jobs = with_claims_divided(jobs)
     jobs.sort(key=attrgetter("created", "id"))
-    begin, end = until_now(cluster)
+    begin, end = queryable_window(cluster)
     notes = []
     if observed is not None and not is_in_memory:
         # A record knows nothing of the time after its recorder's last heartbeat, or after its import.
@@ -90,7 +93,7 @@ def projection_of(
             notes.append(f"The simulation has had no event since {rfc3339(end)}, so the report ends there.")
     if is_list:
         begin = min([begin, *(each.created for each in jobs[:1])])
-        notes.append(DELETED)
+        notes.append(DELETED_JOBS_NOTE)
     elif log.begins_after() and (since is None or since < begin):
         notes.append(
             f"The events before {rfc3339(begin)} were pruned or not exported, so that time is missing."
@@ -105,101 +108,105 @@ def projection_of(
     return Projection(begin, end, jobs, capacity, tuple(notes), not (lacks_pods or lacks_nodes))
 
 
-def _of_memory(cluster: Cluster, stop: Callable[[], bool]) -> _Folded:
+def _fold_in_memory(cluster: Cluster, stop: Callable[[], bool]) -> _Folded:
     tracker = JobTracker(cluster, State())
-    tracker.follow(_until(stop, map(cluster.event, range(1, cluster.position + 1))))
+    tracker.fold_events(_events_until_stopped(stop, map(cluster.event, range(1, cluster.position + 1))))
     if tracker.state.position < cluster.position:
-        raise Unfinished
-    closed, capacity = tracker.take_closed()
+        raise ProjectionStopped
+    closed, capacity = tracker.pop_closed_rows()
     return closed + tracker.open_rows(), capacity
 
 
-def _of_log(cluster: Cluster, since: int, stop: Callable[[], bool]) -> _Folded:
+def _fold_stored_log(cluster: Cluster, since: int, stop: Callable[[], bool]) -> _Folded:
     while True:
         begins = cluster.log.begins_after()
         try:
-            return _caught_up(cluster, begins, since, stop)
+            return _fold_from_cache(cluster, begins, since, stop)
         except Expired:
             if cluster.log.begins_after() == begins:  # else it was pruned meanwhile
                 raise
 
 
-def _caught_up(cluster: Cluster, begins: int, since: int, stop: Callable[[], bool]) -> _Folded:
+def _fold_from_cache(cluster: Cluster, begins: int, since: int, stop: Callable[[], bool]) -> _Folded:
     log = cluster.log
     cache, may_save = ReportCache(log, begins=begins, format=FORMAT), not log.store.read_only
     try:
-        kept = cache.load(since)
+        cached = cache.load(since)
     except StoreError as error:  # as for a role without rights on these tables
-        kept, may_save = None, False
-        _note(cluster, f"the cache of reports was not read: {error}")
-    resumed = None if kept is None else _resumed(cluster, kept, stop)
+        cached, may_save = None, False
+        _add_note_once(cluster, f"the cache of reports was not read: {error}")
+    resumed = None if cached is None else _resume_from_cache(cluster, cached, stop)
     if resumed is None:
         cache.discard_loaded()
     tracker, jobs, capacity = resumed or (JobTracker(cluster, first_state(log)), [], [])
     state, head = tracker.state, log.head().position
     while True:
         before = state.position
-        tracker.follow(_until(stop, _events(log, before, min(before + STEP, head))))
-        closed, new_steps = tracker.take_closed()
-        jobs += (each for each in closed if _latest(each) >= since)
+        tracker.fold_events(
+            _events_until_stopped(stop, _read_events(log, before, min(before + CHECKPOINT_EVENTS, head)))
+        )
+        closed, new_steps = tracker.pop_closed_rows()
+        jobs += (each for each in closed if _latest_time_in_row(each) >= since)
         capacity += new_steps
         if may_save and state.position > before:
-            may_save = _save(
+            may_save = _save_checkpoint(
                 cluster, cache, state.position, _encode(capacity) + b"\n" + tracker.save(), closed
             )
         if state.position >= head:
             return jobs + tracker.open_rows(), capacity
         if stop():
-            raise Unfinished
+            raise ProjectionStopped
 
 
-def _until(stop: Callable[[], bool], events: Iterable[Event]) -> Iterator[Event]:
-    """At least one of `events`, so that each try gets further."""
+def _events_until_stopped(stop: Callable[[], bool], events: Iterable[Event]) -> Iterator[Event]:
+    """Yield `events` until `stop`, but at least one, so that each try gets further."""
     for event in events:
         yield event
         if stop():
             return
 
 
-def _resumed(
-    cluster: Cluster, kept: CachedReport, stop: Callable[[], bool]
-) -> tuple[JobTracker, list[JobRow], list[Capacity]] | None:
-    """None if the cache has another form than its format says."""
-    steps, _, saved = kept.body.partition(b"\n")
+def _resume_from_cache(
+    cluster: Cluster, cached: CachedReport, stop: Callable[[], bool]
+) -> tuple[JobTracker, list[JobRow], list[CapacityStep]] | None:
+    """Restore the tracker and the rows; None if the cache does not match its format."""
+    steps, _, saved = cached.body.partition(b"\n")
     try:
-        tracker = JobTracker(cluster, cluster.state_at(kept.position), saved)
+        tracker = JobTracker(cluster, cluster.state_at(cached.position), saved)
         jobs: list[JobRow] = []
-        for first in range(0, len(kept.jobs), _ROWS_AT_ONCE):
+        for first in range(0, len(cached.jobs), _ROWS_AT_ONCE):
             if first and stop():
-                raise Unfinished
-            jobs += map(_decode_job, kept.jobs[first : first + _ROWS_AT_ONCE])
+                raise ProjectionStopped
+            jobs += map(_decode_job, cached.jobs[first : first + _ROWS_AT_ONCE])
         return tracker, jobs, _decode_capacity(steps)
     except msgspec.DecodeError:
         return None
 
 
-def _events(log: EventLog, after: int, until: int) -> Iterator[Event]:
+def _read_events(log: EventLog, after: int, until: int) -> Iterator[Event]:
     return (EVENT_READER.decode_event(each.type, each.line) for each in log.read(after, until))
 
 
-def _save(cluster: Cluster, cache: ReportCache, position: int, body: bytes, closed: Sequence[JobRow]) -> bool:
-    """Whether the checkpoint was saved."""
+def _save_checkpoint(
+    cluster: Cluster, cache: ReportCache, position: int, body: bytes, closed: Sequence[JobRow]
+) -> bool:
+    """Return whether the checkpoint was saved."""
     try:
         last = cluster.log.get(position)
         cluster.log.head()  # raises if `last` is of another history than what was folded
-        rows = [(_latest(each), _encode(each)) for each in closed]
+        rows = [(_latest_time_in_row(each), _encode(each)) for each in closed]
         return last is not None and cache.save(position, last.hash, body, rows)
     except StoreError as error:
-        _note(cluster, f"the cache of reports was not saved: {error}")
+        _add_note_once(cluster, f"the cache of reports was not saved: {error}")
         return False
 
 
-def _note(cluster: Cluster, text: str) -> None:
+def _add_note_once(cluster: Cluster, text: str) -> None:
     if text not in cluster.notes:
         cluster.notes.append(text)
 
 
-def _latest(job: JobRow) -> int:
+def _latest_time_in_row(job: JobRow) -> int:
     """The latest time in the row of a job that is over. A window that begins after it does not need it."""
     ends = [LATEST if each.end is None else each.end for each in job.allocated + job.waiting]
     return max(job.created, job.ended or 0, *ends, *job.preempted)
@@ -209,7 +216,7 @@ def _latest(job: JobRow) -> int:
 
 
 def with_claims_divided(jobs: Sequence[JobRow]) -> list[JobRow]:
-    """`jobs` must have all users of a claim at the times that matter."""
+    """Divide shared claims among their Pods. `jobs` must have all users of a claim at the relevant times."""
     changes = defaultdict[str, Counter[int]](Counter)
     sharing = set()
     for number, job in enumerate(jobs):
@@ -221,7 +228,7 @@ def with_claims_divided(jobs: Sequence[JobRow]) -> list[JobRow]:
     edges = {claim: sorted(at) for claim, at in changes.items()}
     users = {claim: list(accumulate(changes[claim][at] for at in times)) for claim, times in edges.items()}
 
-    def divided(periods: Iterable[Period]) -> Iterator[Period]:
+    def divided(periods: Iterable[GpuPeriod]) -> Iterator[GpuPeriod]:
         for period in periods:
             if not period.claim:
                 yield period

@@ -17,8 +17,8 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.gpus.cards import CARD, ceil_to_cards, to_card_count
 from ganger.domain.kube.times import EARLIEST, LATEST, SECOND, rfc3339
 from ganger.domain.kube.wording import by_count, count_noun, guessed_shares_note
-from ganger.report.idle import idle_time
-from ganger.report.rows import Health, JobRow, Period, Projection, lasting
+from ganger.report.idle_gpus import idle_gpu_time
+from ganger.report.rows import GpuPeriod, JobRow, NodeHealth, Projection, steps_with_periods
 from ganger.report.totals import (
     NO_QUEUE,
     SIZES,
@@ -29,9 +29,9 @@ from ganger.report.totals import (
     WaitFigures,
     WaitHours,
     check_grouping,
-    label_in,
+    grouping_label_key,
     percentile,
-    size_of,
+    size_bucket,
 )
 
 _NONE: Final = NO_QUEUE
@@ -40,13 +40,13 @@ _UNKNOWN_MODEL: Final = "(unknown)"
 _GROUP_OF: Final[Mapping[GroupBy, Callable[[JobRow], str]]] = {
     "namespace": attrgetter("namespace"),
     "queue": lambda job: job.queue or _NONE,
-    "size": lambda job: size_of(job.gpus),
+    "size": lambda job: size_bucket(job.gpus),
     "model": lambda job: _NONE if (model := job.model) is None else model or _UNKNOWN_MODEL,
     "job": attrgetter("id"),
 }
 
 
-def report_of(
+def build_report(
     projection: Projection,
     *,
     since: int | None = None,
@@ -65,7 +65,7 @@ def report_of(
     if first > last:
         raise BadRequest(f"since: Invalid value: {rfc3339(first)}: must not be after until, {rfc3339(last)}")
     begin, end = (min(max(edge, projection.begin), projection.end) for edge in (first, last))
-    is_shown, key = cache(is_shown), label_in(by)
+    is_shown, key = cache(is_shown), grouping_label_key(by)
     group_of = _GROUP_OF[by] if key is None else lambda job: job.labels.get(key) or _NONE
     shown = [job for job in projection.jobs if is_shown(job.namespace)]
     sums: defaultdict[str, _Sums] = defaultdict(_Sums)
@@ -87,27 +87,30 @@ def report_of(
         before_start += _gpu_time(job.allocated, begin, works)
         lost += _gpu_time(job.lost, begin, end)
         unknown.update(job.unknown)
-    by_health, by_model = Counter[Health](), Counter[str]()
-    for step, period in lasting(projection.capacity):
+    by_health, by_model = Counter[NodeHealth](), Counter[str]()
+    for step, period in steps_with_periods(projection.capacity):
         if offered := _gpu_time((period,), begin, end):
             by_health[step.health] += offered
             by_model[step.model or _UNKNOWN_MODEL] += offered
             unknown.update(step.unknown)
     total, idle = (
-        _Sums.of_all(sums.values()),
-        idle_time(projection.capacity, projection.jobs, shown, (begin, end)),
+        _Sums.total_of(sums.values()),
+        idle_gpu_time(projection.capacity, projection.jobs, shown, (begin, end)),
     )
-    down = by_health[Health.NOT_READY], by_health[Health.CORDONED]
-    hours = GpuHours(*map(_gpu_hours, (by_health.total(), total.used, idle, before_start, lost, *down)))
+    down = by_health[NodeHealth.NOT_READY], by_health[NodeHealth.CORDONED]
+    hours = GpuHours(*map(_to_gpu_hours, (by_health.total(), total.used, idle, before_start, lost, *down)))
     notes = [*_window_notes(projection, since, until, older), *projection.notes]
-    notes += _hours_notes((job for job in shown if first <= job.created < last), unknown)
+    notes += _gpu_hours_notes((job for job in shown if first <= job.created < last), unknown)
     return Report(
         since=rfc3339(begin),
         until=rfc3339(end),
         gpu_hours=hours,
-        groups=_models(sums, by_model) if by == "model" else _groups(sums, by, shown),
+        groups=_report_groups_by_model(sums, by_model)
+        if by == "model"
+        else _sorted_report_groups(sums, by, shown),
         total=replace(
-            total.group("total"), allocatable_gpu_hours=hours.allocatable if by == "model" else UNSET
+            total.to_report_group("total"),
+            allocatable_gpu_hours=hours.allocatable if by == "model" else UNSET,
         ),
         notes=tuple(notes),
         knows_free_gpus=projection.knows_free_gpus,
@@ -115,7 +118,7 @@ def report_of(
 
 
 class _Sums:
-    """Those of one group. `used` is in GPUs times microseconds."""
+    """The sums of one group of jobs. `used` is in GPUs times microseconds."""
 
     __slots__ = ("not_started", "preemptions", "queue", "scheduling", "startup", "used", "waits")
 
@@ -124,7 +127,7 @@ class _Sums:
         self.waits: list[int] = []
 
     @classmethod
-    def of_all(cls, groups: Collection["_Sums"]) -> "_Sums":
+    def total_of(cls, groups: Collection["_Sums"]) -> "_Sums":
         total = cls()
         for field in cls.__slots__:
             setattr(total, field, reduce(iadd, map(attrgetter(field), groups), getattr(total, field)))
@@ -139,18 +142,18 @@ class _Sums:
         self.not_started += job.started is None
         self.preemptions += len(job.preempted)
 
-    def group(self, name: str) -> ReportGroup:
+    def to_report_group(self, name: str) -> ReportGroup:
         seconds = WaitFigures()
         if waits := sorted(self.waits):
             figures = sum(waits) // len(waits), percentile(waits, 50), percentile(waits, 95), waits[-1]
             seconds = WaitFigures(*[(each + 500) // 1000 / 1000 for each in figures])
-        parts = WaitHours(_hours(self.queue), _hours(self.scheduling), _hours(self.startup))
+        parts = WaitHours(_to_hours(self.queue), _to_hours(self.scheduling), _to_hours(self.startup))
         return ReportGroup(
-            name, len(waits), self.not_started, self.preemptions, _gpu_hours(self.used), seconds, parts
+            name, len(waits), self.not_started, self.preemptions, _to_gpu_hours(self.used), seconds, parts
         )
 
 
-def _gpu_time(periods: Iterable[Period], begin: int, end: int) -> int:
+def _gpu_time(periods: Iterable[GpuPeriod], begin: int, end: int) -> int:
     """GPUs times microseconds, from `begin` to `end`. It runs for each job: `min` and `max` are slower."""
     total = 0
     for each in periods:
@@ -161,20 +164,24 @@ def _gpu_time(periods: Iterable[Period], begin: int, end: int) -> int:
     return total
 
 
-def _groups(sums: Mapping[str, _Sums], by: GroupBy, jobs: Sequence[JobRow]) -> tuple[ReportGroup, ...]:
+def _sorted_report_groups(
+    sums: Mapping[str, _Sums], by: GroupBy, jobs: Sequence[JobRow]
+) -> tuple[ReportGroup, ...]:
     if by == "job":
-        return tuple(_with_job(sums[job.id].group(job.name), job) for job in jobs if job.id in sums)
+        return tuple(
+            _with_job_columns(sums[job.id].to_report_group(job.name), job) for job in jobs if job.id in sums
+        )
     names = sorted(sums, key=SIZES.index if by == "size" else lambda name: (-sums[name].used, name))
-    return tuple(sums[name].group(name) for name in names)
+    return tuple(sums[name].to_report_group(name) for name in names)
 
 
-def _models(sums: defaultdict[str, _Sums], offered: Counter[str]) -> tuple[ReportGroup, ...]:
-    """A model that no job had is a group, too."""
-    groups = _groups({name: sums[name] for name in {*sums, *offered}}, "model", ())
-    return tuple(replace(each, allocatable_gpu_hours=_gpu_hours(offered[each.name])) for each in groups)
+def _report_groups_by_model(sums: defaultdict[str, _Sums], offered: Counter[str]) -> tuple[ReportGroup, ...]:
+    """Return a group for each GPU model, also for one that no job had."""
+    groups = _sorted_report_groups({name: sums[name] for name in {*sums, *offered}}, "model", ())
+    return tuple(replace(each, allocatable_gpu_hours=_to_gpu_hours(offered[each.name])) for each in groups)
 
 
-def _with_job(group: ReportGroup, job: JobRow) -> ReportGroup:
+def _with_job_columns(group: ReportGroup, job: JobRow) -> ReportGroup:
     return replace(
         group,
         namespace=job.namespace,
@@ -191,7 +198,7 @@ def _with_job(group: ReportGroup, job: JobRow) -> ReportGroup:
 
 
 def _window_notes(projection: Projection, since: int | None, until: int | None, older: int) -> Iterator[str]:
-    """`older` jobs of the window were created before the source begins."""
+    """Yield notes on what the source lacks of the window. `older` jobs were created before it begins."""
     begin, end = projection.begin, projection.end
     covered = f"The source has only the time from {rfc3339(begin)} to {rfc3339(end)}"
     if since is not None and since == until:
@@ -208,7 +215,7 @@ def _window_notes(projection: Projection, since: int | None, until: int | None, 
         )
 
 
-def _hours_notes(jobs: Iterable[JobRow], unknown: Collection[str]) -> Iterator[str]:
+def _gpu_hours_notes(jobs: Iterable[JobRow], unknown: Collection[str]) -> Iterator[str]:
     """`unknown` are the resources whose share of a card is a guess."""
     if count := sum(bool(job.gpus) and job.started is not None and not job.allocated for job in jobs):
         jobs_without = count_noun(count, "job")
@@ -217,10 +224,10 @@ def _hours_notes(jobs: Iterable[JobRow], unknown: Collection[str]) -> Iterator[s
         yield guessed_shares_note(unknown)
 
 
-def _gpu_hours(gpu_time: int) -> float:
-    return _hours(gpu_time // CARD)
+def _to_gpu_hours(gpu_time: int) -> float:
+    return _to_hours(gpu_time // CARD)
 
 
-def _hours(microseconds: int) -> float:
+def _to_hours(microseconds: int) -> float:
     """Rounded to a millionth of an hour, which is 3,600 microseconds."""
     return (microseconds + 1800) // 3600 / 1_000_000

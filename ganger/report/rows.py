@@ -16,7 +16,7 @@ from ganger.domain.job_life import JobLifecycle, JobState
 from ganger.domain.kube.taints import Taint
 
 
-class Period(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaults=True):
+class GpuPeriod(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaults=True):
     """So many `gpus` from `begin` until `end`, which is not part of it.
 
     GPUs on a `node` have its `model`, and the `resource` by which the Pod requested them. Those of a shared
@@ -33,7 +33,7 @@ class Period(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaul
 
 
 class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
-    """A run of a job. `id` tells it from an earlier one with the same name.
+    """A run of a job. `id` distinguishes it from an earlier one with the same name.
 
     Its times and its `stage` are those of its `JobLifecycle`. A job without a queue that was never suspended
     is admitted when it is created. `queue` is empty if it has none.
@@ -52,11 +52,11 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     ended: int | None = None
     preempted: tuple[int, ...] = ()
     """One time for each preemption of the job, however many Pods it lost."""
-    allocated: tuple[Period, ...] = ()
+    allocated: tuple[GpuPeriod, ...] = ()
     """What its Pods on nodes requested. Periods can overlap, and then add up."""
-    lost: tuple[Period, ...] = ()
+    lost: tuple[GpuPeriod, ...] = ()
     """The parts of `allocated` that ended in a preemption."""
-    waiting: tuple[Period, ...] = ()
+    waiting: tuple[GpuPeriod, ...] = ()
     """The GPUs that it requested and did not have, except while a user had suspended it."""
     needs: int = 1
     """How many of its Pods need nodes for it to be `bound`."""
@@ -64,7 +64,7 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
     serves: int | None = None
     """When the first replica of a service ran, which can be long before all did."""
     asks: tuple[GpuNeed, ...] = ()
-    """It could use a node that meets one of these. Without any, it could use every node."""
+    """The job could use a node that meets one of these needs. Without any, it could use every node."""
     labels: dict[str, str] = {}
     unknown: tuple[str, ...] = ()
     """The resources of its Pods whose share of a card is a guess."""
@@ -75,19 +75,19 @@ class JobRow(msgspec.Struct, frozen=True, array_like=True, gc=False):
 
     @property
     def model(self) -> str | None:
-        """That of the first GPUs that it had; None if it had none."""
+        """Return the model of the first GPUs that the job had; None if it had none."""
         return min(self.allocated, key=attrgetter("begin")).model if self.allocated else None
 
 
-class Health(enum.IntEnum):
-    """Of a node. One that is not ready can also be cordoned."""
+class NodeHealth(enum.IntEnum):
+    """The health of a node. One that is not ready can also be cordoned."""
 
     SCHEDULABLE = 0
     CORDONED = 1
     NOT_READY = 2
 
 
-class Capacity(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaults=True):
+class CapacityStep(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defaults=True):
     """From this time on, a `node` has so many allocatable GPUs. Of its steps with one time, the last counts.
 
     Nodes that are older than the log count from the time 0. `labels` are only those that jobs have selected,
@@ -98,7 +98,7 @@ class Capacity(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defa
     gpus: Gpus
     node: str = ""
     model: str = ""
-    health: Health = Health.SCHEDULABLE
+    health: NodeHealth = NodeHealth.SCHEDULABLE
     offers: tuple[tuple[str, int], ...] = ()
     labels: tuple[tuple[str, str], ...] = ()
     taints: tuple[Taint, ...] = ()
@@ -107,7 +107,7 @@ class Capacity(msgspec.Struct, frozen=True, array_like=True, gc=False, omit_defa
 
 
 class Projection(NamedTuple):
-    """What a source knows of the time from `begin` to `end`. `jobs` are sorted by `created`, then `id`.
+    """The jobs and the capacity from `begin` to `end`. `jobs` are sorted by `created`, then `id`.
 
     `notes` are sentences on what it lacks, such as the jobs that were deleted before a file was saved.
     """
@@ -115,19 +115,19 @@ class Projection(NamedTuple):
     begin: int
     end: int
     jobs: Sequence[JobRow]
-    capacity: Sequence[Capacity]
+    capacity: Sequence[CapacityStep]
     notes: tuple[str, ...] = ()
     knows_free_gpus: bool = True
 
 
-def lasting(steps: Sequence[Capacity]) -> Iterator[tuple[Capacity, Period]]:
+def steps_with_periods(steps: Sequence[CapacityStep]) -> Iterator[tuple[CapacityStep, GpuPeriod]]:
     """Each step that counts, with its period. From its time on, it replaces the earlier ones of its node."""
     ends: dict[str, int] = {}
     for step in reversed(steps):
         if (end := ends.get(step.node)) is None or step.at < end:
             ends[step.node] = step.at
-            yield step, Period(step.at, end, step.gpus, step.node, step.model)
+            yield step, GpuPeriod(step.at, end, step.gpus, step.node, step.model)
 
 
-def capacity_periods(steps: Sequence[Capacity]) -> Iterable[Period]:
-    return (period for _, period in lasting(steps))
+def capacity_periods(steps: Sequence[CapacityStep]) -> Iterable[GpuPeriod]:
+    return (period for _, period in steps_with_periods(steps))

@@ -7,34 +7,34 @@ from ganger.domain.kube.wording import by_count
 from ganger.report.totals import GpuHours, Report, ReportGroup
 
 
-def summary_of(report: Report) -> list[str]:
-    """How many GPU-hours jobs had, how long jobs waited and for what, and what was wasted."""
+def summary_sentences(report: Report) -> list[str]:
+    """Describe how many GPU-hours jobs had, how long jobs waited and for what, and what was wasted."""
     hours, total = report.gpu_hours, report.total
     if not report.knows_free_gpus:
-        had = f"{readable_hours(hours.allocated)} GPU-hours" if hours.allocated else "no GPUs"
+        had = f"{format_hours(hours.allocated)} GPU-hours" if hours.allocated else "no GPUs"
         used = f"From {report.since} to {report.until}, the jobs that were read had {had}."
-        return [used, *_waits(total), "ganger cannot tell how many of the cluster's GPUs were idle."]
-    share = f" ({percent(hours.allocated, hours.allocatable)})" if hours.allocatable else ""
+        return [used, *_describe_waits(total), "ganger cannot tell how many of the cluster's GPUs were idle."]
+    share = f" ({format_percent(hours.allocated, hours.allocatable)})" if hours.allocatable else ""
     used = (
-        f"From {report.since} to {report.until}, jobs had {readable_hours(hours.allocated)} "
-        f"of the cluster's {readable_hours(hours.allocatable)} GPU-hours{share}."
+        f"From {report.since} to {report.until}, jobs had {format_hours(hours.allocated)} "
+        f"of the cluster's {format_hours(hours.allocatable)} GPU-hours{share}."
     )
-    return [used, *_waits(total), _waste(hours), *_unavailable(hours)]
+    return [used, *_describe_waits(total), _describe_wasted_hours(hours), *_describe_unavailable_hours(hours)]
 
 
-def readable_hours(hours: float) -> str:
-    """`15,200`, `41.5`, `0.07`, `<0.01`, `0`."""
+def format_hours(hours: float) -> str:
+    """Format hours as `15,200`, `41.5`, `0.07`, `<0.01` or `0`."""
     if 0 < hours < 0.005:
         return "<0.01"
     return f"{hours:,.{0 if hours >= 100 or not hours else 1 if hours >= 10 else 2}f}"
 
 
-def percent(part: float, whole: float) -> str:
-    """`72%`; `-` if `whole` is 0."""
+def format_percent(part: float, whole: float) -> str:
+    """Format a share as `72%`; `-` if `whole` is 0."""
     return f"{part / whole:.0%}" if whole else "-"
 
 
-def _waits(total: ReportGroup) -> list[str]:
+def _describe_waits(total: ReportGroup) -> list[str]:
     if not total.jobs:
         return ["No job was created in that time."]
     mean, longest = map(format_seconds, (total.wait_seconds.mean, total.wait_seconds.max))
@@ -46,22 +46,22 @@ def _waits(total: ReportGroup) -> list[str]:
     parts = total.wait_hours
     if not (waited := parts.queue + parts.scheduling + parts.startup):
         return [f"{created}; the source shows no wait longer than 0s."]
-    queue, scheduling, startup = (percent(each, waited) for each in astuple(parts))
+    queue, scheduling, startup = (format_percent(each, waited) for each in astuple(parts))
     return [
         f"{created}; the mean wait was {mean}, and the longest {longest}.",
         f"Jobs spent {queue} of the waits in a queue, {scheduling} in scheduling, and {startup} in startup.",
     ]
 
 
-def _waste(hours: GpuHours) -> str:
+def _describe_wasted_hours(hours: GpuHours) -> str:
     return (
-        f"{readable_hours(hours.idle_while_jobs_waited)} GPU-hours were idle while jobs waited, "
-        f"{readable_hours(hours.allocated_before_start)} allocated before a start, "
-        f"and {readable_hours(hours.lost_to_preemption)} lost to preemption."
+        f"{format_hours(hours.idle_while_jobs_waited)} GPU-hours were idle while jobs waited, "
+        f"{format_hours(hours.allocated_before_start)} allocated before a start, "
+        f"and {format_hours(hours.lost_to_preemption)} lost to preemption."
     )
 
 
-def _unavailable(hours: GpuHours) -> list[str]:
+def _describe_unavailable_hours(hours: GpuHours) -> list[str]:
     parts = ((hours.on_nodes_not_ready, "not ready"), (hours.on_cordoned_nodes, "cordoned"))
-    some = [f"{readable_hours(amount)} were on nodes that were {word}" for amount, word in parts if amount]
+    some = [f"{format_hours(amount)} were on nodes that were {word}" for amount, word in parts if amount]
     return [f"Of the cluster's GPU-hours, {', and '.join(some)}."] if some else []

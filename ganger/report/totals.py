@@ -1,4 +1,4 @@
-"""What a report says: the JSON of `ganger report`. Hours have six decimals, and seconds have three."""
+"""The content of a report: the JSON of `ganger report`. Hours have six decimals, and seconds have three."""
 
 from collections.abc import Sequence
 from typing import Final, TypeAlias
@@ -28,27 +28,27 @@ JOB_COLUMNS: Final = (
 _MORE_COLUMNS: Final = {"job": JOB_COLUMNS, "model": ("allocatable_gpu_hours",)}
 
 
-def columns_of(by: GroupBy) -> tuple[str, ...]:
+def report_columns(by: GroupBy) -> tuple[str, ...]:
     return (*GROUP_COLUMNS, *_MORE_COLUMNS.get(by, ()))
 
 
-def label_in(by: GroupBy) -> str | None:
+def grouping_label_key(by: GroupBy) -> str | None:
     """The KEY of `label=KEY`."""
     return by.removeprefix(BY_LABEL) if by.startswith(BY_LABEL) else None
 
 
-def grouping_fault(by: object) -> str | None:
+def grouping_error_message(by: object) -> str | None:
     """The rule that `by` breaks, if any."""
     from ganger.domain.admission.names import qualified_errors  # `why` needs none of it
 
-    if not isinstance(by, str) or (key := label_in(by)) is None:
+    if not isinstance(by, str) or (key := grouping_label_key(by)) is None:
         return None if by in GROUPINGS else f"must be one of {ALL_GROUPINGS}"
     return next((f"must have the key of a label: {fault}" for fault in qualified_errors(key)), None)
 
 
 def check_grouping(by: GroupBy) -> None:
-    """Raises BadRequest."""
-    if fault := grouping_fault(by):
+    """Raise BadRequest if `by` is not a valid grouping."""
+    if fault := grouping_error_message(by):
         raise BadRequest(f"by: Invalid value: {by!r}: {fault}")
 
 
@@ -160,10 +160,10 @@ class Report(msgspec.Struct, frozen=True, rename="camel"):
 
     def rows(self) -> list[dict[str, str | float | None]]:
         """A flat row for each group, with the columns of the CSV. There is none for the total."""
-        return [_row(group) for group in self.groups]
+        return [_flat_row(group) for group in self.groups]
 
 
-def _row(group: ReportGroup) -> dict[str, str | float | None]:
+def _flat_row(group: ReportGroup) -> dict[str, str | float | None]:
     counts = group.name, group.jobs, group.not_started, group.preemptions, group.gpu_hours
     values = *counts, *astuple(group.wait_seconds), *astuple(group.wait_hours)
     more = {name: getattr(group, name) for names in _MORE_COLUMNS.values() for name in names}
@@ -177,10 +177,10 @@ NO_QUEUE: Final = "(none)"
 
 _BY_MOST_GPUS: Final = {0: "0", 1: "1", 4: "2-4", 8: "5-8", 32: "9-32"}
 SIZES: Final = (*_BY_MOST_GPUS.values(), "33+")
-"""The smallest first."""
+"""The size buckets of jobs, the smallest first."""
 
 
-def size_of(gpus: Gpus) -> str:
+def size_bucket(gpus: Gpus) -> str:
     """The one of `SIZES` for a job with so many GPUs. A part of a card counts as 1."""
     for most, size in _BY_MOST_GPUS.items():
         if gpus <= most * CARD:

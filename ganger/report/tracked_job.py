@@ -17,23 +17,23 @@ from ganger.domain.gpus.cards import GpuNeed, Gpus
 from ganger.domain.job_life import JobLifecycle, JobState, job_state_of
 from ganger.domain.kube.times import LATEST, SECOND
 from ganger.domain.workloads.jobs.readers.batch import BatchJobReader
-from ganger.report.parts import Part
+from ganger.report.job_parts import TrackedPart
 from ganger.report.pod_life import GATED, ON_NODE, PENDING, STAGES, SUCCEEDED, PodLife
-from ganger.report.rows import JobRow, Period
+from ganger.report.rows import GpuPeriod, JobRow
 
 
-def _by_stage() -> list[int]:
+def _zero_per_stage() -> list[int]:
     return [0] * len(STAGES)
 
 
 class PodCounts(msgspec.Struct, array_like=True, gc=False):
-    """`pods` and their `own` GPUs are by stage. `placed` and `ran` count the Pods with these times.
+    """A job's `pods` and their `own` GPUs, by stage. `placed` and `ran` count the Pods with these times.
 
     `shared` has for each shared claim its GPUs, and its users by stage. Some Pods may be `undated`.
     """
 
-    pods: list[int] = msgspec.field(default_factory=_by_stage)
-    own: list[Gpus] = msgspec.field(default_factory=_by_stage)
+    pods: list[int] = msgspec.field(default_factory=_zero_per_stage)
+    own: list[Gpus] = msgspec.field(default_factory=_zero_per_stage)
     shared: dict[str, tuple[Gpus, list[int]]] = {}
     placed: int = 0
     ran: int = 0
@@ -45,16 +45,16 @@ class PodCounts(msgspec.Struct, array_like=True, gc=False):
         self.pods[pod.stage] += sign
         self.own[pod.stage] += sign * pod.gpus.own
         for claim, gpus in pod.gpus.shared:
-            users = self.shared.pop(claim)[1] if claim in self.shared else _by_stage()
+            users = self.shared.pop(claim)[1] if claim in self.shared else _zero_per_stage()
             users[pod.stage] += sign
             if any(users):
                 self.shared[claim] = gpus, users
         if pod.bound is not None:
             self.placed += sign
-            self.undated |= pod.is_undated
+            self.undated |= pod.lacks_end_time
             if pod.started is not None:
                 self.ran += sign
-                self.running += sign * pod.runs
+                self.running += sign * pod.runs_or_succeeded
 
     @property
     def waiting(self) -> int:
@@ -62,23 +62,23 @@ class PodCounts(msgspec.Struct, array_like=True, gc=False):
 
     @property
     def active(self) -> int:
-        """How many wait or are on nodes."""
+        """Return how many Pods are pending or on nodes."""
         return self.waiting + self.pods[ON_NODE]
 
     @property
     def on_nodes(self) -> int:
-        """With those that have succeeded."""
+        """Return how many Pods are on nodes or have succeeded."""
         return self.pods[ON_NODE] + self.pods[SUCCEEDED]
 
     @property
     def gpus_present(self) -> Gpus:
-        """Of the active Pods."""
-        return self._gpus(0, SUCCEEDED)
+        """Return the GPUs of the active Pods."""
+        return self._gpus_in_stages(0, SUCCEEDED)
 
     @property
     def gpus_waiting(self) -> Gpus:
-        """Without the claims that another Pod has already."""
-        return self.gpus_present - self._gpus(ON_NODE, SUCCEEDED)
+        """Return the GPUs of the waiting Pods, without the claims that another Pod has already."""
+        return self.gpus_present - self._gpus_in_stages(ON_NODE, SUCCEEDED)
 
     @property
     def gpus_succeeded(self) -> Gpus:
@@ -86,36 +86,36 @@ class PodCounts(msgspec.Struct, array_like=True, gc=False):
 
     @property
     def gpus_of_all(self) -> Gpus:
-        return self._gpus(0, len(STAGES))
+        return self._gpus_in_stages(0, len(STAGES))
 
-    def _gpus(self, first: int, end: int) -> Gpus:
-        """Of the Pods whose stage is `first` or later, and before `end`."""
+    def _gpus_in_stages(self, first: int, end: int) -> Gpus:
+        """Return the GPUs of the Pods whose stage is `first` or later, and before `end`."""
         own = sum(self.own[first:end])
         if not self.shared:
             return own
         return own + sum(gpus for gpus, users in self.shared.values() if any(users[first:end]))
 
 
-_TOGETHER_US: Final = 60 * SECOND
+_SAME_PREEMPTION_US: Final = 60 * SECOND
 """Pods that are preempted within this time count as one preemption, unless they were bound after it."""
 
 
-class Accounts(msgspec.Struct, array_like=True, gc=False):
-    """The job `wants` so many GPUs since `wants_since`."""
+class JobAccounts(msgspec.Struct, array_like=True, gc=False):
+    """A job's preemptions and GPU periods so far. It `wants` so many GPUs since `wants_since`."""
 
     preempted: list[int] = []
-    allocated: list[Period] = []
-    lost: list[Period] = []
-    waiting: list[Period] = []
+    allocated: list[GpuPeriod] = []
+    lost: list[GpuPeriod] = []
+    waiting: list[GpuPeriod] = []
     unknown: tuple[str, ...] = ()
     wants: Gpus = 0
     wants_since: int | None = None
 
     def add_pod(self, pod: PodLife) -> None:
-        for period in pod.periods():
-            _extend(self.allocated, period)
+        for period in pod.gpu_periods():
+            _append_or_merge_period(self.allocated, period)
             if pod.preempted is not None and pod.released is not None:
-                _extend(self.lost, period)
+                _append_or_merge_period(self.lost, period)
         if pod.node and pod.gpus.unknown:
             self.unknown = tuple(sorted({*self.unknown, *pod.gpus.unknown}))
 
@@ -123,29 +123,29 @@ class Accounts(msgspec.Struct, array_like=True, gc=False):
         if (at := pod.preempted) is None:
             return
         if not any(
-            (pod.bound or 0) <= each and abs(at - each) < _TOGETHER_US for each in self.preempted[-3:]
+            (pod.bound or 0) <= each and abs(at - each) < _SAME_PREEMPTION_US for each in self.preempted[-3:]
         ):
             self.preempted.append(at)
 
-    def want(self, gpus: Gpus, at: int) -> None:
+    def set_wanted_gpus(self, gpus: Gpus, at: int) -> None:
         if gpus != self.wants:
             since = self.wants_since or 0
             if self.wants and since < at:
-                self.waiting.append(Period(since, at, self.wants))
+                self.waiting.append(GpuPeriod(since, at, self.wants))
             self.wants, self.wants_since = gpus, max(since, at)
 
-    def take_over(self, other: "Accounts") -> None:
+    def merge_from(self, other: "JobAccounts") -> None:
         self.preempted += other.preempted
         self.allocated += other.allocated
         self.lost += other.lost
         self.unknown = tuple(sorted({*self.unknown, *other.unknown}))
 
-    def copy(self) -> "Accounts":
+    def copy(self) -> "JobAccounts":
         periods = [*self.allocated], [*self.lost], [*self.waiting]
-        return Accounts([*self.preempted], *periods, self.unknown, self.wants, self.wants_since)
+        return JobAccounts([*self.preempted], *periods, self.unknown, self.wants, self.wants_since)
 
 
-def _extend(periods: list[Period], new: Period) -> None:
+def _append_or_merge_period(periods: list[GpuPeriod], new: GpuPeriod) -> None:
     """The Pods of a gang on one node often have the same period, and then share one."""
     last = periods[-1] if periods and not new.claim else None
     if last is not None and last.node == new.node and replace(last, gpus=new.gpus) == new:
@@ -157,10 +157,10 @@ def _extend(periods: list[Period], new: Period) -> None:
 _JOB: Final = BatchJobReader.declared.name
 
 
-class _Told(NamedTuple):
-    """What the parts of a job say together. `needs` is 0 if they do not tell."""
+class _PartsSummary(NamedTuple):
+    """The sum of what the parts of a job report. `needs` is 0 if none reports it."""
 
-    top: Part | None
+    top: TrackedPart | None
     wanted: int
     needs: int
     gpus: Gpus
@@ -170,7 +170,7 @@ class _Told(NamedTuple):
 
 
 class TrackedJob(msgspec.Struct, array_like=True, gc=False):
-    """`pods` and `parts` are those that exist, by subject. `uid` is empty if only labels name the job.
+    """An open job, with its existing `pods` and `parts` by subject. `uid` is empty if only labels name it.
 
     Until it `has_begun` to want Pods, its life has only the creation of its oldest part. `changed` is the
     latest time of a change. It `is_old_service` if its first Pods may be gone since before the log began.
@@ -183,9 +183,9 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     uid: str
     life: JobLifecycle = msgspec.field(default_factory=lambda: JobLifecycle(LATEST))
     pods: dict[str, PodLife] = {}
-    parts: dict[str, Part] = {}
+    parts: dict[str, TrackedPart] = {}
     counts: PodCounts = msgspec.field(default_factory=PodCounts)
-    accounts: Accounts = msgspec.field(default_factory=Accounts)
+    accounts: JobAccounts = msgspec.field(default_factory=JobAccounts)
     changed: int = 0
     gpus: Gpus = 0
     needs: int = 1
@@ -202,24 +202,24 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
     is_service: bool = False
     is_old_service: bool = False
 
-    def add(self, subject: str, member: PodLife | Part) -> None:
+    def add_member(self, subject: str, member: PodLife | TrackedPart) -> None:
         if isinstance(member, PodLife):
             self.pods[subject] = member
             self.counts.add(member, 1)
         else:
             self.parts[subject] = member
         if isinstance(member, PodLife) or not member.is_standing:
-            self.begin_by(member.created)
+            self.note_creation_time(member.created)
         elif not self.has_begun:
             self.life.created = min(self.life.created, member.created)
 
-    def begin_by(self, created: int) -> None:
-        """Something of it that begins a wait was created at this time."""
+    def note_creation_time(self, created: int) -> None:
+        """Note that a member which begins the job's wait was created at this time."""
         self.life.created = min(self.life.created, created) if self.has_begun else created
         self.has_begun = True
 
-    def end_by_job(self, pod: PodLife) -> int:
-        """An older log lacks when a Pod ended. That was before the Job that owns it did; else LATEST."""
+    def owner_job_end_time(self, pod: PodLife) -> int:
+        """Return when the Job that owns `pod` ended, else LATEST. An older log lacks the Pod's own end."""
         namespace = self.subject.split("/")[1]
         for kind, name, uid in pod.maker.owners:
             part = self.parts.get(f"{kind}/{namespace}/{name}") if kind == _JOB else None
@@ -227,38 +227,38 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
                 return part.ended
         return LATEST
 
-    def correct_ends(self, pods: Iterable[PodLife]) -> None:
-        """The log may have learnt late that these Pods ended."""
+    def correct_pod_end_times(self, pods: Iterable[PodLife]) -> None:
+        """Limit the Pods' end times to that of their Job, since the log may have seen them late."""
         for pod in pods:
             if pod.released is not None and not pod.is_exact:
-                pod.released = min(pod.released, self.end_by_job(pod))
+                pod.released = min(pod.released, self.owner_job_end_time(pod))
 
-    def preempt(self, at: int, group: str) -> None:
-        """A queue has taken back what it gave to `group`."""
+    def record_queue_preemption(self, at: int, group: str) -> None:
+        """Record that a queue has taken back the quota of `group`."""
         self.accounts.preempted.append(at)
         for pod in self.pods.values():
             if pod.stage == ON_NODE and pod.group in (group, None) and (pod.bound or 0) <= at:
                 pod.preempted = at
 
     def settle(self) -> None:
-        """Draw the conclusions from the changes so far."""
-        life, counts, told = self.life, self.counts, self._told()
+        """Update the job's stage, times and GPU demand from the changes so far."""
+        life, counts, summary = self.life, self.counts, self._summarize_parts()
         had_nodes, present = life.bound is not None, counts.gpus_present
         if life.started is None:
-            if not self.was_queued and (told.admitted or (told.is_held and not had_nodes)):
+            if not self.was_queued and (summary.admitted or (summary.is_held and not had_nodes)):
                 self.was_queued, life.admitted = True, None
                 life.stage, life.ended = JobState.QUEUED, None
-            has_all = present and counts.active >= told.wanted
-            self.gpus = present if has_all else max(told.gpus, present) or self.gpus or counts.gpus_of_all
-            self._note_start(told)
-        elif not told.gpus:
+            has_all = present and counts.active >= summary.wanted
+            self.gpus = present if has_all else max(summary.gpus, present) or self.gpus or counts.gpus_of_all
+            self._update_start_times(summary)
+        elif not summary.gpus:
             self.gpus = max(self.gpus, present)
-        self._note_stage(told)
+        self._update_stage(summary)
         if counts.undated:
-            self._date_ended_pods()
-        self._note_demand(told, had_nodes=had_nodes)
+            self._estimate_pod_end_times()
+        self._update_gpu_demand(summary, had_nodes=had_nodes)
 
-    def _told(self) -> _Told:
+    def _summarize_parts(self) -> _PartsSummary:
         """Only the highest parts that want Pods count, as they include those below."""
         top, wanted, needs, gpus, admitted = None, 0, 0, 0, 0
         groups, gang, gang_gpus = 0, 0, 0
@@ -281,95 +281,102 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         is_gang = groups and (not wanted or (groups == 1 and 1 < gang < wanted))
         is_paused = is_inactive or (is_suspended and not self.local_queue)
         needs = needs or (gang if is_gang else wanted)
-        return _Told(top, wanted, needs, gpus or gang_gpus, admitted, is_queued or is_suspended, is_paused)
+        return _PartsSummary(
+            top, wanted, needs, gpus or gang_gpus, admitted, is_queued or is_suspended, is_paused
+        )
 
-    def _needed(self, told: _Told) -> int:
-        """As many Pods as its parts have told, else all that it has."""
-        return told.needs or self.counts.active or 1
+    def _pods_needed(self, summary: _PartsSummary) -> int:
+        """Return the minimum that the job's parts report, else the number of its active Pods."""
+        return summary.needs or self.counts.active or 1
 
-    def _note_start(self, told: _Told) -> None:
+    def _update_start_times(self, summary: _PartsSummary) -> None:
         """Pods that fail or leave count only while no other waits, since that may be their successor."""
         life, counts = self.life, self.counts
-        needed = 1 if self.is_old_service else self._needed(told)
-        if life.admitted is None and not told.is_held:
-            life.move_to(JobState.SCHEDULING, told.admitted or self.changed)
+        needed = 1 if self.is_old_service else self._pods_needed(summary)
+        if life.admitted is None and not summary.is_held:
+            life.move_to(JobState.SCHEDULING, summary.admitted or self.changed)
         if life.bound is None:  # it needs no fewer because it is being deleted
-            self.needs = needed if told.needs or counts.placed else max(needed, self.needs)
+            self.needs = needed if summary.needs or counts.placed else max(needed, self.needs)
         if self.is_service and self.serves is None and counts.ran:
             replica = min(
                 (part.needs for part in self.parts.values() if part.is_group and part.needs), default=1
             )
-            self.serves = _nth(replica, (pod.started for pod in self.pods.values()))
+            self.serves = _nth_earliest(replica, (pod.started for pod in self.pods.values()))
         if (counts.placed if life.bound is None else counts.ran) < needed:
             return
         pods = [pod for pod in self.pods.values() if not (counts.waiting and pod.is_leaving and needed > 1)]
-        if life.bound is None and (bound := _nth(needed, (pod.bound for pod in pods))) is not None:
+        if life.bound is None and (bound := _nth_earliest(needed, (pod.bound for pod in pods))) is not None:
             life.move_to(JobState.STARTING, bound)
-        if life.bound is not None and (started := _nth(needed, (pod.started for pod in pods))) is not None:
+        if (
+            life.bound is not None
+            and (started := _nth_earliest(needed, (pod.started for pod in pods))) is not None
+        ):
             life.move_to(JobState.RUNNING, started)
 
-    def _note_stage(self, told: _Told) -> None:
-        """A job without an object that tells has ended while it has no Pods left, and may go on later."""
-        life, counts, top = self.life, self.counts, told.top
+    def _update_stage(self, summary: _PartsSummary) -> None:
+        """If no object reports the job's end, it has ended while it has no Pods, and may go on later."""
+        life, counts, top = self.life, self.counts, summary.top
         if counts.active:
             ended = None
         elif top is not None and (top.ended is not None or not top.is_group):
             ended = top.ended
-        elif self.is_deleted or not self.parts or (life.bound is not None and not told.is_held):
+        elif self.is_deleted or not self.parts or (life.bound is not None and not summary.is_held):
             ended = life.ended or self.changed
         else:
-            ended = self._end_of_groups()
+            ended = self._end_time_of_groups()
         if ended is not None:
             life.move_to(JobState.ENDED, ended)
             life.ended = ended
             return
-        stage = job_state_of(self._needed(told), counts.on_nodes, counts.running, is_gated=told.is_held)
+        stage = job_state_of(
+            self._pods_needed(summary), counts.on_nodes, counts.running, is_gated=summary.is_held
+        )
         reached = JobState.SCHEDULING + (life.bound is not None) + (life.started is not None)
-        # `_note_start` has the times of first steps.
+        # `_update_start_times` has the times of first steps.
         life.move_to(min(stage, JobState(reached)), self.changed)
 
-    def _end_of_groups(self) -> int | None:
-        """Where the object of a job was not read, its Workloads can tell that it has ended."""
+    def _end_time_of_groups(self) -> int | None:
+        """Return when the last Workload ended, for a job whose object was not read; else None."""
         if not all(part.is_group and part.ended is not None for part in self.parts.values()):
             return None
         return max(part.ended or 0 for part in self.parts.values())
 
-    def _note_demand(self, told: _Told, *, had_nodes: bool) -> None:
-        """If the log saw it late, it has wanted all its GPUs from its creation until it had nodes.
+    def _update_gpu_demand(self, summary: _PartsSummary, *, had_nodes: bool) -> None:
+        """Update the wanted GPUs. A job seen late wanted all from its creation until it had nodes.
 
-        Once it has had nodes, only a queue keeps its controller from making Pods.
+        Once it has had nodes, only a queue stops its controller from making Pods.
         """
         life, accounts, gpus = self.life, self.accounts, self.counts.gpus_waiting
-        if life.bound is None or told.is_held:
-            gpus += max(0, told.gpus - self.counts.gpus_present - self.counts.gpus_succeeded)
+        if life.bound is None or summary.is_held:
+            gpus += max(0, summary.gpus - self.counts.gpus_present - self.counts.gpus_succeeded)
         if accounts.wants_since is None:
-            accounts.wants, accounts.wants_since = 0 if told.is_paused else self.gpus, 0
+            accounts.wants, accounts.wants_since = 0 if summary.is_paused else self.gpus, 0
         if life.bound is not None and not had_nodes:
-            accounts.want(0, life.bound)
-        is_over = told.is_paused or self.is_deleted or life.ended is not None
-        accounts.want(0 if is_over else gpus, life.ended or self.changed)
+            accounts.set_wanted_gpus(0, life.bound)
+        is_over = summary.is_paused or self.is_deleted or life.ended is not None
+        accounts.set_wanted_gpus(0 if is_over else gpus, life.ended or self.changed)
 
-    def _date_ended_pods(self) -> None:
+    def _estimate_pod_end_times(self) -> None:
         """A Pod has ended before a successor was made, and at the latest with its Job or its job."""
         made = sorted(pod.created for pod in self.pods.values())
-        undated = [(pod.charged, subject, pod) for subject, pod in self.pods.items() if pod.is_undated]
+        undated = [(pod.charged, subject, pod) for subject, pod in self.pods.items() if pod.lacks_end_time]
         for begin, subject, pod in sorted(undated):
-            index, end = bisect_right(made, begin), self.end_by_job(pod)
+            index, end = bisect_right(made, begin), self.owner_job_end_time(pod)
             if index < len(made) and made[index] < end:
                 end = made.pop(index)
             self.pods[subject] = replace(pod, released=(self.life.ended or begin) if end == LATEST else end)
         self.counts.undated = 0
 
-    def unsettled_copy(self) -> "TrackedJob":
-        """A copy that `settle` and `row` may change."""
+    def scratch_copy(self) -> "TrackedJob":
+        """A copy that `settle` and `build_row` may change."""
         other = copy(self)
         other.life, other.accounts = copy(self.life), self.accounts.copy()
         if self.counts.undated:
             other.pods, other.counts = dict(self.pods), copy(self.counts)
         return other
 
-    def note_run(self) -> None:
-        """Its object can say that it has run, although the log lacks enough of its Pods."""
+    def infer_start_from_status(self) -> None:
+        """Mark the job as started if its object reports a run, although the log lacks enough Pods."""
         if self.life.started is not None:
             return
         tops = [part for part in self.parts.values() if part.is_top]
@@ -378,23 +385,23 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             for part in tops or self.parts.values()
             if part.ran is not None and (tops or part.is_group)
         ]:
-            life, seen = self.life, _nth(1, (pod.started for pod in self.pods.values()))
+            life, seen = self.life, _nth_earliest(1, (pod.started for pod in self.pods.values()))
             at, ended = max(life.created, self.was_queued * (life.admitted or 0), seen or ran[0]), life.ended
             life.move_to(JobState.RUNNING, at)
             if ended is not None:
                 life.move_to(JobState.ENDED, ended)
-            self.accounts.want(0, at)
+            self.accounts.set_wanted_gpus(0, at)
             waiting = self.accounts.waiting
             waiting[:] = [replace(each, end=min(each.end or at, at)) for each in waiting]
 
     @property
-    def is_run(self) -> bool:
-        """False for a service that is scaled to zero."""
+    def counts_in_report(self) -> bool:
+        """Return True once the job has begun, or wants Pods: not for a service scaled to zero."""
         return self.has_begun or any(part.is_top and part.pods for part in self.parts.values())
 
-    def row(self, queue: str, of_namespace: Mapping[str, str]) -> JobRow:
-        """Its row, once it is settled. It adds what is still open to its own accounts."""
-        self.note_run()
+    def build_row(self, queue: str, of_namespace: Mapping[str, str]) -> JobRow:
+        """Build the row of the settled job. This adds the open periods to the job's own accounts."""
+        self.infer_start_from_status()
         accounts = self.accounts
         life = (self.life if self.was_queued else replace(self.life, admitted=0)).with_ordered_times()
         for pod in self.pods.values():
@@ -402,8 +409,8 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
             if pod.stage == ON_NODE:
                 accounts.add_victim(pod)
         if accounts.wants:
-            accounts.waiting.append(Period(accounts.wants_since or 0, None, accounts.wants))
-        waiting = (Period(max(each.begin, life.created), each.end, each.gpus) for each in accounts.waiting)
+            accounts.waiting.append(GpuPeriod(accounts.wants_since or 0, None, accounts.wants))
+        waiting = (GpuPeriod(max(each.begin, life.created), each.end, each.gpus) for each in accounts.waiting)
         kind, namespace, name = self.subject.split("/", 2)
         return JobRow(
             *(self.id, kind, namespace, name, queue, self.gpus),
@@ -421,7 +428,7 @@ class TrackedJob(msgspec.Struct, array_like=True, gc=False):
         )
 
 
-def _nth(number: int, times: Iterable[int | None]) -> int | None:
-    """When so many of `times` had come; None if fewer have."""
+def _nth_earliest(number: int, times: Iterable[int | None]) -> int | None:
+    """Return the time by which `number` of `times` had come; None if there are fewer."""
     known = sorted(each for each in times if each is not None)
     return known[number - 1] if len(known) >= number else None

@@ -12,18 +12,18 @@ from ganger.domain.kube.node_facts import is_node_ready
 from ganger.domain.kube.taints import CORDON_KEY, NOT_READY_TAINTS
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import parse_time_or
-from ganger.report.rows import Capacity, Health
+from ganger.report.rows import CapacityStep, NodeHealth
 
 
 class NodeSteps(msgspec.Struct):
-    """`steps` were not handed over yet. `latest` has those that still count of each node with GPUs.
+    """The nodes' `steps` not handed over yet. `latest` has those that still count of each node with GPUs.
 
     `not_ready` has since when a node is so, 0 if that is unknown. `selected` are the keys of the labels that
     jobs have selected. It is `in_first_list` until a node changes while the log watches.
     """
 
-    steps: list[Capacity] = []
-    latest: dict[str, list[Capacity]] = {}
+    steps: list[CapacityStep] = []
+    latest: dict[str, list[CapacityStep]] = {}
     not_ready: dict[str, int] = {}
     selected: list[str] = []
     node_of_slice: dict[str, str] = {}
@@ -39,13 +39,13 @@ class _Node(msgspec.Struct):
 
 
 class TrackedNodes:
-    """Changes `kept`. `counts` has the GPUs of the State as it is now."""
+    """Records the nodes' capacity steps in `kept`. `counts` has the GPUs of the State as it is now."""
 
     def __init__(self, state: State, kept: NodeSteps) -> None:
         self._state, self.kept, self.counts = state, kept, GpuCounts(state)
 
     def read_readiness(self, node: str, manifest: msgspec.Raw | bytes) -> None:
-        """A simulated kubelet starts Pods on every node."""
+        """Note whether `node` is ready. In a simulated cluster, every node is."""
         state, status = self._state, msgspec.json.decode(manifest, type=_Node).status
         conditions = (status and status.conditions) or []
         if state.observed is None or is_node_ready(conditions, state.nodes.facts(node).taints):
@@ -54,66 +54,66 @@ class TrackedNodes:
         times = (each.get("lastTransitionTime") for each in conditions if each.get("type") == "Ready")
         try:
             self.kept.not_ready[node] = parse_time_or(next(times, None), 0)
-        except ValueError:  # a file can have any text there, which then tells nothing
+        except ValueError:  # a file can have any text there, which is then ignored
             self.kept.not_ready[node] = 0
 
-    def count(self, nodes: list[str], at: int, *, is_late: bool) -> set[str]:
+    def record_capacity(self, nodes: list[str], at: int, *, is_late: bool) -> set[str]:
         """Note what `nodes` have now. Returns those on which the GPUs of Pods may count otherwise.
 
-        A list does not tell of nodes that are gone. So those of the first list count from the time 0.
+        A list does not include nodes that are gone. So those of the first list count from the time 0.
         """
         kept, changed = self.kept, set()
         self.counts.invalidate(nodes)
         for node in nodes:
-            new, old = self._step(node, at), kept.latest.get(node, [Capacity(at, 0, node)])[-1]
+            new, old = self._current_step(node, at), kept.latest.get(node, [CapacityStep(at, 0, node)])[-1]
             if new == replace(old, at=at):
                 continue
             if new.gpus and (new.gpus, new.model, new.offers) != (old.gpus, old.model, old.offers):
                 changed.add(node)
             kept.in_first_list &= is_late
-            self._add(node, self._from_the_beginning(new) if kept.in_first_list else [new])
+            self._add_steps(node, self._backdated_steps(new) if kept.in_first_list else [new])
         return changed
 
-    def select(self, needs: Iterable[GpuNeed]) -> None:
-        """Steps keep only the labels that these or earlier needs read."""
+    def track_selected_labels(self, needs: Iterable[GpuNeed]) -> None:
+        """Add the labels that `needs` read to the steps, which store no other labels."""
         kept = self.kept
         if keys := {key for need in needs for key in need.label_keys() if key not in kept.selected}:
             kept.selected = sorted({*kept.selected, *keys})
             for node, steps in list(kept.latest.items()):
-                if (labels := self._labels(node)) != steps[-1].labels:
-                    self._add(node, [replace(each, labels=labels) for each in steps])
+                if (labels := self._selected_labels(node)) != steps[-1].labels:
+                    self._add_steps(node, [replace(each, labels=labels) for each in steps])
 
-    def _add(self, node: str, steps: list[Capacity]) -> None:
+    def _add_steps(self, node: str, steps: list[CapacityStep]) -> None:
         self.kept.steps += steps
         self.kept.latest[node] = steps
         if not steps[-1].gpus:
             del self.kept.latest[node]
 
-    def _from_the_beginning(self, step: Capacity) -> list[Capacity]:
-        """A node that is not ready was so only since its condition changed."""
+    def _backdated_steps(self, step: CapacityStep) -> list[CapacityStep]:
+        """Date `step` back to time 0. A node counts as not ready only since its condition changed."""
         if not (since := min(self.kept.not_ready.get(step.node, 0), step.at)):
             return [replace(step, at=0)]
         taints = tuple(each for each in step.taints if each.key not in NOT_READY_TAINTS)
-        health = Health(self._state.nodes.facts(step.node).unschedulable)
+        health = NodeHealth(self._state.nodes.facts(step.node).unschedulable)
         return [replace(step, at=0, health=health, taints=taints), replace(step, at=since)]
 
-    def _step(self, node: str, at: int) -> Capacity:
+    def _current_step(self, node: str, at: int) -> CapacityStep:
         if node not in self._state.node_records:
             self.kept.not_ready.pop(node, None)
         if not (cards := self.counts.of_node(node)).total:
-            return Capacity(at, 0, node)
+            return CapacityStep(at, 0, node)
         facts = self._state.nodes.facts(node)
         is_cordoned = facts.unschedulable or any(each.key == CORDON_KEY for each in facts.taints)
-        return Capacity(
+        return CapacityStep(
             *(at, cards.total, node, cards.model),
-            health=Health.NOT_READY if node in self.kept.not_ready else Health(is_cordoned),
+            health=NodeHealth.NOT_READY if node in self.kept.not_ready else NodeHealth(is_cordoned),
             offers=cards.offers,
-            labels=self._labels(node),
+            labels=self._selected_labels(node),
             taints=facts.taints,
             by_resource=tuple(cards.gpus_by_resource().items()),
             unknown=tuple(name for name, share in cards.shares if share.cards and not share.known),
         )
 
-    def _labels(self, node: str) -> tuple[tuple[str, str], ...]:
+    def _selected_labels(self, node: str) -> tuple[tuple[str, str], ...]:
         labels = self._state.nodes.facts(node).labels
         return tuple((key, labels[key]) for key in self.kept.selected if key in labels)

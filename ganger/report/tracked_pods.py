@@ -1,4 +1,4 @@
-"""What the events of Pods do to their jobs."""
+"""Applies the events of Pods to their tracked jobs."""
 
 from collections.abc import Collection
 from functools import lru_cache
@@ -17,16 +17,16 @@ from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.jobs.owners import Maker
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.history.observed_preemptions import PREEMPTION_REASONS
-from ganger.report.filing import Filing
-from ganger.report.pod_life import ON_NODE, PodLife, Seen
+from ganger.report.job_index import JobIndex
+from ganger.report.pod_life import ON_NODE, PodLife, SeenTime
 from ganger.report.tracked_job import TrackedJob
 from ganger.report.tracked_nodes import TrackedNodes
 
-_OLD_US: Final = 3600 * SECOND
-SERVICES: Final = tuple(f"{each.declared.kind.name}/" for each in READERS if each.is_service)
+_OLD_SERVICE_AGE_US: Final = 3600 * SECOND
+SERVICE_PREFIXES: Final = tuple(f"{each.declared.kind.name}/" for each in READERS if each.is_service)
 _SERVING_OWNERS: Final = ("DaemonSet", "ReplicaSet", "StatefulSet")
-_MOST_ASKS: Final = 16
-"""Different Pods of one job. A job with more could use at least the nodes of these."""
+_MAX_NEEDS: Final = 16
+"""The limit on different Pods of one job. A job with more could use at least the nodes of these."""
 
 
 class _Metadata(msgspec.Struct, gc=False, rename={"owners": "ownerReferences"}):
@@ -42,39 +42,39 @@ _decode: Final = msgspec.json.Decoder(_Manifest).decode
 
 
 class TrackedPods:
-    """`seen` is when the log saw the events that are noted."""
+    """Handles the events of Pods. `seen` is when the log saw the current event."""
 
-    def __init__(self, state: State, filing: Filing, nodes: TrackedNodes, seen: Seen) -> None:
+    def __init__(self, state: State, filing: JobIndex, nodes: TrackedNodes, seen: SeenTime) -> None:
         self._state, self._filing, self._nodes, self.seen = state, filing, nodes, seen
 
-    def added(self, added: ev.PodAdded) -> None:
+    def on_pod_added(self, added: ev.PodAdded) -> None:
         pod, metadata = self._state.pods[added.key], _decode(added.object).metadata
-        fraction = _fraction(bytes(metadata.annotations)) if may_have_fraction(pod.spec) else None
-        self.add(pod, _maker(bytes(metadata.owners), pod.labels), fraction, added.times)
+        fraction = _parse_gpu_fraction(bytes(metadata.annotations)) if may_have_fraction(pod.spec) else None
+        self.add_pod(pod, _parse_maker(bytes(metadata.owners), pod.labels), fraction, added.times)
 
-    def add(
+    def add_pod(
         self, pod: Pod, maker: Maker, fraction: GpuFraction | None, times: ev.PodTimes | None = None
     ) -> PodLife:
-        life = PodLife(maker, self.seen.when(pod.created_us), pod.group, fraction)
+        life = PodLife(maker, self.seen.best_time(pod.created_us), pod.group, fraction)
         life.gpus = self._nodes.counts.of_pod(pod, fraction)
-        life.read(pod, self.seen, times)
-        job = self._filing.job_for(pod.subject, maker)
+        life.update_from_pod(pod, self.seen, times)
+        job = self._filing.find_or_create_job(pod.subject, maker)
         if not job.pods:
             job.labels, job.asks = dict(pod.labels) | job.labels, job.asks if job.life.bound else ()
-        self._ask(job, life)
+        self._record_gpu_need(job, life)
         if maker.owners:
             kind = maker.owners[0].kind
             job.is_service |= kind in _SERVING_OWNERS
             job.is_old_service |= kind == "DaemonSet" or _is_old_service(job.subject, life.created, self.seen)
-        self._filing.file(pod.subject, life, job)
+        self._filing.add_member(pod.subject, life, job)
         if maker.owners:
             self._adopt_group(pod)
         return life
 
-    def _ask(self, job: TrackedJob, life: PodLife) -> None:
-        if (need := life.gpus.need) is not None and need not in job.asks and len(job.asks) < _MOST_ASKS:
+    def _record_gpu_need(self, job: TrackedJob, life: PodLife) -> None:
+        if (need := life.gpus.need) is not None and need not in job.asks and len(job.asks) < _MAX_NEEDS:
             job.asks += (need,)
-            self._nodes.select((need,))
+            self._nodes.track_selected_labels((need,))
 
     def _adopt_group(self, pod: Pod) -> None:
         """A group without an owner belongs to the job that makes its Pods."""
@@ -86,25 +86,25 @@ class TrackedPods:
         own = None if root is None else job_of.get(root.subject)
         if root is not None and own is not None and own.subject == root.subject and not own.pods:
             for subject in list(own.parts):
-                self._filing.file_again(subject, job)
+                self._filing.reassign_member(subject, job)
 
-    def updated(self, updated: ev.PodUpdated) -> None:
-        if (life := self.changed(updated.key, updated.times)) is None:
+    def on_pod_updated(self, updated: ev.PodUpdated) -> None:
+        if (life := self.refresh_pod(updated.key, updated.times)) is None:
             return
         if updated.spared:
             life.preempted = None
         had_owner, pod = bool(life.maker.owners), self._state.pods[updated.key]
         if updated.object is not UNSET and not had_owner:
-            life.maker = _maker(bytes(_decode(updated.object).metadata.owners), pod.labels)
+            life.maker = _parse_maker(bytes(_decode(updated.object).metadata.owners), pod.labels)
         if updated.group not in (None, life.group) or (life.maker.owners and not had_owner):
             life.group = updated.group or life.group
             self.join_group(pod)
 
     def join_group(self, pod: Pod) -> None:
-        self._filing.file_again(pod.subject)
+        self._filing.reassign_member(pod.subject)
         self._adopt_group(pod)
 
-    def changed(self, key: str, times: ev.PodTimes | None = None) -> PodLife | None:
+    def refresh_pod(self, key: str, times: ev.PodTimes | None = None) -> PodLife | None:
         subject = f"Pod/{key}"
         if (job := self._filing.job_of.get(subject)) is None:
             return None
@@ -114,73 +114,75 @@ class TrackedPods:
         if life.bound is None:  # it may have got its node, or its claims
             had_gpus, life.gpus = life.gpus.need is not None, self._nodes.counts.of_pod(pod, life.fraction)
             if not had_gpus:
-                self._ask(job, life)
-        life.read(pod, self.seen, times)
+                self._record_gpu_need(job, life)
+        life.update_from_pod(pod, self.seen, times)
         job.counts.add(life, 1)
         if stage != life.stage or started != life.started:
             if stage <= ON_NODE < life.stage and life.node:
-                job.correct_ends((life,))
+                job.correct_pod_end_times((life,))
                 job.accounts.add_victim(life)
             ended = life.released if life.is_exact else None
-            self._filing.touch(job, life.bound or 0 if life.stage == ON_NODE else ended or self.seen.at)
+            self._filing.mark_changed(
+                job, life.bound or 0 if life.stage == ON_NODE else ended or self.seen.at
+            )
         return life
 
-    def evicted(self, evicted: ev.PodEvicted) -> None:
-        if (life := self.changed(evicted.pod)) is not None and not evicted.released:
-            life.preempted = self.seen.when(evicted.at)
+    def on_pod_evicted(self, evicted: ev.PodEvicted) -> None:
+        if (life := self.refresh_pod(evicted.pod)) is not None and not evicted.released:
+            life.preempted = self.seen.best_time(evicted.at)
 
-    def verdict(self, job: TrackedJob, life: PodLife, verdict: ev.VerdictObserved) -> None:
+    def on_pod_verdict(self, job: TrackedJob, life: PodLife, verdict: ev.VerdictObserved) -> None:
         if verdict.status != "True":
             life.preempted = None if verdict.condition == DISRUPTION_TARGET else life.preempted
         elif verdict.reason in PREEMPTION_REASONS and life.preempted is None:
-            life.preempted = self.seen.when(verdict.since)
+            life.preempted = self.seen.best_time(verdict.since)
             if life.stage > ON_NODE and life.node:  # its end was seen first
                 job.accounts.add_victim(life)
 
-    def in_trouble(self, key: str, found: ReadObject | None) -> None:
-        """`found` is the PodStatus of the Pod `key`; None if its trouble is over."""
+    def on_pod_status(self, key: str, stored: ReadObject | None) -> None:
+        """Apply `stored`, the PodStatus of the Pod `key`; None if its containers no longer fail."""
         if (job := self._filing.job_of.get(subject := f"Pod/{key}")) is None:
             return
-        life, status = job.pods[subject], {} if found is None else found.manifest["status"]
-        ran, could_not_start = life.runs, life.cannot_start
+        life, status = job.pods[subject], {} if stored is None else stored.manifest["status"]
+        ran, could_not_start = life.runs_or_succeeded, life.cannot_start
         job.counts.add(life, -1)
-        life.read_trouble(status, has_job_started=job.life.started is not None)
+        life.read_container_failures(status, has_job_started=job.life.started is not None)
         job.counts.add(life, 1)
         if could_not_start and not life.cannot_start and life.stage == ON_NODE:
-            self.changed(key)
-        elif ran != life.runs:
-            self._filing.touch(job, 0)
+            self.refresh_pod(key)
+        elif ran != life.runs_or_succeeded:
+            self._filing.mark_changed(job, 0)
 
-    def recount(self, key: str) -> None:
-        """The node of this Pod has changed, or one of its claims has."""
+    def recount_gpus(self, key: str) -> None:
+        """Count the Pod's GPUs again, after its node or one of its claims has changed."""
         job = self._filing.job_of.get(subject := f"Pod/{key}")
         if job is None or (life := job.pods[subject]).stage > ON_NODE:
             return
         if (gpus := self._nodes.counts.of_pod(self._state.pods[key], life.fraction)) != life.gpus:
             job.counts.add(life, -1)
-            life.charge(gpus, self.seen.at)
+            life.set_gpus(gpus, self.seen.at)
             job.counts.add(life, 1)
-            self._ask(job, life)
-            self._filing.touch(job, self.seen.at)
+            self._record_gpu_need(job, life)
+            self._filing.mark_changed(job, self.seen.at)
 
-    def recount_on(self, nodes: Collection[str]) -> None:
+    def recount_gpus_on(self, nodes: Collection[str]) -> None:
         for job in self._filing.jobs:
             for subject, life in job.pods.items():
                 if life.node in nodes:
-                    self.recount(subject.partition("/")[2])
+                    self.recount_gpus(subject.partition("/")[2])
 
 
-def _is_old_service(subject: str, created: int, seen: Seen) -> bool:
+def _is_old_service(subject: str, created: int, seen: SeenTime) -> bool:
     """Whether the log first sees a service so late that its first Pods may have been replaced."""
-    return created < seen.at - _OLD_US and subject.startswith(SERVICES)
+    return created < seen.at - _OLD_SERVICE_AGE_US and subject.startswith(SERVICE_PREFIXES)
 
 
 @lru_cache(maxsize=1024)
-def _maker(owners: bytes, labels: tuple[tuple[str, str], ...]) -> Maker:
-    """The Pods of one template share it."""
+def _parse_maker(owners: bytes, labels: tuple[tuple[str, str], ...]) -> Maker:
+    """Parse a Pod's owners and labels. Cached, since the Pods of one template share them."""
     return Maker.of({"ownerReferences": msgspec.json.decode(owners), "labels": dict(labels)})
 
 
 @lru_cache(maxsize=1024)
-def _fraction(annotations: bytes) -> GpuFraction | None:
+def _parse_gpu_fraction(annotations: bytes) -> GpuFraction | None:
     return parse_gpu_fraction(msgspec.json.decode(annotations))

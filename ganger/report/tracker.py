@@ -1,7 +1,7 @@
 """The fold from events to the rows of a report.
 
-`filing` knows the job of each Pod, group and object. `tracked_pods`, `TrackedParts` and `tracked_nodes` note
-what their events do. A row is closed when its job has no member left, or has run and ended for good.
+`job_index` knows the job of each Pod, group and object. `tracked_pods`, `TrackedParts` and `tracked_nodes`
+note what their events do. A row is closed when its job has no member left, or has run and ended for good.
 """
 
 import re
@@ -32,84 +32,84 @@ from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
 from ganger.domain.workloads.reporters.kai import KAI_SCHEDULER, is_gated_by_queue
 from ganger.domain.workloads.trimming.verdicts import ADMITTED, SCHEDULED
 from ganger.history.observed_preemptions import PREEMPTION_REASONS
-from ganger.report.filing import REPEATING, Filing, OpenJobs
-from ganger.report.parts import QUEUED_KINDS, UNREADABLE, Part, TemplateGpus
-from ganger.report.pod_life import Seen
-from ganger.report.rows import Capacity, JobRow
+from ganger.report.job_index import JOB_CREATOR_KINDS, JobIndex, OpenJobs
+from ganger.report.job_parts import PARSE_ERRORS, QUEUED_KINDS, TemplateGpus, TrackedPart
+from ganger.report.pod_life import SeenTime
+from ganger.report.rows import CapacityStep, JobRow
 from ganger.report.tracked_job import TrackedJob
 from ganger.report.tracked_nodes import NodeSteps, TrackedNodes
-from ganger.report.tracked_pods import SERVICES, TrackedPods
+from ganger.report.tracked_pods import SERVICE_PREFIXES, TrackedPods
 from ganger.worker.cluster import Cluster
 
 FORMAT: Final = 4
-"""Of the rows and of what `save` gives. Raise it when the same log gives others."""
+"""The version of the rows and of the result of `save`. Raise it when the same log gives others."""
 
 
-class _Saved(msgspec.Struct):
+class _Checkpoint(msgspec.Struct):
     open: OpenJobs = msgspec.field(default_factory=OpenJobs)
     nodes: NodeSteps = msgspec.field(default_factory=NodeSteps)
     closed: list[JobRow] = []
 
 
 class JobTracker:
-    """Begins at `state`, which it then changes. `saved` is what `save` gave at the position of `state`."""
+    """Folds events into `state` and into rows. `saved` is what `save` gave at the position of `state`."""
 
     FORMAT: Final = FORMAT
 
     def __init__(self, cluster: Cluster, state: State, saved: bytes | None = None) -> None:
         self.state = state
-        self._kept = kept = _Saved() if saved is None else msgspec.json.decode(saved, type=_Saved)
-        self._filing = Filing(state, kept.open)
+        self._kept = kept = _Checkpoint() if saved is None else msgspec.json.decode(saved, type=_Checkpoint)
+        self._filing = JobIndex(state, kept.open)
         self._nodes = TrackedNodes(state, kept.nodes)
         self._pods = TrackedPods(state, self._filing, self._nodes, self._seen_at(state.at))
         self._parts = TrackedParts(state, self._filing, self._nodes, self._pods)
-        self._notes = self._notes_by_type()
+        self._notes = self._handlers_by_type()
         if saved is None and state.position:
-            self._begin(cluster)
+            self._load_initial_state(cluster)
 
-    def follow(self, events: Iterable[ev.Event]) -> None:
+    def fold_events(self, events: Iterable[ev.Event]) -> None:
         """Fold `events` into the State, and note what they do. Raises CorruptLog as `fold` does."""
-        fold(self.state, self._noting(events))
+        fold(self.state, self._dispatch_events(events))
 
-    def take_closed(self) -> tuple[list[JobRow], list[Capacity]]:
-        """The rows that can never change again, and the new steps of the nodes. Both are forgotten."""
+    def pop_closed_rows(self) -> tuple[list[JobRow], list[CapacityStep]]:
+        """Remove and return the rows that can never change again, and the new steps of the nodes."""
         kept = self._kept
         taken, kept.closed, kept.nodes.steps = (kept.closed, kept.nodes.steps), [], []
         return taken
 
     def open_rows(self) -> list[JobRow]:
         """The rows of all jobs that are not closed."""
-        copies = [job.unsettled_copy() for job in self._filing.jobs if job.is_run]
+        copies = [job.scratch_copy() for job in self._filing.jobs if job.counts_in_report]
         for job in copies:
             if job.id in self._kept.open.unsettled:
                 job.settle()
-        return list(map(self._row, copies))
+        return list(map(self._build_row, copies))
 
-    def id_of(self, record: Pod | Group) -> str | None:
-        """The id of the row of its job; None once that is closed."""
+    def row_id_of(self, record: Pod | Group) -> str | None:
+        """Return the id of the row of the job of `record`; None once that row is closed."""
         job = self._filing.job_of.get(record.subject)
         return None if job is None else job.id
 
     def save(self) -> bytes:
         return msgspec.json.encode(self._kept)
 
-    def _row(self, job: TrackedJob) -> JobRow:
+    def _build_row(self, job: TrackedJob) -> JobRow:
         state, queue, namespace = self.state, job.queue, job.subject.split("/")[1]
         if not queue and job.local_queue:
             key = f"{namespace}/{job.local_queue}"
             if (found := state.read_objects.get(LOCAL_QUEUE.name, {}).get(key)) is not None:
                 queue = found.manifest.get("spec", {}).get("clusterQueue", "")
-        return job.row(queue, self._namespace_labels(job))
+        return job.build_row(queue, self._namespace_labels(job))
 
     def _namespace_labels(self, job: TrackedJob) -> Mapping[str, str]:
         return self.state.nodes.pods_on_nodes.namespaces.get(job.subject.split("/")[1], {})
 
-    def _seen_at(self, at: int) -> Seen:
+    def _seen_at(self, at: int) -> SeenTime:
         is_list = self.state.observed is not None and self.state.observed.source == "objects"
-        return Seen(at, 0) if is_list else Seen(at)
+        return SeenTime(at, 0) if is_list else SeenTime(at)
 
-    def _begin(self, cluster: Cluster) -> None:
-        """Take what the State has as a list."""
+    def _load_initial_state(self, cluster: Cluster) -> None:
+        """Add the objects of the State as if a list had returned them."""
         state = self.state
         groups = sorted([*state.composites.values(), *state.groups.values()], key=lambda each: each.arrival)
         pods = sorted(state.pods.values(), key=lambda each: each.arrival)
@@ -119,45 +119,45 @@ class JobTracker:
         manifests = cluster.manifests_at(positions) if positions else {}
         for name, node in state.node_records.items():
             self._nodes.read_readiness(name, msgspec.json.encode(manifests[node.manifest]))
-        self._nodes.count(sorted(state.node_records), state.at, is_late=True)
+        self._nodes.record_capacity(sorted(state.node_records), state.at, is_late=True)
         for kind, objects in sorted(state.read_objects.items()):
             for key in sorted(objects) if is_job_kind(kind) else ():
-                self._parts.add_object(kind, objects[key])
+                self._parts.add_job_object(kind, objects[key])
         for group in groups:
             self._parts.add_group(group, manifests[group.manifest])
         for pod, maker in Makers(cluster.manifests_at, {}).with_makers(pods):
             assert isinstance(pod, Pod)
             annotations = manifests.get(pod.manifest, {}).get("metadata", {}).get("annotations")
-            life = self._pods.add(pod, maker, parse_gpu_fraction(annotations))
+            life = self._pods.add_pod(pod, maker, parse_gpu_fraction(annotations))
             if (said := pod.disruption) and said.status == "True" and said.reason in PREEMPTION_REASONS:
                 life.preempted = said.since
         for key, found in sorted(state.read_objects.get(POD_STATUS.name, {}).items()):
-            self._pods.in_trouble(key, found)
+            self._pods.on_pod_status(key, found)
 
-    def _noting(self, events: Iterable[ev.Event]) -> Iterator[ev.Event]:
-        """`events`. When the next one is asked for, `fold` has taken the last one, which is then noted."""
+    def _dispatch_events(self, events: Iterable[ev.Event]) -> Iterator[ev.Event]:
+        """Yield `events`, and call the handler of each after `fold` has applied it."""
         pods, notes = self._pods, self._notes
         for event in events:
             if event.at != pods.seen.at:
-                self._settle()
+                self._settle_changed_jobs()
                 pods.seen = self._seen_at(event.at)
             yield event
             if (note := notes.get(type(event.payload))) is not None:
                 note(event.payload)
 
-    def _settle(self) -> None:
+    def _settle_changed_jobs(self) -> None:
         kept = self._kept.open
         for job in [kept.jobs[each] for each in kept.unsettled]:
             job.settle()
             if job.life.bound is not None and not job.namespace_labels:
                 job.namespace_labels = self._namespace_labels(job)
-            if job.life.ended is not None and (not (job.pods or job.parts) or self._is_final(job)):
-                if job.is_run:
-                    self._kept.closed.append(self._row(job))
-                self._filing.forget(job)
+            if job.life.ended is not None and (not (job.pods or job.parts) or self._has_ended_for_good(job)):
+                if job.counts_in_report:
+                    self._kept.closed.append(self._build_row(job))
+                self._filing.remove_job(job)
         kept.unsettled.clear()
 
-    def _is_final(self, job: TrackedJob) -> bool:
+    def _has_ended_for_good(self, job: TrackedJob) -> bool:
         """The rest of a list can still bring Pods of a job that ended earlier."""
         if job.life.started is None or job.life.ended != self._pods.seen.at:
             return False
@@ -167,86 +167,90 @@ class JobTracker:
 
     # The events
 
-    def _notes_by_type(self) -> dict[type, Callable[[Any], object]]:
+    def _handlers_by_type(self) -> dict[type, Callable[[Any], object]]:
         pods, parts = self._pods, self._parts
-        notes: dict[tuple[type, ...], Callable[[Any], object]] = {
-            (ev.PodAdded,): pods.added,
-            (ev.PodUpdated,): pods.updated,
-            (ev.PodEvicted,): pods.evicted,
+        handlers: dict[tuple[type, ...], Callable[[Any], object]] = {
+            (ev.PodAdded,): pods.on_pod_added,
+            (ev.PodUpdated,): pods.on_pod_updated,
+            (ev.PodEvicted,): pods.on_pod_evicted,
             (ev.PodBound, ev.PodPlaced, ev.PodAssumed, ev.BindingCompleted, ev.BindingFailed): (
-                lambda changed: pods.changed(changed.pod)
+                lambda changed: pods.refresh_pod(changed.pod)
             ),
-            (ev.PodGroupAdded, ev.PodGroupUpdated): parts.group_seen,
-            (ev.CompositePodGroupAdded, ev.CompositePodGroupUpdated): parts.group_seen,
-            (ev.PodDeleted,): lambda gone: self._gone(POD.name, gone.key),
-            (ev.PodGroupDeleted, ev.CompositePodGroupDeleted): lambda gone: self._gone(
+            (ev.PodGroupAdded, ev.PodGroupUpdated): parts.on_group_event,
+            (ev.CompositePodGroupAdded, ev.CompositePodGroupUpdated): parts.on_group_event,
+            (ev.PodDeleted,): lambda gone: self._on_object_deleted(POD.name, gone.key),
+            (ev.PodGroupDeleted, ev.CompositePodGroupDeleted): lambda gone: self._on_object_deleted(
                 ev.kind_of(gone), gone.key
             ),
-            (ev.ObjectGone,): lambda gone: self._gone(gone.kind, gone.key),
-            (ev.ObjectObserved,): self._object_seen,
-            (ev.VerdictObserved,): self._verdict,
-            (ev.ClusterObserved,): self._source_seen,
-            (ev.NodeAdded, ev.NodeUpdated, ev.NodeDeleted): self._node_seen,
-            (ev.ResourceSliceAdded, ev.ResourceSliceUpdated, ev.ResourceSliceDeleted): self._slice_seen,
-            (ev.ResourceClaimAdded, ev.ResourceClaimUpdated): self._claim_seen,
-            (ev.ResourceClaimTemplateAdded,): lambda added: parts.claim_added(added.key),
+            (ev.ObjectGone,): lambda gone: self._on_object_deleted(gone.kind, gone.key),
+            (ev.ObjectObserved,): self._on_object_observed,
+            (ev.VerdictObserved,): self._on_verdict,
+            (ev.ClusterObserved,): self._on_cluster_observed,
+            (ev.NodeAdded, ev.NodeUpdated, ev.NodeDeleted): self._on_node_event,
+            (
+                ev.ResourceSliceAdded,
+                ev.ResourceSliceUpdated,
+                ev.ResourceSliceDeleted,
+            ): self._on_resource_slice_event,
+            (ev.ResourceClaimAdded, ev.ResourceClaimUpdated): self._on_resource_claim_event,
+            (ev.ResourceClaimTemplateAdded,): lambda added: parts.on_claim_added(added.key),
             (ev.SchedulerConfigured, ev.DeviceClassAdded, ev.DeviceClassUpdated, ev.DeviceClassDeleted): (
-                lambda seen: self._count_nodes(sorted(self.state.node_records), seen)
+                lambda seen: self._recount_node_gpus(sorted(self.state.node_records), seen)
             ),
         }
-        return {each: note for types, note in notes.items() for each in types}
+        return {each: note for types, note in handlers.items() for each in types}
 
-    def _gone(self, kind: str, key: str) -> None:
+    def _on_object_deleted(self, kind: str, key: str) -> None:
         if kind == POD_STATUS.name:
-            self._pods.in_trouble(key, None)
+            self._pods.on_pod_status(key, None)
         else:
-            self._filing.gone(f"{kind}/{key}", self._pods.seen.at)
+            self._filing.on_member_deleted(f"{kind}/{key}", self._pods.seen.at)
 
-    def _object_seen(self, seen: ev.ObjectObserved) -> None:
+    def _on_object_observed(self, seen: ev.ObjectObserved) -> None:
         if seen.kind == POD_STATUS.name:
-            self._pods.in_trouble(seen.key, self.state.read_objects[seen.kind][seen.key])
+            self._pods.on_pod_status(seen.key, self.state.read_objects[seen.kind][seen.key])
         else:
-            self._parts.object_seen(seen)
+            self._parts.on_object_observed(seen)
 
-    def _verdict(self, verdict: ev.VerdictObserved) -> None:
+    def _on_verdict(self, verdict: ev.VerdictObserved) -> None:
         if (job := self._filing.job_of.get(verdict.subject)) is None:
             return
         if verdict.subject in job.pods:
-            self._pods.verdict(job, job.pods[verdict.subject], verdict)
+            self._pods.on_pod_verdict(job, job.pods[verdict.subject], verdict)
         else:
-            self._parts.verdict(job, job.parts[verdict.subject], verdict)
+            self._parts.on_part_verdict(job, job.parts[verdict.subject], verdict)
 
-    def _source_seen(self, _: ev.ClusterObserved) -> None:
+    def _on_cluster_observed(self, _: ev.ClusterObserved) -> None:
         self._pods.seen = self._seen_at(self._pods.seen.at)
 
-    def _node_seen(self, seen: ev.Added | ev.Updated | ev.Deleted) -> None:
+    def _on_node_event(self, seen: ev.Added | ev.Updated | ev.Deleted) -> None:
         if isinstance(manifest := getattr(seen, "object", None), msgspec.Raw):
             self._nodes.read_readiness(seen.key, manifest)
-        self._count_nodes([seen.key], seen if isinstance(seen, ev.Added) else None)
+        self._recount_node_gpus([seen.key], seen if isinstance(seen, ev.Added) else None)
 
-    def _slice_seen(self, seen: ev.Added | ev.Updated | ev.Deleted) -> None:
+    def _on_resource_slice_event(self, seen: ev.Added | ev.Updated | ev.Deleted) -> None:
         known, found = self._kept.nodes.node_of_slice, self.state.devices.pools.slices.get(seen.key)
         if found is not None and found.reach is not None and found.reach.node_name:
             known[seen.key] = found.reach.node_name
         node = known.pop(seen.key, None) if found is None else known.get(seen.key)
-        self._count_nodes([node] if node else sorted(self.state.node_records), seen)
+        self._recount_node_gpus([node] if node else sorted(self.state.node_records), seen)
 
-    def _claim_seen(self, seen: ev.Added | ev.Updated) -> None:
+    def _on_resource_claim_event(self, seen: ev.Added | ev.Updated) -> None:
         claim, namespace = self.state.devices.claims[seen.key], seen.key.partition("/")[0]
         if isinstance(seen, ev.Added):
-            self._parts.claim_added(seen.key)
+            self._parts.on_claim_added(seen.key)
         for user in claim.reserved_for:
-            self._pods.recount(f"{namespace}/{user.name}")
+            self._pods.recount_gpus(f"{namespace}/{user.name}")
 
-    def _count_nodes(self, nodes: list[str], cause: object) -> None:
-        """The object in the event `cause` tells whether the log has seen it late."""
+    def _recount_node_gpus(self, nodes: list[str], cause: object) -> None:
+        """Record the capacity of `nodes`. The object in the event `cause` shows if the log saw it late."""
         seen, is_late, manifest = self._pods.seen, False, getattr(cause, "object", None)
         if isinstance(manifest, msgspec.Raw) and self._kept.nodes.in_first_list:
             created = parse_time_or(read_metadata(manifest).creation_timestamp, seen.at)
-            is_late = not seen.slack or seen.when(created) < seen.at
-        changed = self._nodes.count(nodes, seen.at, is_late=is_late)
+            is_late = not seen.slack or seen.best_time(created) < seen.at
+        changed = self._nodes.record_capacity(nodes, seen.at, is_late=is_late)
         if in_use := {node for node in changed if self.state.nodes.pods(node)}:
-            self._pods.recount_on(in_use)
+            self._pods.recount_gpus_on(in_use)
 
 
 # What the events of groups, and of the objects of jobs, do to their jobs.
@@ -256,7 +260,7 @@ _NAMES_JOB: Final = re.compile(rb'"ownerReferences"|"labels"')
 
 
 class TrackedParts:
-    def __init__(self, state: State, filing: Filing, nodes: TrackedNodes, pods: TrackedPods) -> None:
+    def __init__(self, state: State, filing: JobIndex, nodes: TrackedNodes, pods: TrackedPods) -> None:
         self._state, self._filing, self._nodes, self._pods = state, filing, nodes, pods
         self._gpus = TemplateGpus(state, nodes.counts)
         parts = (each for job in filing.jobs for each in job.parts.items())
@@ -264,7 +268,7 @@ class TrackedParts:
 
     # Groups
 
-    def group_seen(self, seen: ev.Added | ev.Updated) -> None:
+    def on_group_event(self, seen: ev.Added | ev.Updated) -> None:
         group = self._state.groups_of(ev.kind_of(seen))[seen.key]
         if isinstance(seen, ev.Added):
             is_plain = not group.foreign and _NAMES_JOB.search(seen.object) is None
@@ -274,17 +278,19 @@ class TrackedParts:
 
     def add_group(self, group: Group, manifest: Mapping[str, Any]) -> None:
         state, filing, subject = self._state, self._filing, group.subject
-        part = Part(Maker.of(manifest["metadata"]), self._pods.seen.when(group.created_us), is_group=True)
-        job = filing.job_for(subject, part.maker)
+        part = TrackedPart(
+            Maker.of(manifest["metadata"]), self._pods.seen.best_time(group.created_us), is_group=True
+        )
+        job = filing.find_or_create_job(subject, part.maker)
         part.is_top = job.subject == subject
-        filing.file(subject, part, job)
+        filing.add_member(subject, part, job)
         self._read_group(job, group, manifest, is_update=False)
         for kind in QUEUED_KINDS if group.foreign else ():
-            self._queued_seen(kind, group.key)
-        for below in _groups_in(state.forest.tree(group)) if group.kind == COMPOSITE else (group,):
+            self._refresh_queue_status(kind, group.key)
+        for below in _groups_in_tree(state.forest.tree(group)) if group.kind == COMPOSITE else (group,):
             if below is not group and below.subject in filing.job_of:
                 filing.job_of[below.subject].parts[below.subject].needs = 0
-                filing.file_again(below.subject)
+                filing.reassign_member(below.subject)
             if below.kind == POD_GROUP and (members := state.members.get(below.key)) is not None:
                 for key in sorted((*members.pending, *members.bound, *members.foreign)):
                     self._pods.join_group(state.pods[key])
@@ -294,65 +300,71 @@ class TrackedParts:
     ) -> None:
         state, part = self._state, job.parts[group.subject]
         if group.foreign:
-            part.read_group(self._gpus, manifest)
-        self._note_template(job, part, manifest, is_update=is_update)
+            part.read_group_requests(self._gpus, manifest)
+        self._copy_labels_and_needs(job, part, manifest, is_update=is_update)
         root = group if group.parent is None else root_group_of(state, group) or group
         if (above := self._filing.job_of.get(root.subject)) is not None:
             is_alone = root.kind == POD_GROUP
             above.parts[root.subject].needs = (
                 root.min_count if is_alone else min_pods_of_tree(state.forest.tree(root))
             )
-        self._filing.touch(job, 0)
+        self._filing.mark_changed(job, 0)
 
-    def _queued_seen(self, kind: str, key: str) -> None:
+    def _refresh_queue_status(self, kind: str, key: str) -> None:
         state, seen = self._state, self._pods.seen
         found = state.read_objects.get(kind, {}).get(key)
         group = state.composites.get(key) or state.groups.get(key)
         if found is None or group is None or (job := self._filing.job_of.get(group.subject)) is None:
             return
         part = job.parts[group.subject]
-        with suppress(*UNREADABLE):  # `why` says what is wrong; the verdicts still count
-            for at in part.read_queued(kind, found, seen):
-                job.preempt(at, key)
-        self._filing.touch(job, 0 if part.created < seen.at and job.accounts.wants_since is None else seen.at)
+        with suppress(*PARSE_ERRORS):  # `why` says what is wrong; the verdicts still count
+            for at in part.read_queue_status(kind, found, seen):
+                job.record_queue_preemption(at, key)
+        self._filing.mark_changed(
+            job, 0 if part.created < seen.at and job.accounts.wants_since is None else seen.at
+        )
 
-    def verdict(self, job: TrackedJob, part: Part, verdict: ev.VerdictObserved) -> None:
+    def on_part_verdict(self, job: TrackedJob, part: TrackedPart, verdict: ev.VerdictObserved) -> None:
         seen = self._pods.seen
-        at = seen.when(verdict.since)
+        at = seen.best_time(verdict.since)
         if verdict.condition == ADMITTED:
             holds = verdict.status != "True"
             if verdict.reason in PREEMPTION_REASONS and part.admitted and not part.holds:
                 part.preemptions += 1
-                job.preempt(at, verdict.subject.partition("/")[2])
+                job.record_queue_preemption(at, verdict.subject.partition("/")[2])
         elif (verdict.scheduler, verdict.condition) == (KAI_SCHEDULER, SCHEDULED):
             holds = is_gated_by_queue(verdict.reason)
         else:
             return
         if part.holds != holds:
-            part.hold(holds, seen)
-            self._filing.touch(job, at)
+            part.set_gated(holds, seen)
+            self._filing.mark_changed(job, at)
 
     # The objects of jobs
 
-    def object_seen(self, seen: ev.ObjectObserved) -> None:
+    def on_object_observed(self, seen: ev.ObjectObserved) -> None:
         if seen.kind in QUEUED_KINDS:
-            self._queued_seen(seen.kind, seen.key)
+            self._refresh_queue_status(seen.kind, seen.key)
         elif is_job_kind(seen.kind):
             subject, found = f"{seen.kind}/{seen.key}", self._state.read_objects[seen.kind][seen.key]
             if found.arrival == found.revision:
-                self._filing.gone(subject, self._pods.seen.at)
-                self.add_object(seen.kind, found)
-            elif (job := self._filing.job_of.get(subject)) and job.parts[subject].is_news(seen.kind, found):
-                self._object_changed(job, job.parts[subject], seen.kind, found.manifest)
+                self._filing.on_member_deleted(subject, self._pods.seen.at)
+                self.add_job_object(seen.kind, found)
+            elif (job := self._filing.job_of.get(subject)) and job.parts[subject].note_relevant_change(
+                seen.kind, found
+            ):
+                self._on_job_object_changed(job, job.parts[subject], seen.kind, found.manifest)
 
-    def _object_changed(self, job: TrackedJob, part: Part, kind: str, manifest: Mapping[str, Any]) -> None:
+    def _on_job_object_changed(
+        self, job: TrackedJob, part: TrackedPart, kind: str, manifest: Mapping[str, Any]
+    ) -> None:
         at, was_standing = self._pods.seen.at, part.is_standing and not part.pods
-        is_scaled_to_zero = self._read_object(part, kind, manifest)
-        self._note_template(job, part, manifest, is_update=True)
+        is_scaled_to_zero = self._read_job_object(part, kind, manifest)
+        self._copy_labels_and_needs(job, part, manifest, is_update=True)
         if was_standing and part.pods and not job.has_begun:
-            job.begin_by(at)
+            job.note_creation_time(at)
         if part.ended is not None and part.ended < at:
-            job.correct_ends(job.pods.values())
+            job.correct_pod_end_times(job.pods.values())
         if (
             is_scaled_to_zero
             and job.has_begun
@@ -360,33 +372,37 @@ class TrackedParts:
         ):
             self._filing.end_run(job, at)
         else:
-            self._filing.touch(job, part.ended or at)
+            self._filing.mark_changed(job, part.ended or at)
 
-    def add_object(self, kind: str, found: ReadObject) -> None:
-        manifest, seen, word = found.manifest, self._pods.seen, kind.partition(".")[0]
-        if word in REPEATING:
+    def add_job_object(self, kind: str, stored: ReadObject) -> None:
+        manifest, seen, word = stored.manifest, self._pods.seen, kind.partition(".")[0]
+        if word in JOB_CREATOR_KINDS:
             return
-        subject, own = f"{kind}/{found.key}", f"{word}/{found.key}"
-        part = Part(
-            Maker((OwnerRef(kind, found.key.partition("/")[2], found.uid),), ()), seen.at, is_group=False
+        subject, own = f"{kind}/{stored.key}", f"{word}/{stored.key}"
+        part = TrackedPart(
+            Maker((OwnerRef(kind, stored.key.partition("/")[2], stored.uid),), ()), seen.at, is_group=False
         )
-        with suppress(ValueError):  # a file can have any text there, which then tells nothing
-            part.created = seen.when(parse_time_or(manifest["metadata"].get("creationTimestamp"), seen.at))
-        part.is_standing = part.created < seen.at and own.startswith(SERVICES)  # it may have had other Pods
-        part.is_news(kind, found)
-        self._read_object(part, kind, manifest)
-        job = self._filing.job_for(subject, part.maker)
-        part.is_top = job.subject in (own, subject) and job.uid == found.uid
+        with suppress(ValueError):  # a file can have any text there, which is then ignored
+            part.created = seen.best_time(
+                parse_time_or(manifest["metadata"].get("creationTimestamp"), seen.at)
+            )
+        # It may have had other Pods.
+        part.is_standing = part.created < seen.at and own.startswith(SERVICE_PREFIXES)
+        part.note_relevant_change(kind, stored)
+        self._read_job_object(part, kind, manifest)
+        job = self._filing.find_or_create_job(subject, part.maker)
+        part.is_top = job.subject in (own, subject) and job.uid == stored.uid
         if part.is_top and job.counts.placed:
             job.life.revert_to_before(JobState.STARTING)  # only now is it known how many Pods it needs
-        self._filing.file(subject, part, job)
-        self._note_template(job, part, manifest, is_update=False)
-        self._filing.gather(own, found.uid, job)
+        self._filing.add_member(subject, part, job)
+        self._copy_labels_and_needs(job, part, manifest, is_update=False)
+        self._filing.adopt_early_members(own, stored.uid, job)
         if part.ended is not None:
-            job.correct_ends(job.pods.values())
+            job.correct_pod_end_times(job.pods.values())
 
-    def _read_object(self, part: Part, kind: str, manifest: Mapping[str, Any]) -> bool:
-        with suppress(*UNREADABLE):  # `why` says what is wrong with it; its Pods still count
+    def _read_job_object(self, part: TrackedPart, kind: str, manifest: Mapping[str, Any]) -> bool:
+        """Update `part` from `manifest`; return whether the job was just scaled to zero."""
+        with suppress(*PARSE_ERRORS):  # `why` says what is wrong with it; its Pods still count
             is_scaled_to_zero = part.read_job(
                 self._gpus, readers_in(self._state)[kind], manifest, self._pods.seen
             )
@@ -396,21 +412,21 @@ class TrackedParts:
             return is_scaled_to_zero
         return False
 
-    def claim_added(self, key: str) -> None:
+    def on_claim_added(self, key: str) -> None:
         """A job can be applied before its claim, or before the template of its claims."""
         namespace = key.partition("/")[0]
         for subject in sorted(each for each in self._lacking_claims if each.split("/")[1] == namespace):
             self._lacking_claims.remove(subject)
             kind, _, own = subject.partition("/")
             if (job := self._filing.job_of.get(subject)) is not None and job.parts[subject].lacks_claim:
-                self._object_changed(
+                self._on_job_object_changed(
                     job, job.parts[subject], kind, self._state.read_objects[kind][own].manifest
                 )
                 for pod in job.pods:
-                    self._pods.recount(pod.partition("/")[2])
+                    self._pods.recount_gpus(pod.partition("/")[2])
 
-    def _note_template(
-        self, job: TrackedJob, part: Part, manifest: Mapping[str, Any], *, is_update: bool
+    def _copy_labels_and_needs(
+        self, job: TrackedJob, part: TrackedPart, manifest: Mapping[str, Any], *, is_update: bool
     ) -> None:
         """Until a job has Pods, its templates stand for them. The labels of its top override theirs.
 
@@ -423,10 +439,10 @@ class TrackedParts:
             job.labels = part.labels | job.labels
         if part.asks and not (job.pods or job.life.bound):
             job.asks = part.asks if part.is_top else tuple(dict.fromkeys(job.asks + part.asks))
-            self._nodes.select(part.asks)
+            self._nodes.track_selected_labels(part.asks)
 
 
-def _groups_in(tree: Tree) -> Iterator[Group]:
+def _groups_in_tree(tree: Tree) -> Iterator[Group]:
     yield tree.group
     for child in tree.children:
-        yield from _groups_in(child)
+        yield from _groups_in_tree(child)

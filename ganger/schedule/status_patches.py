@@ -50,7 +50,7 @@ class _StatusWrite:
 
 
 class StatusPatches:
-    """The statuses of `what`, such as `Pods`, by any key. `failures` counts refused and lost requests."""
+    """The statuses of `what`, such as `LoadPods`, by any key. `failures` counts refused and lost requests."""
 
     def __init__(self, what: str) -> None:
         self.failures = 0

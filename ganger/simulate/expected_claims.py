@@ -1,4 +1,4 @@
-"""What a scenario can expect of ResourceClaims and PersistentVolumeClaims.
+"""Checks a scenario's expectations of ResourceClaims and PersistentVolumeClaims.
 
 Each check reads the objects as a user does, and returns a line for each difference.
 """
@@ -23,24 +23,24 @@ class ExpectedAllocation(msgspec.Struct, frozen=True, rename="camel", forbid_unk
     reserved_for: list[str] | None = None
 
 
-def check_claims(cluster: Cluster, expected: Mapping[str, Any]) -> Iterator[str]:
+def check_resource_claims(cluster: Cluster, expected: Mapping[str, Any]) -> Iterator[str]:
     """A claim that is expected as None must be neither allocated nor reserved. It may be deleted by now."""
-    claims = {name: claim for claim in cluster.list_objects(RESOURCE_CLAIM) for name in _names(claim)}
+    claims = {name: claim for claim in cluster.list_objects(RESOURCE_CLAIM) for name in _claim_aliases(claim)}
     for name, wanted in msgspec.convert(expected, dict[str, ExpectedAllocation | None]).items():
         if name in claims:
-            differences = _differences(claims[name].get("status") or {}, wanted)
+            differences = _allocation_differences(claims[name].get("status") or {}, wanted)
             yield from (f"expected ResourceClaim {name} {difference}" for difference in differences)
-        elif wanted is not None or name not in _names_in_log(cluster):
+        elif wanted is not None or name not in _claim_names_in_log(cluster):
             yield f"expected ResourceClaim {name}, it does not exist"
 
 
-def _names_in_log(cluster: Cluster) -> Iterator[str]:
+def _claim_names_in_log(cluster: Cluster) -> Iterator[str]:
     for added in list(cluster.log.events_of_type(ResourceClaimAdded.__name__)):
-        yield from _names(cluster.manifest_at(added.position))
+        yield from _claim_aliases(cluster.manifest_at(added.position))
 
 
-def _names(claim: Mapping[str, Any]) -> list[str]:
-    """Its own name, and `owner/entry` if it was made for a Pod or a group."""
+def _claim_aliases(claim: Mapping[str, Any]) -> list[str]:
+    """Return the claim's own name, and `owner/entry` if it was made for a Pod or a group."""
     metadata = claim["metadata"]
     annotations = metadata.get("annotations") or {}
     is_extended = EXTENDED_RESOURCE_ANNOTATION in annotations
@@ -51,9 +51,9 @@ def _names(claim: Mapping[str, Any]) -> list[str]:
     return [*names, *in_full] if metadata["namespace"] == "default" else in_full
 
 
-def _differences(status: Mapping[str, Any], wanted: ExpectedAllocation | None) -> Iterator[str]:
+def _allocation_differences(status: Mapping[str, Any], wanted: ExpectedAllocation | None) -> Iterator[str]:
     allocation = status.get("allocation")
-    devices = [_device(result) for result in (allocation or {}).get("devices", {}).get("results", ())]
+    devices = [_format_device(result) for result in (allocation or {}).get("devices", {}).get("results", ())]
     consumers = sorted(f"{each['resource']}/{each['name']}" for each in status.get("reservedFor", ()))
     if wanted is None:
         if allocation is not None or consumers:
@@ -67,15 +67,15 @@ def _differences(status: Mapping[str, Any], wanted: ExpectedAllocation | None) -
             yield f"reserved for {wanted.reserved_for}, got {consumers}"
 
 
-def _device(result: Mapping[str, Any]) -> str:
-    """Such as `gpu=gpu.example.com/n1/gpu-0 {memory: 16Gi} admin`."""
+def _format_device(result: Mapping[str, Any]) -> str:
+    """Format a result such as `gpu=gpu.example.com/n1/gpu-0 {memory: 16Gi} admin`."""
     text = f"{result['request']}={result['driver']}/{result['pool']}/{result['device']}"
     if share := result.get("consumedCapacity"):
         text += " {" + ", ".join(f"{name}: {amount}" for name, amount in sorted(share.items())) + "}"
     return f"{text} admin" if result.get("adminAccess") else text
 
 
-def check_volume(cluster: Cluster, key: str, wanted: str | bool | None) -> Iterator[str]:
+def check_bound_volume(cluster: Cluster, key: str, wanted: str | bool | None) -> Iterator[str]:
     """`wanted` is the volume of the claim, True for any volume, or None if it must not be bound."""
     claim = cluster.get_object(PERSISTENT_VOLUME_CLAIM, key)
     if (
@@ -84,32 +84,41 @@ def check_volume(cluster: Cluster, key: str, wanted: str | bool | None) -> Itera
         and any(cluster.log.history(f"{PERSISTENT_VOLUME_CLAIM.name}/{key}", limit=1))
     ):
         return  # it was deleted
-    if claim is None or (_volume(claim) is None if wanted is True else _volume(claim) != (wanted or None)):
+    if claim is None or (
+        _bound_volume_name(claim) is None if wanted is True else _bound_volume_name(claim) != (wanted or None)
+    ):
         how = "bound" if wanted is True else f"bound to {wanted}" if wanted else "not bound"
-        yield f"expected PersistentVolumeClaim {key} {how}, it {_standing(claim)}"
+        yield f"expected PersistentVolumeClaim {key} {how}, it {_describe_binding_state(claim)}"
 
 
 def check_selected_node(cluster: Cluster, key: str, node: str) -> Iterator[str]:
     """The claim must be promised to `node`, and not be bound."""
     claim = cluster.get_object(PERSISTENT_VOLUME_CLAIM, key)
-    if claim is None or _volume(claim) is not None or _annotation(claim, SELECTED_NODE) != node:
-        yield f"expected PersistentVolumeClaim {key} with the selected node {node}, it {_standing(claim)}"
+    if (
+        claim is None
+        or _bound_volume_name(claim) is not None
+        or _annotation_value(claim, SELECTED_NODE) != node
+    ):
+        yield (
+            f"expected PersistentVolumeClaim {key} with the selected node {node}, "
+            f"it {_describe_binding_state(claim)}"
+        )
 
 
-def _standing(claim: Mapping[str, Any] | None) -> str:
+def _describe_binding_state(claim: Mapping[str, Any] | None) -> str:
     if claim is None:
         return "does not exist"
-    if volume := _volume(claim):
+    if volume := _bound_volume_name(claim):
         return f"is bound to {volume}"
-    node = _annotation(claim, SELECTED_NODE)
+    node = _annotation_value(claim, SELECTED_NODE)
     return "is not bound" if node is None else f"is not bound, and has the selected node {node}"
 
 
-def _volume(claim: Mapping[str, Any]) -> str | None:
-    is_bound = _annotation(claim, BIND_COMPLETED) and claim.get("status", {}).get("phase") == "Bound"
+def _bound_volume_name(claim: Mapping[str, Any]) -> str | None:
+    is_bound = _annotation_value(claim, BIND_COMPLETED) and claim.get("status", {}).get("phase") == "Bound"
     return claim["spec"].get("volumeName") if is_bound else None
 
 
-def _annotation(claim: Mapping[str, Any], name: str) -> str | None:
+def _annotation_value(claim: Mapping[str, Any], name: str) -> str | None:
     annotations: Mapping[str, str] = claim["metadata"].get("annotations") or {}
     return annotations.get(name)

@@ -20,27 +20,27 @@ from ganger.worker.cycle_worker import Worker
 
 @dataclass(eq=False, slots=True)
 class SimulatedJob:
-    """It starts when as many Pods as it `needs` are `on_nodes`. Those that have run to their end count."""
+    """A job that starts when as many Pods as it `needs` are `on_nodes`, finished ones included."""
 
     life: JobLifecycle
     needs: int
     on_nodes: int
 
-    def count(self, more_on_nodes: int, at: int) -> None:
-        """A simulated Pod runs as soon as it has a node."""
+    def add_pods_on_nodes(self, more_on_nodes: int, at: int) -> None:
+        """Update the job's stage. A simulated Pod runs as soon as it has a node."""
         self.on_nodes += more_on_nodes
         self.life.move_to(job_state_of(self.needs, self.on_nodes, self.on_nodes), at)
 
 
-def uids() -> Iterator[str]:
-    """They ascend. Among equal victims the uid decides, so random ones would change the result."""
+def ascending_uids() -> Iterator[str]:
+    """Yield fixed uids. Among equal victims the uid decides, so random ones would change the result."""
     return (f"00000000-0000-4000-8000-{number:012x}" for number in count())
 
 
-Job = TypeVar("Job", bound=SimulatedJob)
+JobT = TypeVar("JobT", bound=SimulatedJob)
 
 
-class JobController(ABC, Generic[Job]):
+class JobController(ABC, Generic[JobT]):
     """Begins with the empty cluster of `worker`.
 
     A subclass makes the Pods, and enters them in `_guess_job_by_name`.
@@ -50,79 +50,84 @@ class JobController(ABC, Generic[Job]):
         self.use = GpuUse(worker.cluster.state)
         self.attempts = 0
         self._worker, self._clock = worker, clock
-        self._job_of: dict[str, Job] = {}
+        self._job_of: dict[str, JobT] = {}
         """By the key of each Pod that has not ended."""
         self._victims: list[str] = []
-        worker.cluster.listen(self._observe)
+        worker.cluster.listen(self._on_events)
 
-    def await_arrival(self, at: int) -> None:
+    def advance_to_arrival(self, at: int) -> None:
         """Let time pass until a job arrives `at` that moment.
 
         Under the policy `gpu` nothing is decided before all jobs of a moment are there, so that its order
         counts among them, and not that of the trace's rows.
         """
         if self._worker.cluster.state.policy is None:
-            self.advance(at)
+            self.run_until(at)
         elif at > self._clock.now():
-            self.advance(at - 1)
+            self.run_until(at - 1)
             self._clock.advance_to(at)
 
-    def advance(self, until: int | None) -> None:
+    def run_until(self, until: int | None) -> None:
         """Do all that is due up to `until`; with None, until nothing more would happen."""
-        while (due := self._work()) is not None and (until is None or due <= until):
+        while (due := self._run_due_work()) is not None and (until is None or due <= until):
             self._clock.advance_to(due)
         if until is not None:
             self._clock.advance_to(until)
 
-    def _work(self) -> int | None:
+    def _run_due_work(self) -> int | None:
         """Do all that is due now. Returns the next time at which something is due."""
         while self._worker.step():
-            self._write()
+            self._append_follow_ups()
         return self._worker.next_due()
 
-    def _write(self) -> None:
+    def _append_follow_ups(self) -> None:
         """Append what follows from the last events, which a listener must not do."""
         if self._victims:
             victims, self._victims = self._victims, []
-            self._make_again(victims)
+            self._recreate_pods(victims)
 
-    def _observe(self, state: State, events: Sequence[ev.Event]) -> None:
+    def _on_events(self, state: State, events: Sequence[ev.Event]) -> None:
         for event in events:
             match event.payload:
                 case ev.PodUpdated(key=key):
                     pod = state.pods.get(key)
-                    if pod and pod.terminal and self.use.pod_left(key, event.at) and key in self._job_of:
-                        self._pod_ended(self._job_of.pop(key), key)
+                    if (
+                        pod
+                        and pod.terminal
+                        and self.use.on_pod_left_node(key, event.at)
+                        and key in self._job_of
+                    ):
+                        self._on_pod_ended(self._job_of.pop(key), key)
                 case ev.GroupAttempted():
                     self.attempts += 1
                 case ev.PodBound(pod=key) | ev.PodAdded(key=key, node=str()):
-                    self.use.pod_came(key, event.at)
+                    self.use.on_pod_bound(key, event.at)
                     if (job := self._job_of.get(key)) is not None:
-                        job.count(1, event.at)
-                        self._pod_bound(job, key)
+                        job.add_pods_on_nodes(1, event.at)
+                        self._on_pod_bound(job, key)
                 case ev.PodDeleted(key=key):
-                    if self.use.pod_left(key, event.at) and key in self._job_of:
-                        self._job_of[key].count(-1, event.at)
+                    if self.use.on_pod_left_node(key, event.at) and key in self._job_of:
+                        self._job_of[key].add_pods_on_nodes(-1, event.at)
                         self._victims.append(key)
                 case ev.PodEvicted() as evicted:
-                    self._pod_evicted(evicted)
+                    self._on_pod_evicted(evicted)
                 case ev.NodeAdded(key=name) | ev.NodeUpdated(key=name) | ev.NodeDeleted(key=name):
-                    self.use.node_changed(name, event.at)
+                    self.use.on_node_changed(name, event.at)
                 case _:
                     pass
 
     @abstractmethod
-    def _make_again(self, keys: list[str]) -> None:
+    def _recreate_pods(self, keys: list[str]) -> None:
         """Add pending Pods like those with these keys, which have gone."""
 
     @abstractmethod
-    def _pod_bound(self, job: Job, key: str) -> None: ...
+    def _on_pod_bound(self, job: JobT, key: str) -> None: ...
 
     @abstractmethod
-    def _pod_ended(self, job: Job, key: str) -> None:
-        """The Pod has run to its end, or to its deadline."""
+    def _on_pod_ended(self, job: JobT, key: str) -> None:
+        """Handle a Pod that has run to its end, or to its deadline."""
 
-    def _pod_evicted(self, evicted: ev.PodEvicted) -> None:
+    def _on_pod_evicted(self, evicted: ev.PodEvicted) -> None:
         return None
 
 
@@ -132,7 +137,7 @@ class JobController(ABC, Generic[Job]):
 
 
 class GpuUse:
-    """Must be told of each change of a node, and of each Pod that gets or leaves a node."""
+    """Sums up GPU time. Call it for each change of a node, and for each Pod that gets or leaves a node."""
 
     def __init__(self, state: State) -> None:
         self._state, self._counts = state, GpuCounts(state)
@@ -141,23 +146,23 @@ class GpuUse:
         # GPUs that come at the time t add (end - t) each. So it is enough to sum up their products with t.
         self._allocated = self._allocatable = 0
 
-    def node_changed(self, name: str, at: int) -> None:
+    def on_node_changed(self, name: str, at: int) -> None:
         self._counts.invalidate((name,))
         gpus = self._counts.of_node(name).total
         self._allocatable -= (gpus - self._of_nodes.get(name, 0)) * at
         self._of_nodes[name] = gpus
 
-    def pod_came(self, key: str, at: int) -> None:
+    def on_pod_bound(self, key: str, at: int) -> None:
         self._of_pods[key] = gpus = self._counts.of_pod(self._state.pods[key]).own
         self._allocated -= gpus * at
 
-    def pod_left(self, key: str, at: int) -> bool:
-        """False if the Pod had no node."""
+    def on_pod_left_node(self, key: str, at: int) -> bool:
+        """Stop counting the Pod's GPUs; return False if it had no node."""
         if (gpus := self._of_pods.pop(key, None)) is not None:
             self._allocated += gpus * at
         return gpus is not None
 
-    def until(self, end: int) -> tuple[int, int]:
+    def gpu_time_until(self, end: int) -> tuple[int, int]:
         """The allocated and the allocatable GPU time."""
         return (
             self._allocated + sum(self._of_pods.values()) * end,

@@ -1,8 +1,8 @@
 """The jobs in the output of Slurm's `sacct`, with separators or with fixed columns.
 
-A job becomes a gang with a Pod for each of its nodes, and comes when it was eligible: a hold or a dependency
-is no wait for nodes. Each run of a requeued job is a job of its own. The components of a heterogeneous job
-are one gang.
+A job becomes a gang with a Pod for each of its nodes, and comes when it was eligible: Slurm's hold or a
+dependency is no wait for nodes. Each run of a requeued job is a job of its own. The components of a
+heterogeneous job are one gang.
 
 Source: a run of Slurm 22.05; src/sacct/print.c and src/common/print_fields.c of 26.11, and print.c of 20.02
 for the suffixes of ReqMem.
@@ -22,27 +22,27 @@ from ganger.domain.kube.gpu_names import is_gpu
 from ganger.domain.kube.wording import by_count, count_noun, first_few
 from ganger.simulate.trace_jobs import (
     GPU,
-    LONGEST_DEADLINE,
-    MOST_OF_A_JOB,
+    MAX_DEADLINE_S,
+    MAX_PODS_PER_JOB,
     NAMESPACE,
-    Job,
-    from_zero,
-    quantities,
+    TraceJob,
+    resource_quantities,
+    shift_times_to_zero,
 )
 from ganger.simulate.trace_tables import (
     DAY_S,
     BadTrace,
-    Row,
     Seconds,
-    Table,
-    from_day_number,
+    TraceRow,
+    TraceTable,
+    day_number_to_seconds,
     may_be_day_number,
 )
 
 # How many whole GPUs a job of Slurm needs, if it had MIG slices, shards or MPS.
 #
-# The Pods of a trace request whole GPUs, so parts are rounded up, and a note says so. `gres/gpu` counts a MIG
-# slice as one; only its type, such as `gres/gpu:a100_3g.20gb`, tells the profile. How many `gres/shard` or
+# The Pods of a trace request whole GPUs, so parts are rounded up, with a note. `gres/gpu` counts a MIG
+# slice as one; only its type, such as `gres/gpu:a100_3g.20gb`, names the profile. How many `gres/shard` or
 # `gres/mps` make a GPU is in gres.conf, not in the log. By default, those of a job are on one GPU of each
 # node.
 #
@@ -56,14 +56,14 @@ _UNKNOWN: Final = "whose share of a GPU is unknown"
 
 
 @lru_cache(maxsize=1024)
-def is_device(tres: str) -> bool:
+def is_accelerator_tres(tres: str) -> bool:
     """Whether `tres` counts GPUs, parts of them or other accelerators, unlike `gres/gpumem`."""
     name = tres.partition(":")[0]
     return name in _SHARED or (name.startswith("gres/") and is_gpu(name))
 
 
 class GpuTally:
-    """Counts the GPUs of the jobs of one log, and keeps what a user must know of these counts."""
+    """Counts the GPUs of the jobs of one log, and collects notes on these counts for the user."""
 
     def __init__(self) -> None:
         self._doubts = Counter[str]()
@@ -71,12 +71,12 @@ class GpuTally:
         self._sliced_jobs = 0
         self._counted_s = self._used_s = Fraction(0)
 
-    def whole_gpus(self, devices: Mapping[str, int], nodes: int, duration_s: Seconds) -> int:
-        """Those of all `nodes` of a job that had these amounts of `devices`, by their TRES."""
+    def count_whole_gpus(self, devices: Mapping[str, int], nodes: int, duration_s: Seconds) -> int:
+        """Return the whole GPUs on all `nodes` of a job with these amounts of `devices`, by TRES."""
         types = {name.partition(":")[2]: n for name, n in devices.items() if name.startswith(f"{_GPU}:")}
         # `gres/gpu` is the sum of the types. A site may log either, or both.
         count = devices.get(_GPU, sum(types.values()))
-        if slices := [each for kind, n in types.items() if n and (each := self._slices(kind, n))]:
+        if slices := [each for kind, n in types.items() if n and (each := self._count_mig_slices(kind, n))]:
             used = max(count - sum(n for n, _ in slices), 0) * CARD + sum(gpus for _, gpus in slices)
             count = max(ceil_to_cards(used), min(count, nodes))
             self._sliced_jobs += 1
@@ -97,15 +97,15 @@ class GpuTally:
                 f"{float(s / 3600):,.2f}".removesuffix(".00") for s in (self._counted_s, self._used_s)
             )
             yield (
-                f"{_jobs_have(self._sliced_jobs)} MIG slices ({first_few(sorted(self._profiles))}), "
+                f"{_jobs_have_clause(self._sliced_jobs)} MIG slices ({first_few(sorted(self._profiles))}), "
                 "which are rounded up to whole GPUs for each job: "
                 f"they count as {counted} GPU-hours, but their slices were {used}"
             )
-        yield from (f"{_jobs_have(count)} {doubt}" for doubt, count in self._doubts.items())
+        yield from (f"{_jobs_have_clause(count)} {doubt}" for doubt, count in self._doubts.items())
 
-    def _slices(self, kind: str, count: int) -> tuple[int, Gpus] | None:
-        """`count`, and what so many devices of this type are. None if they count as whole GPUs."""
-        if (share := _share_of_type(kind)) is not None:
+    def _count_mig_slices(self, kind: str, count: int) -> tuple[int, Gpus] | None:
+        """Return `count`, and the GPUs of so many devices of this type; None if they are whole GPUs."""
+        if (share := _mig_share_of_type(kind)) is not None:
             self._profiles.add(kind)
             return count, share.to_gpus(count)
         if _LIKE_A_SLICE.search(kind.lower()):
@@ -114,31 +114,31 @@ class GpuTally:
 
 
 @lru_cache(maxsize=1024)
-def _share_of_type(kind: str) -> Share | None:
-    """None unless it is a MIG slice of a known size. What the type has beside the profile is the model."""
+def _mig_share_of_type(kind: str) -> Share | None:
+    """Return the share of a MIG slice of a known size, else None. The rest of the type is the model."""
     name = kind.lower()
     share = mig_share(name, model=re.sub(r"\dg\.\d+gb|mig|nvidia|[-_.]", "", name))
     return share if share is not None and share.known else None
 
 
-def _jobs_have(count: int) -> str:
+def _jobs_have_clause(count: int) -> str:
     return f"{count_noun(count, 'job')} {by_count(count, 'has', 'have')}"
 
 
-COMMAND: Final = (
+SACCT_COMMAND: Final = (
     "TZ=UTC sacct -aXDP -S now-30days "
     "-o JobID,Account,Submit,Eligible,Start,Elapsed,Timelimit,ReqTRES,AllocTRES"
 )
-_NEEDED: Final = {
+_REQUIRED_COLUMNS: Final = {
     "JobID": ("jobid", "jobidraw"),
     "Submit": ("eligible", "submit"),
     "Start": ("start",),
     "Elapsed": ("elapsed", "elapsedraw", "end"),
     "AllocTRES": ("alloctres", "reqtres"),
 }
-"""Each with the columns that can stand for it, the best first."""
-TELLING_COLUMNS: Final = tuple(column for columns in _NEEDED.values() for column in columns)
-_USED: Final = (*TELLING_COLUMNS, "account", "timelimit", "timelimitraw", "nnodes", "reqmem")
+"""The required columns, each with the columns that can stand for it, the best first."""
+SACCT_COLUMNS: Final = tuple(column for columns in _REQUIRED_COLUMNS.values() for column in columns)
+_USED_COLUMNS: Final = (*SACCT_COLUMNS, "account", "timelimit", "timelimitraw", "nnodes", "reqmem")
 _FREE_TEXT: Final = (
     "jobname",
     "constraints",
@@ -149,48 +149,56 @@ _FREE_TEXT: Final = (
     "workdir",
 )
 _NO_VALUE: Final = frozenset(("Unknown", "None", "UNLIMITED", "Partition_Limit", "INVALID"))
-_CUT: Final = "+"
+_CUT_MARK: Final = "+"
 """The last character of a value that is longer than its fixed column."""
 _ID: Final = re.compile(r"(\d+(?:_\d+|_\[[^\]]*\]?)?)(\+\d+)?(\..+)?")
 """A job or tasks of an array, the component of a heterogeneous job, and a step."""
 _AMOUNT: Final = re.compile(r"(\d{1,15}(?:\.\d{1,6})?)([KMGTP]?)\??")
-_WAS_CUT: Final = f"was cut to the width of its column; save the log with `{COMMAND}`"
-_SUCH_AS: Final = "must have amounts such as cpu=8,gres/gpu=1,mem=64G,node=1"
+_WAS_CUT: Final = f"was cut to the width of its column; save the log with `{SACCT_COMMAND}`"
+_TRES_RULE: Final = "must have amounts such as cpu=8,gres/gpu=1,mem=64G,node=1"
 
 
-def is_sacct(table: Table) -> bool:
-    """Whether it has a header of sacct, also one that lacks columns or `-P`."""
+def is_sacct(table: TraceTable) -> bool:
+    """Whether `table` has a header of sacct, also one that lacks columns or `-P`."""
     words = {word for line in table.first_lines for word in re.findall(r"\w+", line.lower())}
-    return not words.isdisjoint(TELLING_COLUMNS)
+    return not words.isdisjoint(SACCT_COLUMNS)
 
 
-def read_sacct(table: Table, notes: list[str]) -> list[Job]:
-    """Its jobs. Adds to `notes` what was not used, or is uncertain."""
-    if missing := [name for name, columns in _NEEDED.items() if set(columns).isdisjoint(table.names)]:
-        raise _other_command(table, table.header_line, f"missing column {', '.join(missing)}")
-    notes += table.unused(_USED)
+def read_sacct(table: TraceTable, notes: list[str]) -> list[TraceJob]:
+    """Return the jobs of `table`. Adds to `notes` what was not used, or is uncertain."""
+    if missing := [
+        name for name, columns in _REQUIRED_COLUMNS.items() if set(columns).isdisjoint(table.names)
+    ]:
+        raise _wrong_command_error(table, table.header_line, f"missing column {', '.join(missing)}")
+    notes += table.unused_columns_note(_USED_COLUMNS)
     # Logs that were joined can have a record twice. The later one knows more.
-    records: dict[tuple[str, str], dict[str, Row]] = {}
+    records: dict[tuple[str, str], dict[str, TraceRow]] = {}
     latest: Seconds = 0
     cut_accounts: set[str] = set()
-    for row in _rows(table):
-        column = _first(row, "JobID")
-        if (found := _ID.fullmatch(row.text(column))) is None:
+    for row in _read_rows(table):
+        column = _best_column(row, "JobID")
+        if (id_match := _ID.fullmatch(row.required_text(column))) is None:
             rule = "must be the ID of a job, such as 101, 101_4 or 101+0"
-            raise row.wrong(column, _WAS_CUT if row.text(column).endswith(_CUT) else rule)
-        if not found[3]:
+            raise row.field_error(column, _WAS_CUT if row.required_text(column).endswith(_CUT_MARK) else rule)
+        if not id_match[3]:
             if table.has_fixed_columns:
                 cut_accounts.update(_check_cut_values(row))
-            runs = records.setdefault((found[1], found[2] or ""), {})
+            runs = records.setdefault((id_match[1], id_match[2] or ""), {})
             runs[row.fields.get("submit") or row.fields.get("start", "")] = row
-            latest = max(latest, _moment(row, "end") or _moment(row, "start") or _moment(row, "submit") or 0)
-    jobs: dict[str, Job] = {}
+            latest = max(
+                latest,
+                _parse_timestamp(row, "end")
+                or _parse_timestamp(row, "start")
+                or _parse_timestamp(row, "submit")
+                or 0,
+            )
+    jobs: dict[str, TraceJob] = {}
     tally = GpuTally()
     for (number, _), runs in records.items():
         for count, row in enumerate(runs.values(), 1):
-            name = f"job-{_dashed(number)}" + (f"-run-{count}" if count > 1 else "")
-            job = _job(name, row, latest, tally)
-            jobs[name] = _joined(jobs[name], job) if name in jobs else job
+            name = f"job-{_to_dns_label(number)}" + (f"-run-{count}" if count > 1 else "")
+            job = _parse_job(name, row, latest, tally)
+            jobs[name] = _merge_component(jobs[name], job) if name in jobs else job
     notes += (f"{table.path}: {each}" for each in tally.notes())
     if cut_accounts:
         notes.append(
@@ -201,80 +209,82 @@ def read_sacct(table: Table, notes: list[str]) -> list[Job]:
         notes.append(
             f"{table.path}: no job has GPUs; Slurm logs them only with AccountingStorageTRES=gres/gpu"
         )
-    return from_zero(list(jobs.values()))
+    return shift_times_to_zero(list(jobs.values()))
 
 
-def _other_command(table: Table, line: int, problem: str) -> BadTrace:
-    return BadTrace(f"{table.path}, line {line}: {problem}; save the log with `{COMMAND}`")
+def _wrong_command_error(table: TraceTable, line: int, problem: str) -> BadTrace:
+    return BadTrace(f"{table.path}, line {line}: {problem}; save the log with `{SACCT_COMMAND}`")
 
 
-def _rows(table: Table) -> Iterator[Row]:
-    """With the fields that are used and have a value.
+def _read_rows(table: TraceTable) -> Iterator[TraceRow]:
+    """Yield the rows, with the fields that are used and have a value.
 
     sacct does not escape a `|` in free text. So columns before such text count from the left, and those after
-    it from the right. Those in between cannot be told.
+    it from the right. Those in between cannot be determined.
     """
     names = table.names
     free = [index for index, name in enumerate(names) if name in _FREE_TEXT]
-    can_skip = bool(free) and set(names[free[0] : free[-1]]).isdisjoint(_USED)
-    used = [(index, name) for index, name in enumerate(names) if name in _USED]
-    for line, cells in table.cells(has_free_text=table.separator != ","):
+    can_skip = bool(free) and set(names[free[0] : free[-1]]).isdisjoint(_USED_COLUMNS)
+    used = [(index, name) for index, name in enumerate(names) if name in _USED_COLUMNS]
+    for line, cells in table.read_cells(has_free_text=table.separator != ","):
         if not any(cells) or cells == table.written:
             continue
         if can_skip and len(cells) > len(names):
             del cells[free[0] : free[0] + len(cells) - len(names)]
         if len(cells) != len(names):
-            raise _other_command(table, line, f"has {len(cells)} fields, the header has {len(names)}")
-        yield Row(
+            raise _wrong_command_error(table, line, f"has {len(cells)} fields, the header has {len(names)}")
+        yield TraceRow(
             table, line, {name: cells[at] for at, name in used if cells[at] and cells[at] not in _NO_VALUE}
         )
 
 
-def _first(row: Row, needed: str) -> str:
+def _best_column(row: TraceRow, needed: str) -> str:
     """The best column for `needed` that has a value."""
-    return next((column for column in _NEEDED[needed] if column in row.fields), _NEEDED[needed][0])
+    return next(
+        (column for column in _REQUIRED_COLUMNS[needed] if column in row.fields), _REQUIRED_COLUMNS[needed][0]
+    )
 
 
-def _check_cut_values(row: Row) -> list[str]:
-    """The account, if sacct has cut it. Raises BadTrace if it has cut a value that a run needs."""
-    needed = [_first(row, each) for each in ("Submit", "Start", "Elapsed")]
-    needed += [_first(row, "AllocTRES")] if "start" in row.fields else []
+def _check_cut_values(row: TraceRow) -> list[str]:
+    """Return the account if sacct has cut it. Raises BadTrace if it has cut a value that a run needs."""
+    needed = [_best_column(row, each) for each in ("Submit", "Start", "Elapsed")]
+    needed += [_best_column(row, "AllocTRES")] if "start" in row.fields else []
     for column in needed:
-        if row.fields.get(column, "").endswith(_CUT):
-            raise row.wrong(column, _WAS_CUT)
-    return [account] if (account := row.fields.get("account", "")).endswith(_CUT) else []
+        if row.fields.get(column, "").endswith(_CUT_MARK):
+            raise row.field_error(column, _WAS_CUT)
+    return [account] if (account := row.fields.get("account", "")).endswith(_CUT_MARK) else []
 
 
-def _moment(row: Row, column: str) -> Seconds | None:
+def _parse_timestamp(row: TraceRow, column: str) -> Seconds | None:
     """sacct writes dates or seconds since 1970, so a much smaller number is from a spreadsheet."""
-    at = row.moment(column)
-    return from_day_number(at) if at and may_be_day_number(at) and row.is_number(column) else at
+    at = row.parse_time(column)
+    return day_number_to_seconds(at) if at and may_be_day_number(at) and row.is_number(column) else at
 
 
-def _length(row: Row, column: str) -> Seconds | None:
+def _parse_duration(row: TraceRow, column: str) -> Seconds | None:
     """A spreadsheet that has made day numbers of the dates has done the same to `01:00:00`."""
-    seconds = row.seconds(column)
+    seconds = row.parse_seconds(column)
     if seconds and column != "elapsedraw" and row.is_number(column):
-        is_in_days = seconds % 1 or _moment(row, "start") != row.moment("start")
+        is_in_days = seconds % 1 or _parse_timestamp(row, "start") != row.parse_time("start")
         return round(seconds * DAY_S) if is_in_days else seconds
     return seconds
 
 
-def _job(name: str, row: Row, latest: Seconds, tally: GpuTally) -> Job:
+def _parse_job(name: str, row: TraceRow, latest: Seconds, tally: GpuTally) -> TraceJob:
     """A job that still runs ends at the `latest` time of the log."""
-    came, start = _moment(row, _first(row, "Submit")), _moment(row, "start")
-    duration_s = None if start is None else _duration(row, start, latest)
+    came, start = _parse_timestamp(row, _best_column(row, "Submit")), _parse_timestamp(row, "start")
+    duration_s = None if start is None else _run_duration(row, start, latest)
     # Slurm 22.05 gives a job that was cancelled in the queue a Start, but no time and no resources.
     if start is None or duration_s is None or not (duration_s or "alloctres" in row.fields):
-        return Job(name, came or start or 0, None, 1, 1, _asked_in_vain(row), (), None)
+        return TraceJob(name, came or start or 0, None, 1, 1, _unstarted_job_requests(row), (), None)
     if came is None:
-        raise row.wrong("submit", "must be known for a job that has started")
-    (count, requests), *others = _pod_sets(row, tally, duration_s)
+        raise row.field_error("submit", "must be known for a job that has started")
+    (count, requests), *others = _split_into_pod_sets(row, tally, duration_s)
     pods = count + sum(more for more, _ in others)
-    has_limit = not row.fields.get("timelimit", "").endswith(_CUT)  # such as `Partition+`
-    limit_s = (has_limit and _length(row, "timelimit")) or 60 * (row.whole("timelimitraw") or 0)
-    team = _dashed(row.fields.get("account", ""))
-    return Job(
+    has_limit = not row.fields.get("timelimit", "").endswith(_CUT_MARK)  # such as `Partition+`
+    limit_s = (has_limit and _parse_duration(row, "timelimit")) or 60 * (row.parse_int("timelimitraw") or 0)
+    team = _to_dns_label(row.fields.get("account", ""))
+    return TraceJob(
         name=name,
         submit_s=min(came, start),
         duration_s=duration_s,
@@ -284,7 +294,7 @@ def _job(name: str, row: Row, latest: Seconds, tally: GpuTally) -> Job:
         gpu_models=(),
         queue=None,
         # Slurm lets a job run a little longer than its limit.
-        limit_s=min(ceil(max(limit_s, duration_s)), LONGEST_DEADLINE) if limit_s else None,
+        limit_s=min(ceil(max(limit_s, duration_s)), MAX_DEADLINE_S) if limit_s else None,
         namespace=team or NAMESPACE,
         cluster_queue=team or None,
         wait_s=max(start - came, 0),
@@ -292,55 +302,66 @@ def _job(name: str, row: Row, latest: Seconds, tally: GpuTally) -> Job:
     )
 
 
-def _asked_in_vain(row: Row) -> Mapping[str, str]:
-    """Of a job that never started, only this matters: one CPU if it surely needs no GPUs, else nothing."""
+def _unstarted_job_requests(row: TraceRow) -> Mapping[str, str]:
+    """Return one CPU if a job that never started surely needs no GPUs, else nothing. Only that matters."""
     asked = row.fields.get("reqtres", "")
-    return {"cpu": "1"} if "cpu=" in asked and "gres/" not in asked and not asked.endswith(_CUT) else {}
+    return {"cpu": "1"} if "cpu=" in asked and "gres/" not in asked and not asked.endswith(_CUT_MARK) else {}
 
 
-def _duration(row: Row, start: Seconds, latest: Seconds) -> Seconds:
-    if (column := _first(row, "Elapsed")) != "end" and (elapsed := _length(row, column)) is not None:
+def _run_duration(row: TraceRow, start: Seconds, latest: Seconds) -> Seconds:
+    if (column := _best_column(row, "Elapsed")) != "end" and (
+        elapsed := _parse_duration(row, column)
+    ) is not None:
         return elapsed
-    return max((_moment(row, "end") or latest) - start, 0)
+    return max((_parse_timestamp(row, "end") or latest) - start, 0)
 
 
-def _pod_sets(row: Row, tally: GpuTally, duration_s: Seconds) -> list[tuple[int, Mapping[str, str]]]:
+def _split_into_pod_sets(
+    row: TraceRow, tally: GpuTally, duration_s: Seconds
+) -> list[tuple[int, Mapping[str, str]]]:
     """sacct has only the sums over the nodes. They are spread evenly, and GPUs stay whole."""
-    column = _first(row, "AllocTRES")
-    tres = {name: amount for name, _, amount in (each.partition("=") for each in row.text(column).split(","))}
+    column = _best_column(row, "AllocTRES")
+    tres = {
+        name: amount
+        for name, _, amount in (each.partition("=") for each in row.required_text(column).split(","))
+    }
 
-    def amount(text: str, of: str = column, unit: str = "") -> Fraction:
-        if (found := _amount(text, unit)) is None:
-            raise row.wrong(of, _SUCH_AS)
+    def parse_or_raise(text: str, of: str = column, unit: str = "") -> Fraction:
+        if (found := _parse_amount(text, unit)) is None:
+            raise row.field_error(of, _TRES_RULE)
         return found
 
     if "cpu" not in tres and "node" not in tres:
-        raise row.wrong(column, _SUCH_AS)
-    nodes = int(amount(tres["node"]) if "node" in tres else amount(row.fields.get("nnodes", "1"), "nnodes"))
-    if not 1 <= nodes <= MOST_OF_A_JOB:
-        raise row.wrong(column, f"must have from 1 to {MOST_OF_A_JOB} nodes")
-    cpus = amount(tres.get("cpu", "0"))
-    devices = {name: int(amount(text)) for name, text in tres.items() if is_device(name)}
-    each, more = divmod(tally.whole_gpus(devices, nodes, duration_s), nodes)
+        raise row.field_error(column, _TRES_RULE)
+    nodes = int(
+        parse_or_raise(tres["node"])
+        if "node" in tres
+        else parse_or_raise(row.fields.get("nnodes", "1"), "nnodes")
+    )
+    if not 1 <= nodes <= MAX_PODS_PER_JOB:
+        raise row.field_error(column, f"must have from 1 to {MAX_PODS_PER_JOB} nodes")
+    cpus = parse_or_raise(tres.get("cpu", "0"))
+    devices = {name: int(parse_or_raise(text)) for name, text in tres.items() if is_accelerator_tres(name)}
+    each, more = divmod(tally.count_whole_gpus(devices, nodes, duration_s), nodes)
     if "mem" in tres:
-        memory = amount(tres["mem"], unit="M")
+        memory = parse_or_raise(tres["mem"], unit="M")
     else:  # until Slurm 21.08, ReqMem is for each node or each cpu
         asked = row.fields.get("reqmem", "0")
-        memory = amount(asked.rstrip("nc"), "reqmem", "M")
+        memory = parse_or_raise(asked.rstrip("nc"), "reqmem", "M")
         memory *= nodes if asked.endswith("n") else cpus if asked.endswith("c") else 1
     cpu_milli, memory_mib = cpus * 1000 // nodes or None, memory // (nodes << 20) or None
     sets = ((more, each + 1), (nodes - more, each))
-    return [(count, quantities(cpu_milli, memory_mib, gpus)) for count, gpus in sets if count]
+    return [(count, resource_quantities(cpu_milli, memory_mib, gpus)) for count, gpus in sets if count]
 
 
 @lru_cache(maxsize=1024)
-def _amount(text: str, unit: str) -> Fraction | None:
+def _parse_amount(text: str, unit: str) -> Fraction | None:
     """Each unit is 1,024 times the one before. `unit` is that of a plain number."""
     found = _AMOUNT.fullmatch(text)
     return found and Fraction(found[1]) * (1 << 10 * ("", *"KMGTP").index(found[2] or unit))
 
 
-def _joined(job: Job, component: Job) -> Job:
+def _merge_component(job: TraceJob, component: TraceJob) -> TraceJob:
     if job.duration_s is None or component.duration_s is None:
         return job
     return replace(
@@ -354,6 +375,6 @@ def _joined(job: Job, component: Job) -> Job:
 
 
 @lru_cache(maxsize=1024)
-def _dashed(text: str) -> str:
+def _to_dns_label(text: str) -> str:
     """`text` as the name of a namespace: `ML_Speech.2` becomes `ml-speech-2`."""
     return "-".join(re.findall("[a-z0-9]+", text.lower()))[:63].rstrip("-")

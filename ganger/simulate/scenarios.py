@@ -21,12 +21,12 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD_GROUP, Kind, kind_
 from ganger.domain.kube.messages import NOT_HELPFUL
 from ganger.domain.state.objects import POD_SCHEDULED, Pod
 from ganger.domain.state.queue import Lane
-from ganger.history.times.moments import span_of
+from ganger.history.times.moments import parse_span_us
 from ganger.simulate.expected_claims import (
     ExpectedAllocation,
-    check_claims,
+    check_bound_volume,
+    check_resource_claims,
     check_selected_node,
-    check_volume,
 )
 from ganger.store.engine import Store
 from ganger.store.files.compression import read_whole_file
@@ -40,7 +40,7 @@ from ganger.worker.error_status import status_code
 CONTROLLERS = (podgc.ACTOR,)
 """The controllers that a scenario can run, with the short names of kube-controller-manager."""
 
-_HELD = (Lane.GATED, Lane.INCOMPLETE)
+_GATED_LANES = (Lane.GATED, Lane.INCOMPLETE)
 
 
 class BadScenario(GangerError):
@@ -62,7 +62,7 @@ class Scenario:
 
 
 @dataclass
-class Report:
+class ScenarioReport:
     """The result of a scenario; `faults` are lines with the expected and the actual state."""
 
     scenario: Scenario
@@ -106,35 +106,35 @@ def read_scenario(path: Path) -> Scenario:
                 f"{path}: step {number}: unknown step {name!r}, must be one of {', '.join(_STEPS)}"
             )
         try:
-            _check(name, argument)
+            _validate_step(name, argument)
         except ValueError as error:
             raise BadScenario(f"{path}: step {number} ({name}): {error}") from error
         steps.append((name, argument))
-    controllers = tuple(_read_controllers(path, body.get("controllers", [])))
+    controllers = tuple(_parse_controllers(path, body.get("controllers", [])))
     return Scenario(path, body["name"], tuple(body.get("features", ())), controllers, tuple(steps))
 
 
-def _read_controllers(path: Path, given: object) -> list[str]:
-    if not isinstance(given, list):
-        raise BadScenario(f"{path}: controllers: Invalid value: {given!r}: must be a list of names")
-    for name in given:
+def _parse_controllers(path: Path, names: object) -> list[str]:
+    if not isinstance(names, list):
+        raise BadScenario(f"{path}: controllers: Invalid value: {names!r}: must be a list of names")
+    for name in names:
         if name not in CONTROLLERS:
             known = ", ".join(CONTROLLERS)
             raise BadScenario(f"{path}: controllers: unknown controller {name!r}, must be one of {known}")
-    return given
+    return names
 
 
-def run_scenario(store: Store, scenario: Scenario, stream: str) -> Report:
+def run_scenario(store: Store, scenario: Scenario, stream: str) -> ScenarioReport:
     """Run `scenario` in the empty `stream` of `store`."""
-    report = Report(scenario)
+    report = ScenarioReport(scenario)
     began = time.monotonic()
     run = _ScenarioRun(store, stream, pod_gc=podgc.ACTOR in scenario.controllers)
     for number, (name, argument) in enumerate(scenario.steps, 1):
         try:
-            found = _STEPS[name](run, argument)
+            faults = _STEPS[name](run, argument)
         except GangerError as error:
-            found = [str(error)]
-        report.faults += [f"step {number} ({name}): {fault}" for fault in found]
+            faults = [str(error)]
+        report.faults += [f"step {number} ({name}): {fault}" for fault in faults]
         if report.faults:
             break
     report.seconds = time.monotonic() - began
@@ -153,16 +153,16 @@ class _ScenarioRun:
         self.worker = Worker(self.cluster, pod_gc=pod_gc)
         self.seen: set[str] = set()
 
-    def settle(self, _: object = None) -> list[str]:
+    def step_settle(self, _: object = None) -> list[str]:
         self.worker.settle(self.clock)
         return []
 
-    def apply(self, manifests: Sequence[dict[str, Any]]) -> list[str]:
+    def step_apply(self, manifests: Sequence[dict[str, Any]]) -> list[str]:
         outcomes = self.cluster.apply(manifests)
         self.seen.update(outcome.key for outcome in outcomes if outcome.kind.name == "Pod")
         return []
 
-    def refuse(self, argument: Mapping[str, Any]) -> list[str]:
+    def step_expect_refusal(self, argument: Mapping[str, Any]) -> list[str]:
         before = self.cluster.log.head()
         try:
             self.cluster.apply(argument["apply"])
@@ -181,21 +181,21 @@ class _ScenarioRun:
             return faults
         return ["expected an error, but the request succeeded"]
 
-    def delete(self, targets: Sequence[str]) -> list[str]:
+    def step_delete(self, targets: Sequence[str]) -> list[str]:
         """Delete as kubectl does, which waits until objects without a grace period are deleted."""
-        self.cluster.delete([_target(text) for text in targets])
+        self.cluster.delete([_parse_object_ref(text) for text in targets])
         self.worker.let_nodes_act()
         return []
 
-    def advance(self, argument: str) -> list[str]:
-        self.worker.advance(self.clock, self.clock.now() + span_of(argument))
+    def step_advance_time(self, argument: str) -> list[str]:
+        self.worker.advance(self.clock, self.clock.now() + parse_span_us(argument))
         return []
 
-    def expect(self, argument: Mapping[str, Any]) -> list[str]:
+    def step_expect(self, argument: Mapping[str, Any]) -> list[str]:
         """Settle and check. The active queue is read before, since it is empty afterwards."""
         waiting = argument.get("queue")
-        faults = self.active_queue(waiting) if waiting else []
-        self.settle()
+        faults = self.check_active_queue(waiting) if waiting else []
+        self.step_settle()
         for key, value in argument.items():
             if key != "queue" or not waiting:
                 faults += _EXPECTATIONS[key](self, value)
@@ -203,93 +203,95 @@ class _ScenarioRun:
 
     # What can be expected
 
-    def pod(self, name: str) -> Pod | None:
-        return self.cluster.state.pods.get(_key(name))
+    def find_pod(self, name: str) -> Pod | None:
+        return self.cluster.state.pods.get(_namespaced_key(name))
 
-    def standing(self, name: str) -> str:
-        """The state of a Pod, in the words of `expect`."""
-        pod = self.pod(name)
+    def pod_state_word(self, name: str) -> str:
+        """Return the state of a Pod, in the words of the step `step_expect`."""
+        pod = self.find_pod(name)
         if pod is None:
-            return "removed" if _key(name) in self.seen else "unknown"
+            return "removed" if _namespaced_key(name) in self.seen else "unknown"
         if pod.node is not None:
-            return "scheduled" if "nodeName" in self._shown_pod(name)["spec"] else "binding"
+            return "scheduled" if "nodeName" in self._pod_manifest(name)["spec"] else "binding"
         lane = self.cluster.state.lane_of(pod, self.clock.now())
         if lane is None:
             return "not queued"
-        if lane in _HELD:
+        if lane in _GATED_LANES:
             return "gated"
         return "unschedulable" if pod.attempts else "not tried"
 
-    def _shown_pod(self, name: str) -> dict[str, Any]:
-        shown = self.shown("Pod", name)
+    def _pod_manifest(self, name: str) -> dict[str, Any]:
+        shown = self.get_manifest("Pod", name)
         assert shown is not None
         return shown
 
-    def all_are(self, standing: str) -> Callable[[Sequence[str]], list[str]]:
+    def make_state_check(self, standing: str) -> Callable[[Sequence[str]], list[str]]:
         def check(names: Sequence[str]) -> list[str]:
             return [
-                f"expected {name} {standing}, it is {self.describe(name)}"
+                f"expected {name} {standing}, it is {self.describe_pod_state(name)}"
                 for name in names
-                if self.standing(name) != standing
+                if self.pod_state_word(name) != standing
             ]
 
         return check
 
-    def describe(self, name: str) -> str:
-        pod = self.pod(name)
-        standing = self.standing(name)
+    def describe_pod_state(self, name: str) -> str:
+        pod = self.find_pod(name)
+        standing = self.pod_state_word(name)
         if pod is not None and pod.node is not None:
             return f"{standing} on {pod.node}"
         if pod is not None and pod.condition is not None and pod.condition.message:
             return f"{standing}: {pod.condition.message}"
         return standing
 
-    def counts(self, expected: Sequence[Mapping[str, Any]]) -> list[str]:
+    def check_pod_counts(self, expected: Sequence[Mapping[str, Any]]) -> list[str]:
         faults = []
         for group in expected:
-            standings = [self.standing(name) for name in group["pods"]]
+            standings = [self.pod_state_word(name) for name in group["pods"]]
             for standing in ("scheduled", "unschedulable"):
                 if standing in group and standings.count(standing) != group[standing]:
-                    described = ", ".join(f"{name} {self.describe(name)}" for name in group["pods"])
+                    described = ", ".join(f"{name} {self.describe_pod_state(name)}" for name in group["pods"])
                     faults.append(
                         f"expected {group[standing]} {standing}, got {standings.count(standing)}: {described}"
                     )
         return faults
 
-    def nodes(self, expected: Mapping[str, str | Sequence[str]]) -> list[str]:
+    def check_pod_nodes(self, expected: Mapping[str, str | Sequence[str]]) -> list[str]:
         faults = []
         for name, wanted in expected.items():
-            pod = self.pod(name)
+            pod = self.find_pod(name)
             allowed = [wanted] if isinstance(wanted, str) else list(wanted)
-            if pod is None or pod.node not in allowed or self.standing(name) != "scheduled":
-                faults.append(f"expected {name} on {' or '.join(allowed)}, it is {self.describe(name)}")
+            if pod is None or pod.node not in allowed or self.pod_state_word(name) != "scheduled":
+                faults.append(
+                    f"expected {name} on {' or '.join(allowed)}, it is {self.describe_pod_state(name)}"
+                )
         return faults
 
-    def binding(self, name: str, node: str) -> Iterator[str]:
-        """The Pod must hold its resources on `node`, and wait for its volumes or devices."""
-        pod = self.pod(name)
-        if pod is None or pod.node != node or self.standing(name) != "binding":
-            yield f"expected {name} binding on {node}, it is {self.describe(name)}"
+    def check_pod_is_binding(self, name: str, node: str) -> Iterator[str]:
+        """Check that the Pod is assumed on `node`, and waits for its volumes or devices."""
+        pod = self.find_pod(name)
+        if pod is None or pod.node != node or self.pod_state_word(name) != "binding":
+            yield f"expected {name} binding on {node}, it is {self.describe_pod_state(name)}"
         elif pod.condition is not None and pod.condition.status == "True":
             yield f"expected {name} binding on {node}, it has the condition {POD_SCHEDULED}"
 
-    def same_domain(self, expected: Sequence[Mapping[str, Any]]) -> list[str]:
+    def check_same_domain(self, expected: Sequence[Mapping[str, Any]]) -> list[str]:
         faults = []
         for group in expected:
-            values = {name: self._label(name, group["key"]) for name in group["pods"]}
+            values = {name: self._node_label_of_pod(name, group["key"]) for name in group["pods"]}
             if None in values.values() or len(set(values.values())) != 1:
                 faults.append(f"expected one value of {group['key']}, got {values}")
         return faults
 
-    def _label(self, name: str, label: str) -> str | None:
-        pod = self.pod(name)
-        node = None if pod is None or pod.node is None else self.shown("Node", pod.node)
+    def _node_label_of_pod(self, name: str, label: str) -> str | None:
+        pod = self.find_pod(name)
+        node = None if pod is None or pod.node is None else self.get_manifest("Node", pod.node)
         return None if node is None else node["metadata"].get("labels", {}).get(label)
 
-    def conditions(self, expected: Sequence[Mapping[str, Any]]) -> list[str]:
+    def check_conditions(self, expected: Sequence[Mapping[str, Any]]) -> list[str]:
         faults = []
         for wanted in expected:
-            shown = self.shown(wanted["kind"], wanted["name"]) or {}
+            shown = self.get_manifest(wanted["kind"], wanted["name"]) or {}
             found = {each["type"]: each for each in shown.get("status", {}).get("conditions", ())}
             condition = found.get(wanted["type"], {})
             subject = f"{wanted['kind']}/{wanted['name']}"
@@ -301,10 +303,10 @@ class _ScenarioRun:
             ]
         return faults
 
-    def explanations(self, expected: Sequence[Mapping[str, Any]]) -> list[str]:
+    def check_explanations(self, expected: Sequence[Mapping[str, Any]]) -> list[str]:
         faults = []
         for wanted in expected:
-            texts = self.explanation(wanted["kind"], wanted["name"])
+            texts = self.explanation_texts(wanted["kind"], wanted["name"])
             is_contained = not wanted.get("whole") and wanted["contains"] in "\n".join(texts)
             if not is_contained and not self._has_message(wanted["kind"], wanted["name"], wanted["contains"]):
                 subject = f"{wanted['kind']}/{wanted['name']}"
@@ -313,33 +315,38 @@ class _ScenarioRun:
 
     def _has_message(self, kind: str, name: str, recorded: str) -> bool:
         """Whether a condition of the object has the whole text that was `recorded` from kube-scheduler."""
-        pod = self.pod(name) if kind == "Pod" else None
-        group = self.cluster.state.groups.get(_key(name) if pod is None else pod.group or "")
+        pod = self.find_pod(name) if kind == "Pod" else None
+        group = self.cluster.state.groups.get(_namespaced_key(name) if pod is None else pod.group or "")
         plain = kind != COMPOSITE_POD_GROUP.name and not (group and (group.parent or group.topology_key))
-        own = _messages(self.shown(kind, name))
-        return translated(recorded, plain=plain) in (own if plain else loose(own)).splitlines()
+        own = _condition_messages(self.get_manifest(kind, name))
+        return (
+            normalize_message(recorded, plain=plain)
+            in (own if plain else strip_tree_wording(own)).splitlines()
+        )
 
-    def explanation(self, kind: str, name: str) -> list[str]:
+    def explanation_texts(self, kind: str, name: str) -> list[str]:
         """Kubernetes' texts about an object.
 
         These are in its conditions, for a group also in those of the Pods below it. `why` has the text of a
         gate, too.
         """
-        found, key = _object(kind, name)
-        shown = self.cluster.get_object(found, key)
+        object_kind, key = _kind_and_key(kind, name)
+        shown = self.cluster.get_object(object_kind, key)
         if shown is None:
             return []
-        texts, state = [_messages(shown)], self.cluster.state
-        if found in (POD_GROUP, COMPOSITE_POD_GROUP):
-            leaves = set(state.leaves_of(found.name, key))
+        texts, state = [_condition_messages(shown)], self.cluster.state
+        if object_kind in (POD_GROUP, COMPOSITE_POD_GROUP):
+            leaves = set(state.leaves_of(object_kind.name, key))
             texts += [
-                _messages(self.shown("Pod", pod.key)) for pod in state.pods.values() if pod.group in leaves
+                _condition_messages(self.get_manifest("Pod", pod.key))
+                for pod in state.pods.values()
+                if pod.group in leaves
             ]
-        explained = why(self.cluster, found, key)
+        explained = why(self.cluster, object_kind, key)
         texts += [explained.summary, *(shape.message for shape in explained.shapes)]
         return list(dict.fromkeys(filter(None, texts)))
 
-    def active_queue(self, expected: Sequence[str]) -> list[str]:
+    def check_active_queue(self, expected: Sequence[str]) -> list[str]:
         now = self.clock.now()
         order = queue_sort_key(self.cluster.state, now)
         active = [
@@ -347,20 +354,20 @@ class _ScenarioRun:
             for lane, entity in self.cluster.state.queue.entities_by_lane(now, order)
             if lane is Lane.ACTIVE
         ]
-        wanted = [f"{kind.name}/{key}" for kind, key in map(_target, expected)]
+        wanted = [f"{kind.name}/{key}" for kind, key in map(_parse_object_ref, expected)]
         return [] if active == wanted else [f"expected the active queue to be {wanted}, got {active}"]
 
-    def shown(self, kind: str, name: str) -> dict[str, Any] | None:
-        return self.cluster.get_object(*_object(kind, name))
+    def get_manifest(self, kind: str, name: str) -> dict[str, Any] | None:
+        return self.cluster.get_object(*_kind_and_key(kind, name))
 
 
 _STEPS: dict[str, Callable[[_ScenarioRun, Any], list[str]]] = {
-    "apply": _ScenarioRun.apply,
-    "refuse": _ScenarioRun.refuse,
-    "delete": _ScenarioRun.delete,
-    "settle": _ScenarioRun.settle,
-    "advance": _ScenarioRun.advance,
-    "expect": _ScenarioRun.expect,
+    "apply": _ScenarioRun.step_apply,
+    "refuse": _ScenarioRun.step_expect_refusal,
+    "delete": _ScenarioRun.step_delete,
+    "settle": _ScenarioRun.step_settle,
+    "advance": _ScenarioRun.step_advance_time,
+    "expect": _ScenarioRun.step_expect,
 }
 
 Manifests: TypeAlias = list[dict[str, Any]]
@@ -376,7 +383,7 @@ class _Members(TypedDict):
     pods: list[str]
 
 
-class _InDomain(_Members):
+class _ExpectedDomain(_Members):
     key: str
 
 
@@ -385,16 +392,16 @@ class _Named(TypedDict):
     name: str
 
 
-class _Typed(_Named):
+class _ExpectedCondition(_Named):
     type: str
 
 
-class _Told(_Named):
+class _ExpectedExplanation(_Named):
     contains: str
     whole: NotRequired[bool]
 
 
-_ARGUMENTS: Mapping[str, Any] = {
+_ARGUMENT_TYPES: Mapping[str, Any] = {
     "apply": Manifests,
     "refuse": _Refusal,
     "delete": list[str],
@@ -404,35 +411,35 @@ _ARGUMENTS: Mapping[str, Any] = {
 }
 """The required arguments of steps."""
 
-_EXPECTED: Mapping[str, Any] = {
+_EXPECTATION_TYPES: Mapping[str, Any] = {
     "count": list[_Members],
     "nodes": dict[str, str | list[str]],
-    "sameDomain": list[_InDomain],
-    "conditions": list[_Typed],
-    "explain": list[_Told],
+    "sameDomain": list[_ExpectedDomain],
+    "conditions": list[_ExpectedCondition],
+    "explain": list[_ExpectedExplanation],
     "claims": dict[str, ExpectedAllocation | None],
     "volumes": dict[str, str | bool | None],
     "selectedNode": dict[str, str],
     "binding": dict[str, str],
 }
-"""The same for expectations; the others are lists of names."""
+"""The types of the arguments of expectations; the others are lists of names."""
 
 
-def _check(name: str, argument: object) -> None:
+def _validate_step(name: str, argument: object) -> None:
     """Raise ValueError, with the place, if `argument` is not valid for a step."""
-    given = msgspec.convert(argument, _ARGUMENTS[name])
+    given = msgspec.convert(argument, _ARGUMENT_TYPES[name])
     if name == "advance":
-        span_of(given)
+        parse_span_us(given)
     elif name == "expect":
         for key, value in given.items():
-            _check_expected(key, value)
+            _validate_expectation(key, value)
 
 
-def _check_expected(key: str, value: object) -> None:
+def _validate_expectation(key: str, value: object) -> None:
     if key not in _EXPECTATIONS:
         raise ValueError(f"unknown expectation {key!r}, must be one of {', '.join(_EXPECTATIONS)}")
     try:
-        msgspec.convert(value, _EXPECTED.get(key, list[str]))
+        msgspec.convert(value, _EXPECTATION_TYPES.get(key, list[str]))
     except msgspec.ValidationError as error:
         raise ValueError(f"{key}: {error}") from error
 
@@ -440,48 +447,51 @@ def _check_expected(key: str, value: object) -> None:
 _Expectation: TypeAlias = Callable[[_ScenarioRun, Any], Iterable[str]]
 
 
-def _for_each(check: Callable[[_ScenarioRun, str, Any], Iterable[str]]) -> _Expectation:
+def _check_each_item(check: Callable[[_ScenarioRun, str, Any], Iterable[str]]) -> _Expectation:
     """The expectation that calls `check` for each name and value of its argument."""
     return lambda run, expected: [fault for item in expected.items() for fault in check(run, *item)]
 
 
 _EXPECTATIONS: dict[str, _Expectation] = {
-    "scheduled": lambda run, names: run.all_are("scheduled")(names),
-    "gated": lambda run, names: run.all_are("gated")(names),
-    "unschedulable": lambda run, names: run.all_are("unschedulable")(names),
-    "removed": lambda run, names: run.all_are("removed")(names),
-    "count": _ScenarioRun.counts,
-    "nodes": _ScenarioRun.nodes,
-    "sameDomain": _ScenarioRun.same_domain,
-    "conditions": _ScenarioRun.conditions,
-    "explain": _ScenarioRun.explanations,
-    "queue": _ScenarioRun.active_queue,
-    "claims": lambda run, expected: check_claims(run.cluster, expected),
-    "volumes": _for_each(lambda run, name, volume: check_volume(run.cluster, _key(name), volume)),
-    "selectedNode": _for_each(lambda run, name, node: check_selected_node(run.cluster, _key(name), node)),
-    "binding": _for_each(_ScenarioRun.binding),
+    "scheduled": lambda run, names: run.make_state_check("scheduled")(names),
+    "gated": lambda run, names: run.make_state_check("gated")(names),
+    "unschedulable": lambda run, names: run.make_state_check("unschedulable")(names),
+    "removed": lambda run, names: run.make_state_check("removed")(names),
+    "count": _ScenarioRun.check_pod_counts,
+    "nodes": _ScenarioRun.check_pod_nodes,
+    "sameDomain": _ScenarioRun.check_same_domain,
+    "conditions": _ScenarioRun.check_conditions,
+    "explain": _ScenarioRun.check_explanations,
+    "queue": _ScenarioRun.check_active_queue,
+    "claims": lambda run, expected: check_resource_claims(run.cluster, expected),
+    "volumes": _check_each_item(
+        lambda run, name, volume: check_bound_volume(run.cluster, _namespaced_key(name), volume)
+    ),
+    "selectedNode": _check_each_item(
+        lambda run, name, node: check_selected_node(run.cluster, _namespaced_key(name), node)
+    ),
+    "binding": _check_each_item(_ScenarioRun.check_pod_is_binding),
 }
 
 
-def _key(name: str) -> str:
+def _namespaced_key(name: str) -> str:
     return name if "/" in name else f"default/{name}"
 
 
-def _target(text: str) -> tuple[Kind, str]:
+def _parse_object_ref(text: str) -> tuple[Kind, str]:
     """The object for `Kind/name` or `Kind/namespace/name`."""
     kind, _, name = text.partition("/")
     if not name:
         raise NotFound(f"{text!r}: must be Kind/name or Kind/namespace/name")
-    return _object(kind, name)
+    return _kind_and_key(kind, name)
 
 
-def _object(kind: str, name: str) -> tuple[Kind, str]:
-    """The kind and the key of the object of this name."""
+def _kind_and_key(kind: str, name: str) -> tuple[Kind, str]:
     found = kind_named(kind)
-    return found, _key(name) if found.namespaced else name
+    return found, _namespaced_key(name) if found.namespaced else name
 
 
-def _messages(shown: Mapping[str, Any] | None) -> str:
+def _condition_messages(shown: Mapping[str, Any] | None) -> str:
     conditions = (shown or {}).get("status", {}).get("conditions", ())
     return "\n".join(each["message"] for each in conditions if "message" in each)
 
@@ -496,17 +506,17 @@ _DEALLOCATION = ", deallocation and deletion of ResourceClaims completed"
 _NOT_FOUND = re.compile(r"^(0/(\d+) nodes are available: .*\.) not found$")
 
 
-def translated(recorded: str, *, plain: bool) -> str:
-    """`recorded` as it is compared. `plain`: its group has no topology constraint and no parent."""
-    text = as_ganger(recorded, plain=plain)
-    return text if plain else loose(text)
+def normalize_message(recorded: str, *, plain: bool) -> str:
+    """Return `recorded` as it is compared. `plain`: its group has no topology constraint and no parent."""
+    text = to_ganger_wording(recorded, plain=plain)
+    return text if plain else strip_tree_wording(text)
 
 
-def as_ganger(recorded: str, *, plain: bool) -> str:
+def to_ganger_wording(recorded: str, *, plain: bool) -> str:
     """`recorded` as ganger writes it.
 
-    ganger names placements only for a group that is not `plain`. It does not say that no claims were given
-    back, and says once what preemption found. Where PreFilter has refused a single Pod, it writes what
+    ganger names placements only for a group that is not `plain`. It does not state that no claims were given
+    back, and states once what preemption found. Where PreFilter has refused a single Pod, it writes what
     preemption found in place of `not found`.
     """
     text = recorded.replace(_ONE_PLACEMENT, "") if plain else recorded
@@ -515,7 +525,7 @@ def as_ganger(recorded: str, *, plain: bool) -> str:
     return re.sub(r"(, pod group preemption: .+?)\1+$", r"\1", text)
 
 
-def loose(text: str) -> str:
+def strip_tree_wording(text: str) -> str:
     """`text` without what ganger adds for trees: which group pulled which down, what the minimum is of."""
     text = re.sub(r'(?:parent|ancestor) composite pod group "[^"]*" is unschedulable: ', "", text)
     text = text.replace("minGroupCount (", "minCount (")

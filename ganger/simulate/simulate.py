@@ -11,8 +11,8 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, GroupAttempted, SchedulerConfigured
 from ganger.domain.state.state import State
 from ganger.report.totals import percentile
-from ganger.simulate.job_controller import JobController, SimulatedJob, uids
-from ganger.simulate.trace_jobs import Job, priority_class
+from ganger.simulate.job_controller import JobController, SimulatedJob, ascending_uids
+from ganger.simulate.trace_jobs import TraceJob, priority_class_manifest
 from ganger.simulate.traces import Trace
 from ganger.worker.batch import Batch
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
@@ -21,12 +21,12 @@ from ganger.worker.cycle_worker import Worker
 
 ACTOR = "trace"
 
-Progress = Callable[[int, int], None]
+ProgressCallback = Callable[[int, int], None]
 """Called with the number of arrived jobs, and of all jobs."""
 
 
 @dataclass(frozen=True)
-class Waits:
+class WaitPercentiles:
     """Waiting times of the gangs that started, in microseconds: nearest-rank percentiles."""
 
     p50_us: int
@@ -51,7 +51,7 @@ class SimulationSummary:
     pods_bound: int
     attempts: int
     rejected: int
-    waits: Waits | None
+    waits: WaitPercentiles | None
     longest: str | None
     first_rejection: int | None
     gpu_permille: int | None
@@ -66,7 +66,7 @@ def simulate(
     nodes: int | None = None,
     speedup: int = 1,
     config: SchedulerConfigured | None = None,
-    progress: Progress | None = None,
+    progress: ProgressCallback | None = None,
 ) -> SimulationSummary:
     """Run `trace` on its first `nodes` nodes (all if None) in an empty cluster, until the last job has ended.
 
@@ -74,21 +74,23 @@ def simulate(
     cluster has events.
     """
     require_empty_cluster(cluster)
-    kept = trace.nodes[:nodes]
+    used_nodes = trace.nodes[:nodes]
     jobs = [job for job in trace.jobs if job.duration_s is not None]
     simulation = _Simulation(cluster, clock)
     clock.advance_to(VIRTUAL_START_US)
     if config is not None and (config := config.for_scheduler(DEFAULT_SCHEDULER)) != cluster.state.config:
         cluster.append([config], actor=ACTOR)
     priorities = sorted({job.priority for job in jobs})
-    cluster.apply([*kept, *map(priority_class, filter(None, priorities))], actor=ACTOR)
+    cluster.apply([*used_nodes, *map(priority_class_manifest, filter(None, priorities))], actor=ACTOR)
     for number, job in enumerate(jobs, 1):
-        simulation.await_arrival(VIRTUAL_START_US + job.submit_s * SECOND // speedup)
-        simulation.submit(job, may_be_victim=job.priority < priorities[-1])
+        simulation.advance_to_arrival(VIRTUAL_START_US + job.submit_s * SECOND // speedup)
+        simulation.submit_job(job, may_be_victim=job.priority < priorities[-1])
         if progress is not None:
             progress(number, len(jobs))
-    simulation.advance(None)
-    return simulation.summary(nodes=len(kept), jobs=len(jobs), skipped=len(trace.jobs) - len(jobs))
+    simulation.run_until(None)
+    return simulation.build_summary(
+        nodes=len(used_nodes), jobs=len(jobs), skipped=len(trace.jobs) - len(jobs)
+    )
 
 
 def require_empty_cluster(cluster: Cluster) -> None:
@@ -102,15 +104,15 @@ def require_empty_cluster(cluster: Cluster) -> None:
 class _Simulation(JobController[SimulatedJob]):
     def __init__(self, cluster: Cluster, clock: VirtualClock) -> None:
         super().__init__(Worker(cluster), clock)
-        self._cluster, self._uids = cluster, uids()
+        self._cluster, self._uids = cluster, ascending_uids()
         self._manifests: dict[str, dict[str, Any]] = {}
         """Of the Pods that have not ended, by key."""
         self._gangs: dict[str, JobLifecycle] = {}
         self._first_rejection: dict[str, int] = {}
         self._bound = self._rejected = 0
-        cluster.listen(self._note_rejections)
+        cluster.listen(self._count_rejections)
 
-    def submit(self, job: Job, *, may_be_victim: bool) -> None:
+    def submit_job(self, job: TraceJob, *, may_be_victim: bool) -> None:
         manifests = job.manifests()
         simulated = SimulatedJob(JobLifecycle(self._clock.now()), job.min_count if job.is_gang else 1, 0)
         if job.is_gang:
@@ -128,16 +130,16 @@ class _Simulation(JobController[SimulatedJob]):
         for pod in (each for each in manifests if each["kind"] == "Pod"):
             key = f"{job.namespace}/{pod['metadata']['name']}"
             self._job_of[key], self._manifests[key] = simulated, pod
-        self._create(manifests)
+        self._create_objects(manifests)
 
-    def _create(self, manifests: list[dict[str, Any]]) -> None:
+    def _create_objects(self, manifests: list[dict[str, Any]]) -> None:
         cluster = self._cluster
         batch = Batch(cluster.state, cluster.manifest_at, now=self._clock.now(), new_uid=self._uids.__next__)
         for manifest in manifests:
             batch.apply(manifest, namespace=None)
         cluster.append(batch.payloads, actor=ACTOR)
 
-    def summary(self, *, nodes: int, jobs: int, skipped: int) -> SimulationSummary:
+    def build_summary(self, *, nodes: int, jobs: int, skipped: int) -> SimulationSummary:
         end = max(self._cluster.state.at, VIRTUAL_START_US)
         waits = {
             gang: sum(life.wait_durations(end))
@@ -148,7 +150,7 @@ class _Simulation(JobController[SimulatedJob]):
             max(waits, key=lambda gang: (waits[gang], gang), default=None),
             sorted(waits.values()),
         )
-        allocated, allocatable = self.use.until(end)
+        allocated, allocatable = self.use.gpu_time_until(end)
         return SimulationSummary(
             nodes=nodes,
             jobs=jobs,
@@ -158,24 +160,26 @@ class _Simulation(JobController[SimulatedJob]):
             pods_bound=self._bound,
             attempts=self.attempts,
             rejected=self._rejected,
-            waits=Waits(percentile(ordered, 50), percentile(ordered, 95), ordered[-1]) if waits else None,
+            waits=WaitPercentiles(percentile(ordered, 50), percentile(ordered, 95), ordered[-1])
+            if waits
+            else None,
             longest=longest,
             first_rejection=None if longest is None else self._first_rejection.get(longest),
             gpu_permille=allocated * 1000 // allocatable if allocatable else None,
             span_us=end - VIRTUAL_START_US,
         )
 
-    def _note_rejections(self, _: State, events: Sequence[Event]) -> None:
+    def _count_rejections(self, _: State, events: Sequence[Event]) -> None:
         for event in events:
             if isinstance(event.payload, GroupAttempted) and event.payload.outcome != "scheduled":
                 self._rejected += 1
                 self._first_rejection.setdefault(event.payload.entity, event.position)
 
-    def _make_again(self, keys: list[str]) -> None:
-        self._create([self._manifests[key] for key in keys])
+    def _recreate_pods(self, keys: list[str]) -> None:
+        self._create_objects([self._manifests[key] for key in keys])
 
-    def _pod_bound(self, job: SimulatedJob, key: str) -> None:
+    def _on_pod_bound(self, job: SimulatedJob, key: str) -> None:
         self._bound += 1
 
-    def _pod_ended(self, job: SimulatedJob, key: str) -> None:
+    def _on_pod_ended(self, job: SimulatedJob, key: str) -> None:
         del self._manifests[key]

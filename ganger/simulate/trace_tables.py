@@ -18,12 +18,12 @@ from ganger.store.files.compression import open_archive, read_lines
 
 Seconds: TypeAlias = int | Fraction
 
-_MOST: Final = 10**10
-_LONGEST_LINE: Final = 1 << 20
+_MAX_NUMBER: Final = 10**10
+_MAX_LINE_BYTES: Final = 1 << 20
 _SEPARATORS: Final = ",;\t|"
 _SPACES: Final = " "
 _RULER: Final = re.compile(r"\s*-+( +-+)+\s*")
-_MOST_TITLE_LINES: Final = 20
+_MAX_TITLE_LINES: Final = 20
 _NUMBER: Final = re.compile(r"-?\d{1,20}(?:[.,]\d{1,20})?(?:[eE][-+]?\d\d?)?")
 """Spreadsheets and R also write `8.0`, `8,00` and `1e+05`."""
 _THOUSANDS: Final = re.compile(r"-?[1-9]\d{0,2}[.,]\d{3}")
@@ -32,56 +32,58 @@ _DATE: Final = re.compile(r"\d{4}[-/]\d\d[-/]\d\d")
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 DAY_S: Final = 86_400
 _DAY_OF_EPOCH: Final = 25_569
-"""Spreadsheets keep a date as the days since 30 December 1899."""
+"""The day number of 1970: spreadsheets store a date as the days since 30 December 1899."""
 
 
 class BadTrace(GangerError):
     """A trace is not valid; the message has file, line, column, value and rule."""
 
 
-class Row:
+class TraceRow:
     """A line of a table. A field that is empty or missing is None."""
 
-    def __init__(self, table: "Table", line: int, fields: Mapping[str, str]) -> None:
+    def __init__(self, table: "TraceTable", line: int, fields: Mapping[str, str]) -> None:
         self._table, self.line, self.fields = table, line, fields
 
     @property
-    def place(self) -> str:
+    def file_and_line(self) -> str:
         return f"{self._table.path}, line {self.line}"
 
-    def wrong(self, column: str, rule: str) -> BadTrace:
+    def field_error(self, column: str, rule: str) -> BadTrace:
         value = self.fields.get(column)
         shown = f"{value[: 20 if value.isdecimal() else 70]!r}: " if value else ""
-        return BadTrace(f"{self.place}: {column}: {shown}{rule}")
+        return BadTrace(f"{self.file_and_line}: {column}: {shown}{rule}")
 
-    def text(self, column: str) -> str:
+    def required_text(self, column: str) -> str:
         if not (value := self.fields.get(column)):
-            raise self.wrong(column, "must not be empty")
+            raise self.field_error(column, "must not be empty")
         return value
 
-    def whole(self, column: str, *, least: int = 0, most: int = _MOST, round_up: bool = False) -> int | None:
+    def parse_int(
+        self, column: str, *, least: int = 0, most: int = _MAX_NUMBER, round_up: bool = False
+    ) -> int | None:
         if not (value := self.fields.get(column)):
             return None
-        number = None if _THOUSANDS.fullmatch(value) else _number(value)
+        number = None if _THOUSANDS.fullmatch(value) else _parse_number(value)
         if number is None or not least <= number <= most or not (round_up or number == int(number)):
-            raise self.wrong(column, f"must be a whole number from {least} to {most}")
+            raise self.field_error(column, f"must be a whole number from {least} to {most}")
         return ceil(number)
 
-    def seconds(self, column: str, or_else: str = "a duration such as 02:00:00") -> Seconds | None:
-        """A number of seconds, `1-02:00:00` or `1h30m`."""
+    def parse_seconds(self, column: str, or_else: str = "a duration such as 02:00:00") -> Seconds | None:
+        """Parse a number of seconds, `1-02:00:00` or `1h30m`."""
         if not (value := self.fields.get(column)):
             return None
         # Where semicolons separate the fields, a point usually separates thousands; elsewhere a comma does.
         if _THOUSANDS.fullmatch(value) and ("." if self._table.separator == ";" else ",") in value:
-            raise self.wrong(column, "could be thousands or a fraction: write it without the separator")
-        number = _number(value)
+            raise self.field_error(column, "could be thousands or a fraction: write it without the separator")
+        number = _parse_number(value)
         if number is None and (clock := _CLOCK.fullmatch(value)):
             number = ((int(clock[1] or 0) * 24 + int(clock[2])) * 60 + int(clock[3])) * 60
-            number += _number(clock[4]) or 0
+            number += _parse_number(clock[4]) or 0
         elif number is None and (nanos := parse_duration_nanos(value)) is not None:
             number = Fraction(nanos, 10**9)
-        if number is None or not 0 <= number <= _MOST:
-            raise self.wrong(column, f"must be seconds from 0 to {_MOST}, or {or_else}")
+        if number is None or not 0 <= number <= _MAX_NUMBER:
+            raise self.field_error(column, f"must be seconds from 0 to {_MAX_NUMBER}, or {or_else}")
         return number
 
     def is_number(self, column: str) -> bool:
@@ -89,23 +91,23 @@ class Row:
 
     def has_fraction(self, column: str) -> bool:
         value = self.fields.get(column, "")
-        return not value.isdecimal() and bool((_number(value) or 0) % 1)
+        return not value.isdecimal() and bool((_parse_number(value) or 0) % 1)
 
     def is_date(self, column: str) -> bool:
         return _DATE.match(self.fields.get(column, "")) is not None
 
-    def moment(self, column: str) -> Seconds | None:
+    def parse_time(self, column: str) -> Seconds | None:
         """A number of seconds, or a date as the seconds since 1970. A date without a zone is in UTC."""
         example = "a date such as 2026-03-01T08:00:00"
         if not self.is_date(column):
-            return self.seconds(column, example)
+            return self.parse_seconds(column, example)
         try:
             at = datetime.fromisoformat(self.fields[column].replace("/", "-").replace(" UTC", "Z"))
         except ValueError:
-            raise self.wrong(column, f"must be {example}") from None
+            raise self.field_error(column, f"must be {example}") from None
         micros = (at.replace(tzinfo=at.tzinfo or UTC) - _EPOCH) // timedelta(microseconds=1)
-        if not 0 <= micros <= _MOST * SECOND:
-            raise self.wrong(column, f"must be {example}, from 1970 to 2285")
+        if not 0 <= micros <= _MAX_NUMBER * SECOND:
+            raise self.field_error(column, f"must be {example}, from 1970 to 2285")
         return Fraction(micros, SECOND) if micros % SECOND else micros // SECOND
 
 
@@ -114,28 +116,28 @@ def may_be_day_number(number: Seconds) -> bool:
     return 36_526 <= number < 54_789
 
 
-def from_day_number(number: Seconds) -> int:
+def day_number_to_seconds(number: Seconds) -> int:
     """The nearest second since 1970."""
     return round((number - _DAY_OF_EPOCH) * DAY_S)
 
 
-def _number(text: str) -> Seconds | None:
+def _parse_number(text: str) -> Seconds | None:
     if not _NUMBER.fullmatch(text):
         return None
     return int(text) if text.isdecimal() else Fraction(text.replace(",", "."))
 
 
-class Table:
+class TraceTable:
     """A file that is read once. Its header is the first line with the most of the `wanted` columns.
 
-    `names` are those of the header in lower case, with `_` between words; `written` keeps their spelling.
+    `names` are those of the header in lower case, with `_` between words; `written` preserves their spelling.
     If spaces separate the columns, a line of dashes below the header can give their widths.
     """
 
     def __init__(self, path: Path, wanted: tuple[str, ...]) -> None:
-        self.path, lines = path, _lines(path)
-        self.first_lines = list(islice(lines, _MOST_TITLE_LINES + 2))
-        numbered = list(enumerate(self.first_lines[: _MOST_TITLE_LINES + 1] or [""], 1))
+        self.path, lines = path, _read_lines(path)
+        self.first_lines = list(islice(lines, _MAX_TITLE_LINES + 2))
+        numbered = list(enumerate(self.first_lines[: _MAX_TITLE_LINES + 1] or [""], 1))
         headers = chain(
             ((number, each, line.split(each)) for number, line in numbered for each in _SEPARATORS),
             ((number, _SPACES, line.split()) for number, line in numbered if "," not in line),
@@ -143,29 +145,31 @@ class Table:
         self.header_line, self.separator, _ = max(
             headers,
             key=lambda header: len(
-                {_name(_joined(cell.strip().strip('"'))) for cell in header[2]} & {*wanted}
+                {_normalize_column_name(_join_words(cell.strip().strip('"'))) for cell in header[2]}
+                & {*wanted}
             ),
         )
         rest = self.first_lines[self.header_line - 1 :]
         ruler = rest[1] if self.separator == _SPACES and rest[1:] and _RULER.fullmatch(rest[1]) else ""
         self._spans = [each.span() for each in re.finditer("-+", ruler)]
         self._lines = enumerate(chain(rest, lines), self.header_line)
-        _, header = next(self.cells(), (0, []))
-        self.written = [_joined(cell) for cell in header]
-        self.names = [_name(cell) for cell in self.written]
+        _, header = next(self.read_cells(), (0, []))
+        self.written = [_join_words(cell) for cell in header]
+        self.names = [_normalize_column_name(cell) for cell in self.written]
 
     @property
     def has_fixed_columns(self) -> bool:
         return bool(self._spans)
 
-    def cells(self, *, has_free_text: bool = False) -> Iterator[tuple[int, list[str]]]:
+    def read_cells(self, *, has_free_text: bool = False) -> Iterator[tuple[int, list[str]]]:
         """The lines that were not read yet, each with its number.
 
         With `has_free_text`, a quote can be part of a field, so it never joins two lines.
         """
         if self.separator == _SPACES or has_free_text:
             return (
-                (number, [cell.strip() for cell in self._split(number, line)]) for number, line in self._lines
+                (number, [cell.strip() for cell in self._split_line(number, line)])
+                for number, line in self._lines
             )
         return self._csv_cells()
 
@@ -183,9 +187,9 @@ class Table:
         except csv.Error as error:
             raise BadTrace(f"{self.path}: {error}, in line {number}") from error
 
-    def _split(self, number: int, line: str) -> list[str]:
+    def _split_line(self, number: int, line: str) -> list[str]:
         if self._spans:
-            return [] if _RULER.fullmatch(line) else self._fixed_cells(number, line)
+            return [] if _RULER.fullmatch(line) else self._split_fixed_columns(number, line)
         if self.separator == _SPACES:
             return [cell.strip('"') for cell in line.split()]
         if '"' in line:
@@ -196,8 +200,8 @@ class Table:
             return [cell.strip().strip('"') for cell in line.split(self.separator)]
         return line.split(self.separator)
 
-    def _fixed_cells(self, number: int, line: str) -> list[str]:
-        """A width counts bytes, as in C. Other programs count characters."""
+    def _split_fixed_columns(self, number: int, line: str) -> list[str]:
+        """Split by widths in bytes, as C programs count, or else in characters."""
         for text, encoding in ((line.encode().decode("latin-1"), "latin-1"), (line, "utf-8")):
             if not any(text[end : end + 1].strip(" \r\n") for _, end in self._spans):
                 return [
@@ -205,7 +209,7 @@ class Table:
                 ]
         raise BadTrace(f"{self.path}, line {number}: must fit the columns that the line of dashes marks")
 
-    def rows(self, needed: tuple[str, ...]) -> Iterator[Row]:
+    def rows(self, needed: tuple[str, ...]) -> Iterator[TraceRow]:
         """The rows that are not empty. Raises BadTrace if the header or a row lacks a `needed` column."""
         names, place = self.names, f"{self.path}, line {self.header_line}"
         if missing := [column for column in needed if column not in names]:
@@ -213,16 +217,16 @@ class Table:
         if twice := sorted({name for name in names if name and names.count(name) > 1}):
             raise BadTrace(f"{place}: column {', '.join(twice)} is there twice")
         last_needed = max(map(names.index, needed))
-        for line, cells in self.cells():
+        for line, cells in self.read_cells():
             if not any(cells):
                 continue
             if any(cells[len(names) :]) or len(cells) <= last_needed:
                 raise BadTrace(
                     f"{self.path}, line {line}: has {len(cells)} fields, the header has {len(names)}"
                 )
-            yield Row(self, line, {name: cell for name, cell in zip(names, cells, strict=False) if name})
+            yield TraceRow(self, line, {name: cell for name, cell in zip(names, cells, strict=False) if name})
 
-    def unused(self, used: tuple[str, ...]) -> list[str]:
+    def unused_columns_note(self, used: tuple[str, ...]) -> list[str]:
         """A note that names the columns which are not `used`, if there are any."""
         others = [
             own for name, own in zip(self.names, self.written, strict=True) if name and name not in used
@@ -230,18 +234,18 @@ class Table:
         return [f"{self.path}: columns that are not used: {', '.join(others)}"] if others else []
 
 
-def _joined(cell: str) -> str:
+def _join_words(cell: str) -> str:
     return "_".join(cell.split())
 
 
-def _name(written: str) -> str:
+def _normalize_column_name(written: str) -> str:
     return written.lower().replace("-", "_")
 
 
-def _lines(path: Path) -> Iterator[str]:
+def _read_lines(path: Path) -> Iterator[str]:
     try:
         with open_archive(path, "r") as file:
-            for part in read_lines(file, most=_LONGEST_LINE):
+            for part in read_lines(file, most=_MAX_LINE_BYTES):
                 yield from (line.decode() for line in part.splitlines(keepends=True))
     except BadArchive as error:
         raise BadTrace(f"{path}: {error}") from error

@@ -20,17 +20,32 @@ from ganger.simulate import sacct
 from ganger.simulate.trace_jobs import (
     GPU,
     GPU_MODEL,
-    LONGEST_DEADLINE,
-    MOST_OF_A_JOB,
+    MAX_DEADLINE_S,
+    MAX_PODS_PER_JOB,
     NAMESPACE,
     QUEUE,
-    Job,
-    from_zero,
-    quantities,
+    TraceJob,
+    resource_quantities,
+    shift_times_to_zero,
 )
-from ganger.simulate.trace_tables import BadTrace, Row, Table, from_day_number, may_be_day_number
+from ganger.simulate.trace_tables import (
+    BadTrace,
+    TraceRow,
+    TraceTable,
+    day_number_to_seconds,
+    may_be_day_number,
+)
 
-__all__ = ["GPU", "NAMESPACE", "BadTrace", "Job", "Trace", "node_manifest", "read_trace", "without_limits"]
+__all__ = [
+    "GPU",
+    "NAMESPACE",
+    "BadTrace",
+    "Trace",
+    "TraceJob",
+    "ample_cpu_and_memory",
+    "node_manifest",
+    "read_trace",
+]
 
 _NODE_COLUMNS: Final = ("name", "gpu")
 _OWN_NODE_COLUMNS: Final = (*_NODE_COLUMNS, "cpu_milli", "memory_mib", "gpu_model", "origin")
@@ -46,20 +61,20 @@ _MORE_JOB_COLUMNS: Final = (
     "priority",
     "wait_s",
 )
-_MOST_PODS: Final = 110
-_TELLING_COLUMNS: Final = (*_JOB_COLUMNS, *sacct.TELLING_COLUMNS)
-_MOST_DAYS: Final = 1100
+_PODS_PER_NODE: Final = 110
+_HEADER_COLUMNS: Final = (*_JOB_COLUMNS, *sacct.SACCT_COLUMNS)
+_MAX_SPAN_DAYS: Final = 1100
 """Day numbers that are more than three years apart are more likely seconds."""
 _TOTAL: Final = re.compile(r"((grand |sub)?totals?|sum|summe|gesamt):?( .*)?", re.IGNORECASE)
 
 
 @dataclass(frozen=True)
 class Trace:
-    """Nodes as manifests, and jobs in the order of their submission. `notes` say what was not used."""
+    """Nodes as manifests, and jobs in the order of their submission. `notes` list what was not used."""
 
     name: str
     nodes: tuple[dict[str, Any], ...]
-    jobs: tuple[Job, ...]
+    jobs: tuple[TraceJob, ...]
     notes: tuple[str, ...] = field(default=(), compare=False)
 
 
@@ -68,110 +83,118 @@ def read_trace(path: Path) -> Trace:
     notes: list[str] = []
     of_nodes, of_jobs = path / "nodes.csv", path / "jobs.csv" if path.is_dir() else path
     has_nodes = path.is_dir() and (of_nodes.exists() or not of_jobs.exists())
-    nodes = _nodes(Table(of_nodes, _NODE_COLUMNS), notes) if has_nodes else {}
-    table = Table(of_jobs, _TELLING_COLUMNS)
-    if _is_of_jobs(table):
+    nodes = _parse_nodes(TraceTable(of_nodes, _NODE_COLUMNS), notes) if has_nodes else {}
+    table = TraceTable(of_jobs, _HEADER_COLUMNS)
+    if _is_jobs_table(table):
         divided = any(QUEUE in labels for _, labels in nodes.values())
-        jobs = _jobs(table, notes, divided=divided, has_models=has_nodes)
+        jobs = _parse_jobs(table, notes, divided=divided, has_models=has_nodes)
     elif sacct.is_sacct(table):
         jobs = sacct.read_sacct(table, notes)
     else:
         raise BadTrace(
             f"{of_jobs}, line 1: must have a header with the columns {', '.join(_JOB_COLUMNS)}, "
-            f"or be the output of `{sacct.COMMAND}`"
+            f"or be the output of `{sacct.SACCT_COMMAND}`"
         )
     jobs.sort(key=lambda job: (job.submit_s, job.name))
     requests = {tuple(each.items()) for job in jobs for _, each in job.pod_sets}
-    unlimited = without_limits(parse_amounts(dict(each)) for each in requests)
+    unlimited = ample_cpu_and_memory(parse_amounts(dict(each)) for each in requests)
     manifests = (node_manifest(name, unlimited | has, labels) for name, (has, labels) in nodes.items())
     return Trace(path.resolve().name, tuple(manifests), tuple(jobs), tuple(notes))
 
 
-def kind_of_trace(path: Path) -> str | None:
-    """What a file or a folder's jobs.csv is by its header, in words. None if it is no trace."""
+def describe_trace_format(path: Path) -> str | None:
+    """Describe a file or a folder's jobs.csv by its header. None if it is no trace."""
     try:
         of_jobs = path / "jobs.csv" if path.is_dir() else path
         if not of_jobs.is_file():  # a pipe can be read only once
             return None
-        table = Table(of_jobs, _TELLING_COLUMNS)
+        table = TraceTable(of_jobs, _HEADER_COLUMNS)
     except (BadTrace, OSError):
         return None
-    if _is_of_jobs(table):
+    if _is_jobs_table(table):
         return "a table of jobs"
     return "a log of sacct" if {"jobid", "jobidraw"}.intersection(table.names) else None
 
 
-def _is_of_jobs(table: Table) -> bool:
+def _is_jobs_table(table: TraceTable) -> bool:
     return len(set(_JOB_COLUMNS).intersection(table.names)) > 1
 
 
-def without_limits(requests: Iterable[Mapping[str, int]]) -> dict[str, str]:
+def ample_cpu_and_memory(requests: Iterable[Mapping[str, int]]) -> dict[str, str]:
     """So much cpu and memory that Pods with these `requests`, in base units, never lack either on a node."""
     asked = list(requests)
     most = {name: max((each.get(name, 0) for each in asked), default=0) for name in (CPU, MEMORY)}
-    return {name: to_quantity(name, amount * _MOST_PODS) for name, amount in most.items() if amount}
+    return {name: to_quantity(name, amount * _PODS_PER_NODE) for name, amount in most.items() if amount}
 
 
-def node_manifest(name: str, has: Mapping[str, str], labels: Mapping[str, str]) -> dict[str, Any]:
+def node_manifest(name: str, allocatable: Mapping[str, str], labels: Mapping[str, str]) -> dict[str, Any]:
     return {
         "apiVersion": "v1",
         "kind": "Node",
         "metadata": {"name": name, "labels": {"kubernetes.io/hostname": name, **labels}},
-        "status": {"allocatable": {"pods": str(_MOST_PODS), **has}},
+        "status": {"allocatable": {"pods": str(_PODS_PER_NODE), **allocatable}},
     }
 
 
-def _nodes(table: Table, notes: list[str]) -> dict[str, tuple[dict[str, str], dict[str, str]]]:
-    """What each node has, and its labels, by its name."""
-    known = (*_OWN_NODE_COLUMNS, "queue")
-    notes += (f"{note}; they become labels" for note in table.unused(known))
-    # Labels keep their spelling, unless the whole header is spelled in another way.
+def _parse_nodes(table: TraceTable, notes: list[str]) -> dict[str, tuple[dict[str, str], dict[str, str]]]:
+    """Return each node's allocatable and labels, by its name."""
+    known_columns = (*_OWN_NODE_COLUMNS, "queue")
+    notes += (f"{note}; they become labels" for note in table.unused_columns_note(known_columns))
+    # Labels preserve their spelling, unless the whole header is spelled in another way.
     if set(_NODE_COLUMNS) <= set(table.written):
         table.names = [
-            name if name in known else own for name, own in zip(table.names, table.written, strict=True)
+            name if name in known_columns else own
+            for name, own in zip(table.names, table.written, strict=True)
         ]
     nodes, lines = {}, dict[str, int]()
     for row in table.rows(_NODE_COLUMNS):
-        if _says_total(row, "name"):
-            notes.append(f"{row.place}: a row of totals is left out")
+        if _is_totals_row(row, "name"):
+            notes.append(f"{row.file_and_line}: a row of totals is left out")
             continue
-        name = row.text("name")
+        name = row.required_text("name")
         if lines.setdefault(name, row.line) != row.line:
-            raise row.wrong("name", f"is in line {lines[name]} already")
+            raise row.field_error("name", f"is in line {lines[name]} already")
         own = {column: value for column, value in row.fields.items() if value}
         labels = {f"ganger.dev/{column}": own[column] for column in own if column not in _OWN_NODE_COLUMNS}
         if "gpu_model" in own:
             labels[GPU_MODEL] = own["gpu_model"]
-        nodes[name] = quantities(row.whole("cpu_milli"), row.whole("memory_mib"), row.whole("gpu")), labels
+        nodes[name] = (
+            resource_quantities(
+                row.parse_int("cpu_milli"), row.parse_int("memory_mib"), row.parse_int("gpu")
+            ),
+            labels,
+        )
     return nodes
 
 
-def _says_total(row: Row, column: str) -> bool:
-    """Whether it does so in `column`, or in the first column where `column` is empty."""
+def _is_totals_row(row: TraceRow, column: str) -> bool:
+    """Whether `column`, or the first column if that is empty, has a word such as "total"."""
     return _TOTAL.fullmatch(row.fields[column] or next(iter(row.fields.values()))) is not None
 
 
-def _jobs(table: Table, notes: list[str], *, divided: bool, has_models: bool) -> list[Job]:
-    notes += table.unused((*_JOB_COLUMNS, *_MORE_JOB_COLUMNS, *(["gpu_model"] if has_models else [])))
-    jobs: list[Job] = []
+def _parse_jobs(table: TraceTable, notes: list[str], *, divided: bool, has_models: bool) -> list[TraceJob]:
+    notes += table.unused_columns_note(
+        (*_JOB_COLUMNS, *_MORE_JOB_COLUMNS, *(["gpu_model"] if has_models else []))
+    )
+    jobs: list[TraceJob] = []
     has_dates, all_s, fractions = False, 0.0, 0
-    fractional: Row | None = None
+    fractional: TraceRow | None = None
     for row in table.rows(_JOB_COLUMNS):
         # A job can be called "sum", too. But it has a time, and does not run as long as all others together.
-        if _says_total(row, "job") and (
+        if _is_totals_row(row, "job") and (
             not row.fields["submit_s"]
-            or (len(jobs) > 1 and abs((row.seconds("duration_s") or 0) - all_s) < 1)
+            or (len(jobs) > 1 and abs((row.parse_seconds("duration_s") or 0) - all_s) < 1)
         ):
-            notes.append(f"{row.place}: a row of totals is left out")
+            notes.append(f"{row.file_and_line}: a row of totals is left out")
             continue
-        jobs.append(_job(row, divided=divided, has_models=has_models))
+        jobs.append(_parse_job(row, divided=divided, has_models=has_models))
         all_s += jobs[-1].duration_s or 0
         fractions += row.has_fraction("gpu")
         fractional = fractional or (row if row.has_fraction("duration_s") else None)
         if len(jobs) == 1:
             has_dates = row.is_date("submit_s")
         elif row.is_date("submit_s") != has_dates:
-            raise row.wrong(
+            raise row.field_error(
                 "submit_s", f"must be {'a date' if has_dates else 'seconds'}, as in the rows above"
             )
     unknown = sum(job.wait_s is None and job.duration_s is not None for job in jobs)
@@ -185,50 +208,54 @@ def _jobs(table: Table, notes: list[str], *, divided: bool, has_models: bool) ->
             f"{table.path}: {have} a fraction of a GPU, which is rounded up to a whole GPU for each Pod"
         )
     if not has_dates and jobs and all(may_be_day_number(job.submit_s) for job in jobs):
-        return _with_day_numbers(table, jobs, notes, fractional)
-    return from_zero(jobs) if has_dates else jobs
+        return _convert_day_numbers(table, jobs, notes, fractional)
+    return shift_times_to_zero(jobs) if has_dates else jobs
 
 
-def _with_day_numbers(table: Table, jobs: list[Job], notes: list[str], fractional: Row | None) -> list[Job]:
-    """All times of `jobs` look like a spreadsheet's dates. The duration in `fractional` is not whole."""
+def _convert_day_numbers(
+    table: TraceTable, jobs: list[TraceJob], notes: list[str], fractional: TraceRow | None
+) -> list[TraceJob]:
+    """Convert times that all look like a spreadsheet's dates. The duration in `fractional` is not whole."""
     first, last = min(job.submit_s for job in jobs), max(job.submit_s for job in jobs)
     looks = f"{table.path}: submit_s looks like the day numbers of a spreadsheet"
-    if last - first > _MOST_DAYS:
+    if last - first > _MAX_SPAN_DAYS:
         notes.append(f"{looks}, but is read as seconds; write dates as 2026-03-01 08:00:00")
         return jobs
     if fractional and all((job.duration_s or 0) < 60 for job in jobs):
-        raise fractional.wrong("duration_s", "looks like days, as submit_s does: multiply it by 86400")
-    since = rfc3339(from_day_number(first) * SECOND)[:10]
+        raise fractional.field_error("duration_s", "looks like days, as submit_s does: multiply it by 86400")
+    since = rfc3339(day_number_to_seconds(first) * SECOND)[:10]
     notes.append(f"{looks}, and is read as dates from {since}; if it has seconds, let them count from 0")
-    return from_zero([replace(job, submit_s=from_day_number(job.submit_s)) for job in jobs])
+    return shift_times_to_zero([replace(job, submit_s=day_number_to_seconds(job.submit_s)) for job in jobs])
 
 
-def _job(row: Row, *, divided: bool, has_models: bool) -> Job:
-    name, submit_s = row.text("job"), row.moment("submit_s")
+def _parse_job(row: TraceRow, *, divided: bool, has_models: bool) -> TraceJob:
+    name, submit_s = row.required_text("job"), row.parse_time("submit_s")
     if submit_s is None:
-        raise row.wrong("submit_s", "must not be empty")
+        raise row.field_error("submit_s", "must not be empty")
     namespace = row.fields.get("namespace") or NAMESPACE
     if dns_label_errors(namespace):
         rule = "must be at most 63 lower-case letters, digits and '-', and must not begin or end with '-'"
-        raise row.wrong("namespace", rule)
-    limit_s = row.seconds("limit_s")
-    if limit_s is not None and not 0 < limit_s <= LONGEST_DEADLINE:
-        raise row.wrong("limit_s", f"must be a whole number from 1 to {LONGEST_DEADLINE}")
-    pods = row.whole("pods", least=1, most=MOST_OF_A_JOB) or 1
+        raise row.field_error("namespace", rule)
+    limit_s = row.parse_seconds("limit_s")
+    if limit_s is not None and not 0 < limit_s <= MAX_DEADLINE_S:
+        raise row.field_error("limit_s", f"must be a whole number from 1 to {MAX_DEADLINE_S}")
+    pods = row.parse_int("pods", least=1, most=MAX_PODS_PER_JOB) or 1
     models, queue = has_models and row.fields.get("gpu_model"), row.fields.get("queue") or None
-    return Job(
+    return TraceJob(
         name=name,
         submit_s=submit_s,
-        duration_s=row.seconds("duration_s"),
+        duration_s=row.parse_seconds("duration_s"),
         pods=pods,
-        min_count=row.whole("min_count", least=1) or pods,
+        min_count=row.parse_int("min_count", least=1) or pods,
         # A share of a GPU counts as a whole one, since Pods can only request whole GPUs.
-        requests=quantities(*(row.whole(each, round_up=True) for each in ("cpu_milli", "memory_mib", "gpu"))),
+        requests=resource_quantities(
+            *(row.parse_int(each, round_up=True) for each in ("cpu_milli", "memory_mib", "gpu"))
+        ),
         gpu_models=tuple(models.split("|")) if models else (),
         queue=queue if divided else None,
         limit_s=None if limit_s is None else ceil(limit_s),
         namespace=namespace,
         cluster_queue=None if divided else queue,
-        priority=row.whole("priority", least=-(2**31), most=HIGHEST_USER_DEFINABLE) or 0,
-        wait_s=row.seconds("wait_s"),
+        priority=row.parse_int("priority", least=-(2**31), most=HIGHEST_USER_DEFINABLE) or 0,
+        wait_s=row.parse_seconds("wait_s"),
     )

@@ -38,44 +38,44 @@ class NodeUse(NamedTuple):
     left: Mapping[str, int]
 
     @property
-    def idle(self) -> Gpus:
-        """A Pod can keep a GPU that has failed, so more can be in use than are allocatable."""
+    def idle_gpus(self) -> Gpus:
+        """Never negative: a Pod can go on using a failed GPU, so more can be in use than allocatable."""
         return max(self.gpus - self.used, 0)
 
     @property
-    def free(self) -> Gpus:
+    def free_gpus(self) -> Gpus:
         """The idle GPUs that a Pod can get, if it tolerates the node's taints."""
-        return 0 if self.state in _CLOSED else self.idle
+        return 0 if self.state in _CLOSED else self.idle_gpus
 
 
-def use_of_nodes(cluster: Cluster, state: State, now: int) -> list[NodeUse]:
+def gpu_use_of_nodes(cluster: Cluster, state: State, now: int) -> list[NodeUse]:
     """All nodes of `state`, by name. It reads every Pod, so do not call it with the cluster's lock."""
     on_node = defaultdict[str, list[Pod]](list)
     for pod in state.pods.values():
         if pod.node is not None and not pod.terminal:
             on_node[pod.node].append(pod)
-    records, counts, found = state.node_records, gpu_counts_for(state), []
+    records, counts, uses = state.node_records, gpu_counts_for(state), []
     manifests = cluster.manifests_at([each.manifest for each in records.values()])
     for name in sorted(records):
         facts, used, cards = state.nodes.facts(name), state.nodes.used(name), counts.of_node(name)
         status = manifests[records[name].manifest].get("status") or {}
         conditions = status.get("conditions") if state.observed else None  # a simulated kubelet never fails
-        found.append(
+        uses.append(
             NodeUse(
                 name=name,
-                state=_state_of(facts, conditions or []),
+                state=_node_state(facts, conditions or []),
                 model=cards.model,
                 gpus=cards.total,
                 used=total_gpus_of_pods(Case(cluster, state, now, Ref(NODE.name, "", name)), on_node[name]),
-                failed=max(_installed(state, facts, status) - cards.total, 0),
+                failed=max(_gpus_in_capacity(state, facts, status) - cards.total, 0),
                 pods=used[PODS],
                 left={each: int(has) - used.get(each, 0) for each, has in facts.allocatable.items()},
             )
         )
-    return found
+    return uses
 
 
-def _state_of(facts: NodeFacts, conditions: list[Mapping[str, Any]]) -> str:
+def _node_state(facts: NodeFacts, conditions: list[Mapping[str, Any]]) -> str:
     refusing = {taint.key for taint in facts.taints if taint.effect != PREFER_NO_SCHEDULE}
     if not is_node_ready(conditions, facts.taints):
         return NOT_READY
@@ -84,6 +84,6 @@ def _state_of(facts: NodeFacts, conditions: list[Mapping[str, Any]]) -> str:
     return TAINTED if refusing else OPEN
 
 
-def _installed(state: State, facts: NodeFacts, status: Mapping[str, Any]) -> Gpus:
-    """The kubelet keeps an unhealthy device in the capacity, and takes it out of what is allocatable."""
+def _gpus_in_capacity(state: State, facts: NodeFacts, status: Mapping[str, Any]) -> Gpus:
+    """The kubelet leaves an unhealthy device in the capacity, and takes it out of what is allocatable."""
     return node_cards(facts.labels, parse_amounts(status.get("capacity") or {}), state.gpu_claims.named).total

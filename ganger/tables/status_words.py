@@ -17,8 +17,7 @@ def key_of(shown: Shown) -> str:
     return f"{metadata['namespace']}/{metadata['name']}" if metadata.get("namespace") else metadata["name"]
 
 
-def conditions(shown: Shown) -> dict[str, Mapping[str, Any]]:
-    """The conditions of an object, by type."""
+def conditions_by_type(shown: Shown) -> dict[str, Mapping[str, Any]]:
     found = (shown.get("status") or {}).get("conditions") or ()
     return {condition["type"]: condition for condition in found}
 
@@ -28,18 +27,18 @@ def pod_status(shown: Shown) -> str:
     if "deletionTimestamp" in shown["metadata"]:
         return "Terminating"
     phase: str = (shown.get("status") or {}).get("phase") or "Pending"
-    reason = conditions(shown).get("PodScheduled", {}).get("reason")
+    reason = conditions_by_type(shown).get("PodScheduled", {}).get("reason")
     return "SchedulingGated" if phase == "Pending" and reason == "SchedulingGated" else phase
 
 
 def node_status(shown: Shown) -> str:
     """The status of a Node: `Ready` or `NotReady`, and whether it is cordoned."""
-    ready = conditions(shown).get("Ready", {}).get("status", "True") == "True"
+    ready = conditions_by_type(shown).get("Ready", {}).get("status", "True") == "True"
     cordoned = bool(_spec(shown).get("unschedulable"))
     return ("Ready" if ready else "NotReady") + (",SchedulingDisabled" if cordoned else "")
 
 
-def policy_of(shown: Shown) -> tuple[str, str]:
+def policy_and_minimum(shown: Shown) -> tuple[str, str]:
     """The scheduling policy of a group, and how many members or groups it needs."""
     policy = _spec(shown).get("schedulingPolicy") or {}
     if "gang" not in policy:
@@ -48,49 +47,47 @@ def policy_of(shown: Shown) -> tuple[str, str]:
     return "Gang", str(gang.get("minCount", gang.get("minGroupCount", "")))
 
 
-def group_of(shown: Shown) -> str:
+def pod_group_name(shown: Shown) -> str:
     """The name of a Pod's PodGroup; empty without one."""
     name: str = (shown["spec"].get("schedulingGroup") or {}).get("podGroupName") or ""
     return name
 
 
-def taints_of(shown: Shown) -> list[str]:
+def format_taints(shown: Shown) -> list[str]:
     """The taints of a Node, as in kubectl."""
     return [format_taint(parse_taint(taint)) for taint in _spec(shown).get("taints") or ()]
 
 
-def text_of(value: object, otherwise: str = "") -> str:
+def format_field(value: object, otherwise: str = "") -> str:
     """A field as text; `otherwise` if it is missing."""
     if isinstance(value, bool):
         return str(value).lower()
     return otherwise if value is None else str(value)
 
 
-def target_of(event: Shown) -> Mapping[str, Any]:
+def involved_object(event: Shown) -> Mapping[str, Any]:
     """The reference to the object that an Event of either API is about."""
     target: Mapping[str, Any] = event.get("involvedObject") or event["regarding"]
     return target
 
 
-def regarded(event: Shown) -> str:
+def format_involved_object(event: Shown) -> str:
     """The object of an Event: `pod/a`."""
-    target = target_of(event)
+    target = involved_object(event)
     return f"{target['kind'].lower()}/{target['name']}"
 
 
-def source_of(event: Shown) -> str:
+def format_event_source(event: Shown) -> str:
     """The component that an Event comes from, and which instance of it."""
     component = event.get("reportingComponent") or event["reportingController"]
     return f"{component}, {event['reportingInstance']}"
 
 
-def first_seen(event: Shown, now: int) -> str:
-    """How long ago an Event first happened."""
+def first_seen_age(event: Shown, now: int) -> str:
     return format_age(event.get("eventTime"), now)
 
 
-def last_seen(event: Shown, now: int) -> str:
-    """How long ago an Event last happened."""
+def last_seen_age(event: Shown, now: int) -> str:
     return format_age((event.get("series") or {}).get("lastObservedTime", event.get("eventTime")), now)
 
 
@@ -109,9 +106,9 @@ _ACCESS_MODES: Final = {
 }
 
 
-def access_modes(holder: Mapping[str, Any]) -> str:
+def format_access_modes(section: Mapping[str, Any]) -> str:
     """`RWO,ROX`, of a spec or a status."""
-    return ",".join(short for mode, short in _ACCESS_MODES.items() if mode in holder.get("accessModes", ()))
+    return ",".join(short for mode, short in _ACCESS_MODES.items() if mode in section.get("accessModes", ()))
 
 
 def volume_phase(shown: Shown) -> str:
@@ -123,18 +120,18 @@ def volume_phase(shown: Shown) -> str:
     )
 
 
-def class_of(shown: Shown) -> str:
+def storage_class_of(shown: Shown) -> str:
     """The StorageClass of a PersistentVolume or its claim."""
     field = shown.get("spec", {}).get("storageClassName", "")
     return str(shown["metadata"].get("annotations", {}).get(CLASS_ANNOTATION, field))
 
 
-def claim_of(volume: Shown) -> str:
+def format_claim_ref(volume: Shown) -> str:
     claim = volume.get("spec", {}).get("claimRef")
     return f"{claim.get('namespace', '')}/{claim.get('name', '')}" if claim else ""
 
 
-def class_name(storage_class: Shown) -> str:
+def format_storage_class_name(storage_class: Shown) -> str:
     name = str(storage_class["metadata"]["name"])
     return f"{name} (default)" if is_default_class(storage_class) else name
 
@@ -147,20 +144,20 @@ def token_audiences(driver: Shown) -> str:
 def claim_state(claim: Shown) -> str:
     """`pending`, or `allocated,reserved`, of a ResourceClaim."""
     status = claim.get("status", {})
-    holds = {
+    applies = {
         "deleted": "deletionTimestamp" in claim["metadata"],
         "allocated": "allocation" in status,
         "reserved": "allocation" in status and status.get("reservedFor"),
     }
-    return ",".join(word for word in holds if holds[word]) or "pending"
+    return ",".join(word for word in applies if applies[word]) or "pending"
 
 
-def allocated_devices(claim: Shown) -> str:
+def format_allocated_devices(claim: Shown) -> str:
     results = claim.get("status", {}).get("allocation", {}).get("devices", {}).get("results", ())
     return ",".join(f"{each['pool']}/{each['device']}" for each in results)
 
 
-def claims_of(owner: Shown) -> Iterator[str]:
+def describe_claims(owner: Shown) -> Iterator[str]:
     """A line for each claim of a Pod or a PodGroup: `data: PersistentVolumeClaim data-0`."""
     spec, status = owner.get("spec", {}), owner.get("status", {})
     for volume in spec.get("volumes", ()):

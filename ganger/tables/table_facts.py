@@ -27,7 +27,7 @@ class GroupFacts(msgspec.Struct, frozen=True):
     ready: int
 
 
-class Facts(msgspec.Struct, frozen=True):
+class TableFacts(msgspec.Struct, frozen=True):
     """The facts at `now` (microseconds) about groups, by key, and nodes, by name.
 
     `used` is what the Pods on a node request, by resource in base units, with `pods`. `devices` are the
@@ -40,18 +40,20 @@ class Facts(msgspec.Struct, frozen=True):
     devices: Sequence[str] = ()
 
 
-def has_facts(kind: Kind) -> bool:
+def needs_table_facts(kind: Kind) -> bool:
     """Whether the tables of a kind need more than `now`."""
     return kind in (NODE, POD_GROUP, COMPOSITE_POD_GROUP)
 
 
-def facts_in(state: "State", kind: Kind, keys: Collection[str], now: int) -> Facts:
+def collect_table_facts(state: "State", kind: Kind, keys: Collection[str], now: int) -> TableFacts:
     """The facts about the objects of a kind with these keys, without those that `state` does not have."""
     if kind is NODE:
-        return Facts(now, used={key: state.nodes.used(key) for key in keys}, devices=_devices(state))
-    if has_facts(kind):
-        return Facts(now, groups=_groups(state, kind, keys, now))
-    return Facts(now)
+        return TableFacts(
+            now, used={key: state.nodes.used(key) for key in keys}, devices=_extended_resource_names(state)
+        )
+    if needs_table_facts(kind):
+        return TableFacts(now, groups=_facts_by_group(state, kind, keys, now))
+    return TableFacts(now)
 
 
 def group_facts(quorum: "Quorum | None", verdict: str, lane: str | None) -> GroupFacts:
@@ -65,14 +67,14 @@ def group_facts(quorum: "Quorum | None", verdict: str, lane: str | None) -> Grou
     )
 
 
-def _devices(state: "State") -> list[str]:
+def _extended_resource_names(state: "State") -> list[str]:
     names = state.nodes.names()
     return sorted(
         {resource for name in names for resource in state.nodes.facts(name).allocatable if "/" in resource}
     )
 
 
-def _groups(state: "State", kind: Kind, keys: Collection[str], now: int) -> dict[str, GroupFacts]:
+def _facts_by_group(state: "State", kind: Kind, keys: Collection[str], now: int) -> dict[str, GroupFacts]:
     from ganger.domain.describing.figures import VerdictKind
     from ganger.domain.describing.queue_listing import BINDING
     from ganger.domain.state.queue import Lane
@@ -81,7 +83,7 @@ def _groups(state: "State", kind: Kind, keys: Collection[str], now: int) -> dict
     question = Question(state, now, None, None)
     ended: Counter[str | None] | None = None
     binding = {state.pods[pod].group for pod in state.assumed}
-    found = {}
+    facts = {}
     for key in keys:
         group = state.groups_of(kind.name).get(key)
         if group is None:
@@ -95,5 +97,5 @@ def _groups(state: "State", kind: Kind, keys: Collection[str], now: int) -> dict
             lane = Lane.GATED.value
         elif entity is None and binding and not binding.isdisjoint(state.leaves_of(kind.name, key)):
             lane = BINDING
-        found[key] = group_facts(quorum_part(question, group), verdict, lane)
-    return found
+        facts[key] = group_facts(quorum_part(question, group), verdict, lane)
+    return facts

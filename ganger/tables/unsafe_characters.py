@@ -10,15 +10,15 @@ UNSAFE: Final = re.compile(r"[\x00-\x08\x0b-\x1f\x7f-\x9f\u061c\u200e\u200f\u202
 """Control characters but tab and line feed, Unicode's own line breaks, and the controls of direction."""
 
 
-def visible(text: str) -> str:
+def replace_unsafe_characters(text: str) -> str:
     """`text` with a visible character for each unsafe one. Length, columns and styles stay."""
-    return UNSAFE.sub(lambda found: _picture(ord(found[0])), text)
+    return UNSAFE.sub(lambda found: _control_picture(ord(found[0])), text)
 
 
-def _picture(code: int) -> str:
+def _control_picture(code: int) -> str:
     return chr(0x2400 + code) if code < 0x20 else "\u2421" if code == 0x7F else "\ufffd"
 
 
-def escaped(text: str) -> str:
+def escape_unsafe_characters(text: str) -> str:
     """JSON or YAML with escapes for its unsafe characters, all of which must stand in double quotes."""
     return UNSAFE.sub(lambda found: f"\\u{ord(found[0]):04x}", text)

@@ -14,9 +14,9 @@ from ganger.replay.replay import ArchivedLog
 from ganger.testing.decisions import replay_difference, snapshot_difference
 from ganger.testing.differences import Check, Difference
 from ganger.testing.failures import steps
-from ganger.testing.folds import PIECES, fold_difference, fork_difference
+from ganger.testing.folds import PIECE_SIZES, fold_difference, fork_difference
 from ganger.testing.lines import events_of, first_state
-from ganger.testing.own_plugins import OwnPlugin, install_all
+from ganger.testing.own_plugins import OwnPlugin, install_plugins
 from ganger.testing.plugins import plugin_difference
 from ganger.testing.policy import policy_difference
 from ganger.testing.processes import HASH_SEEDS, Processes
@@ -28,23 +28,29 @@ def main() -> int:
     parser.add_argument("log", type=ArchivedLog, help="an exported log")
     parser.add_argument("--first", choices=get_args(Check), help="the check to begin with")
     parser.add_argument("--plugin", action="append", default=[], metavar="MODULE:CLASS", help="repeatable")
-    parser.add_argument("--pieces", type=_sizes, default=PIECES, metavar="N,…", help="events to fold at once")
+    parser.add_argument(
+        "--pieces", type=_parse_piece_sizes, default=PIECE_SIZES, metavar="N,…", help="events to fold at once"
+    )
     parser.add_argument("--hash-seeds", default=",".join(HASH_SEEDS), metavar="SEED,…")
     options = parser.parse_args()
     try:
-        install_all(OwnPlugin(name, "") for name in options.plugin)
+        install_plugins(OwnPlugin(name, "") for name in options.plugin)
     except (AttributeError, ImportError, TypeError, ValueError) as error:
         parser.error(f"--plugin must be MODULE:CLASS of a filter or a score: {error}")
     try:
-        found = _first_difference(options)
+        difference = _first_difference(options)
     except (GangerError, OSError) as error:
         parser.exit(2, f"error: {error}\n")
-    lines = [*found.lines(), *steps(options.log, found.position)] if found else ["No difference was found."]
+    lines = (
+        [*difference.lines(), *steps(options.log, difference.position)]
+        if difference
+        else ["No difference was found."]
+    )
     sys.stdout.writelines(f"{line}\n" for line in lines)
-    return 1 if found else 0
+    return 1 if difference else 0
 
 
-def _sizes(text: str) -> tuple[int, ...]:
+def _parse_piece_sizes(text: str) -> tuple[int, ...]:
     if not all(each.isdecimal() and int(each) for each in text.split(",")):
         raise argparse.ArgumentTypeError(f"{text!r} must be numbers from 1 on, such as 1,7,60")
     return tuple(map(int, text.split(",")))
@@ -53,11 +59,11 @@ def _sizes(text: str) -> tuple[int, ...]:
 def _first_difference(options: argparse.Namespace) -> Difference | None:
     log, seeds = options.log, options.hash_seeds.split(",")
 
-    def in_processes() -> Difference | None:
+    def check_in_processes() -> Difference | None:
         with Processes(seeds) as processes:
             return processes.difference(log)
 
-    def of_plugins() -> Difference | None:
+    def check_plugins() -> Difference | None:
         found = (plugin_difference(resolve_name(each), events_of(log), seeds) for each in options.plugin)
         return next(filter(None, found), None)
 
@@ -66,10 +72,10 @@ def _first_difference(options: argparse.Namespace) -> Difference | None:
         "fork": lambda: fork_difference(log),
         "replay": lambda: replay_difference(log),
         "snapshot": lambda: snapshot_difference(log),
-        "rules": lambda: None if log.beginning() else RuleCheck().follow(events_of(log)),
+        "rules": lambda: None if log.beginning() else RuleCheck().check_events(events_of(log)),
         "policy": lambda: policy_difference(first_state(log), events_of(log)),
-        "processes": in_processes,
-        "plugin": of_plugins,
+        "processes": check_in_processes,
+        "plugin": check_plugins,
     }
     in_order = sorted(checks, key=lambda name: name != options.first)
     return next(filter(None, (checks[name]() for name in in_order)), None)

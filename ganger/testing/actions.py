@@ -36,10 +36,10 @@ class Apply:
     manifests: tuple[Manifest, ...]
 
     def on(self, target: Target) -> None:
-        target.apply([each for each in self.manifests if not _is_pod_there(each, target)])
+        target.apply([each for each in self.manifests if not _is_existing_pod(each, target)])
 
 
-def _is_pod_there(manifest: Manifest, target: Target) -> bool:
+def _is_existing_pod(manifest: Manifest, target: Target) -> bool:
     return manifest["kind"] == "Pod" and target.stored("Pod", key_of(manifest)) is not None
 
 
@@ -65,23 +65,23 @@ class ChangeField:
     value: Any = None
 
     def on(self, target: Target) -> None:
-        found = target.stored(self.kind, self.key)
-        if found is None:
+        stored = target.stored(self.kind, self.key)
+        if stored is None:
             return
-        changed = {**found, "metadata": {**found["metadata"]}, "spec": {**found["spec"]}}
+        changed = {**stored, "metadata": {**stored["metadata"]}, "spec": {**stored["spec"]}}
         match self.what:
             case "ungate":
                 changed["spec"].pop("schedulingGates", None)
             case "tolerate":
-                changed["spec"]["tolerations"] = [*found["spec"].get("tolerations", ()), TOLERATION]
+                changed["spec"]["tolerations"] = [*stored["spec"].get("tolerations", ()), TOLERATION]
             case "deadline":
                 changed["spec"]["activeDeadlineSeconds"] = self.value
             case "release":
                 changed["metadata"].pop("finalizers", None)
             case "phase":
-                changed["status"] = {**found.get("status", {}), "phase": self.value}
+                changed["status"] = {**stored.get("status", {}), "phase": self.value}
             case "minCount":
-                if "gang" not in found["spec"]["schedulingPolicy"]:
+                if "gang" not in stored["spec"]["schedulingPolicy"]:
                     return
                 changed["spec"]["schedulingPolicy"] = {"gang": {"minCount": self.value}}
             case unknown:

@@ -10,67 +10,83 @@ from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.replay.replay import Divergence, Source, replay
-from ganger.testing.differences import MISSING, Difference, Unequal, between_states, first_unequal
+from ganger.replay.replay import Divergence, ReplaySource, replay
+from ganger.testing.differences import (
+    MISSING,
+    Difference,
+    Unequal,
+    first_unequal_field,
+    first_unequal_state_field,
+)
 from ganger.testing.failures import REPLAY
 from ganger.testing.lines import events_of, first_state
 
 
-def replay_difference(source: Source) -> Difference | None:
-    """Raises CorruptLog if the hash chain is broken."""
+def replay_difference(source: ReplaySource) -> Difference | None:
+    """Return the first decision that differs in a replay. Raises CorruptLog if the hash chain is broken."""
     divergence = replay(source).divergence
-    return None if divergence is None else _of_divergence(divergence)
+    return None if divergence is None else _divergence_to_difference(divergence)
 
 
-def _of_divergence(found: Divergence) -> Difference:
-    attempt = f"The attempt at position {found.attempt}{f' of {found.entity}' if found.entity else ''}"
-    if found.overtaken is not None:
+def _divergence_to_difference(divergence: Divergence) -> Difference:
+    attempt = (
+        f"The attempt at position {divergence.attempt}"
+        f"{f' of {divergence.entity}' if divergence.entity else ''}"
+    )
+    if divergence.overtaken is not None:
         what = f"{attempt} was committed although an event had made it invalid."
-        unequal = Unequal("(position)", found.snapshot, found.overtaken)
+        unequal = Unequal("(position)", divergence.snapshot, divergence.overtaken)
         return Difference(
-            what, found.position, unequal, ("its snapshot", "that event"), "replay", command=REPLAY
+            what, divergence.position, unequal, ("its snapshot", "that event"), "replay", command=REPLAY
         )
     payloads = [
-        MISSING if each is None else msgspec.json.decode(each) for each in (found.recorded, found.decided)
+        MISSING if each is None else msgspec.json.decode(each)
+        for each in (divergence.recorded, divergence.decided)
     ]
     unequal = Unequal("(the event)", *payloads)
-    if found.recorded is not None and found.decided is not None and found.differences:
-        first = found.differences[0]
+    if divergence.recorded is not None and divergence.decided is not None and divergence.differences:
+        first = divergence.differences[0]
         values = (
             MISSING if each is None else msgspec.json.decode(each) for each in (first.recorded, first.decided)
         )
         unequal = Unequal(first.path, *values)
     what = f"{attempt} is different when repeated."
     return Difference(
-        what, found.position, unequal, ("in the log", "decided again"), "replay", command=REPLAY
+        what, divergence.position, unequal, ("in the log", "decided again"), "replay", command=REPLAY
     )
 
 
-def snapshot_difference(source: Source) -> Difference | None:
+def snapshot_difference(source: ReplaySource) -> Difference | None:
     """Decides before each attempt and at the end: on the running State, and on a snapshot of it."""
     state = first_state(source)
     for event in events_of(source):
-        if isinstance(event.payload, GroupAttempted) and (found := _decide_twice(state, event.at)):
+        if isinstance(event.payload, GroupAttempted) and (
+            found := _second_decision_difference(state, event.at)
+        ):
             return found
         fold(state, (event,))
-    return _decide_twice(state, state.at)
+    return _second_decision_difference(state, state.at)
 
 
-def _decide_twice(state: State, now: int) -> Difference | None:
+def _second_decision_difference(state: State, now: int) -> Difference | None:
     before = encode_state(state)
     first, second = decide(state, now), decide(decode_state(before), now)
     if encode_state(state) != before:
-        changed = between_states(decode_state(before), state)
+        changed = first_unequal_state_field(decode_state(before), state)
         return Difference(
             "Deciding has changed the State.", state.position, changed, ("before", "after"), "snapshot"
         )
-    if first == second or (unequal := first_unequal(plain(first), plain(second))) is None:
+    if (
+        first == second
+        or (unequal := first_unequal_field(decision_to_plain_data(first), decision_to_plain_data(second)))
+        is None
+    ):
         return None
     what = "The next decision is different when it is made twice."
     return Difference(what, state.position, unequal, ("on the running State", "on a snapshot"), "snapshot")
 
 
-def plain(decision: Decision | None) -> dict[str, Any]:
+def decision_to_plain_data(decision: Decision | None) -> dict[str, Any]:
     """A decision as plain data, with its batch and everything that it depends on."""
     if decision is None:
         return {"events": []}

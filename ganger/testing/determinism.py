@@ -7,9 +7,9 @@ AssertionError that explains itself (`failures.py`).
 from collections.abc import Sequence
 
 from ganger.testing.decisions import replay_difference, snapshot_difference
-from ganger.testing.failures import assert_none
-from ganger.testing.folds import PIECES, fold_difference, fork_difference
-from ganger.testing.lines import Log, source_of
+from ganger.testing.failures import assert_no_difference
+from ganger.testing.folds import PIECE_SIZES, fold_difference, fork_difference
+from ganger.testing.lines import Log, as_replay_source
 from ganger.testing.processes import Processes
 
 __all__ = [
@@ -21,13 +21,13 @@ __all__ = [
 ]
 
 
-def assert_folds_alike(source: Log, pieces: Sequence[int] = PIECES) -> None:
+def assert_folds_alike(source: Log, pieces: Sequence[int] = PIECE_SIZES) -> None:
     """The log folds to the same bytes twice, in pieces of any size, from snapshots, and on forks.
 
     A State must not change while events are folded into its fork, nor the other way round.
     """
-    log = source_of(source)
-    assert_none(fold_difference(log, pieces) or fork_difference(log), log)
+    log = as_replay_source(source)
+    assert_no_difference(fold_difference(log, pieces) or fork_difference(log), log)
 
 
 def assert_decides_alike(source: Log) -> None:
@@ -35,14 +35,14 @@ def assert_decides_alike(source: Log) -> None:
 
     Deciding must not change the State.
     """
-    log = source_of(source)
-    assert_none(replay_difference(log) or snapshot_difference(log), log)
+    log = as_replay_source(source)
+    assert_no_difference(replay_difference(log) or snapshot_difference(log), log)
 
 
 def assert_replays(source: Log) -> None:
     """The hash chain is correct, and each attempt is the same when it is repeated."""
-    log = source_of(source)
-    assert_none(replay_difference(log), log)
+    log = as_replay_source(source)
+    assert_no_difference(replay_difference(log), log)
 
 
 def assert_deterministic(source: Log, processes: Processes | None = None) -> None:

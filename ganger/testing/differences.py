@@ -13,7 +13,7 @@ from ganger.domain.nodes.node_columns import NodeColumns
 from ganger.domain.state.snapshots.codec import encode_state, encoded_parts
 from ganger.domain.state.state import State
 
-_WIDEST: Final = 300
+_MAX_VALUE_WIDTH: Final = 300
 MISSING: Final = "(missing)"
 
 Check: TypeAlias = Literal["fold", "fork", "replay", "snapshot", "rules", "policy", "processes", "plugin"]
@@ -36,7 +36,7 @@ class BrokenRule(Exception):
 
 
 class Difference(NamedTuple):
-    """What a check has found at `position` of a log. `sides` say where each of the two values is from.
+    """A check's finding at `position` of a log. `sides` name where each of the two values is from.
 
     `python -m ganger.testing` shows it again by `check` with `options`, unless it has a `command` of its own,
     in which `{log}` stands for the file.
@@ -54,28 +54,28 @@ class Difference(NamedTuple):
         rows = [
             ("position", str(self.position)),
             ("field", self.unequal.field),
-            *zip(self.sides, map(_shortened, self.unequal[1:]), strict=True),
+            *zip(self.sides, map(_truncated_repr, self.unequal[1:]), strict=True),
         ]
         width = max(len(label) for label, _ in rows)
         return [self.what, *(f"  {label:<{width}}  {value}" for label, value in rows)]
 
 
-def _shortened(value: object) -> str:
+def _truncated_repr(value: object) -> str:
     text = MISSING if value == MISSING else repr(value)
-    return text if len(text) <= _WIDEST else f"{text[: _WIDEST - 1]}…"
+    return text if len(text) <= _MAX_VALUE_WIDTH else f"{text[: _MAX_VALUE_WIDTH - 1]}…"
 
 
-def between_states(first: State, second: State) -> Unequal:
+def first_unequal_state_field(first: State, second: State) -> Unequal:
     """The first field in which two States differ whose snapshots or records are not equal."""
     if encode_state(first) == encode_state(second):
-        found = first_unequal(
+        found = first_unequal_field(
             *(
                 {name: dict(sorted(each.items())) for name, each in snapshot_records(state).items()}
                 for state in (first, second)
             )
         )
     else:
-        found = first_unequal(encoded_parts(first), encoded_parts(second))
+        found = first_unequal_field(encoded_parts(first), encoded_parts(second))
     return found or Unequal("(the snapshot)", encode_state(first), encode_state(second))
 
 
@@ -97,52 +97,52 @@ def snapshot_records(state: State) -> dict[str, dict[str, Any]]:
     }
 
 
-def first_unequal(first: object, second: object) -> Unequal | None:
+def first_unequal_field(first: object, second: object) -> Unequal | None:
     """None if both are equal. The order of a mapping counts: it can decide what is chosen."""
-    return next(_unequal(first, second, ""), None)
+    return next(_unequal_fields(first, second, ""), None)
 
 
-def _unequal(first: Any, second: Any, path: str) -> Iterator[Unequal]:
+def _unequal_fields(first: Any, second: Any, path: str) -> Iterator[Unequal]:
     if first is second:
         return
-    if type(first) is type(second) and (names := _fields_of(first)):
+    if type(first) is type(second) and (names := _field_names(first)):
         first, second = ({name: getattr(each, name) for name in names} for each in (first, second))
     if isinstance(first, Mapping) and isinstance(second, Mapping):
         for key in {**first, **second}:
             is_name = isinstance(key, str) and key.isidentifier()
             below = f"{path}.{key}".lstrip(".") if is_name else f"{path}[{key!r}]"
-            yield from _unequal(first.get(key, MISSING), second.get(key, MISSING), below)
+            yield from _unequal_fields(first.get(key, MISSING), second.get(key, MISSING), below)
         if list(first) != list(second):
             yield Unequal(f"{path} (the order of its keys)", list(first), list(second))
     elif isinstance(first, list | tuple) and isinstance(second, list | tuple):
         for index, pair in enumerate(zip_longest(first, second, fillvalue=MISSING)):
-            yield from _unequal(*pair, f"{path}[{index}]")
+            yield from _unequal_fields(*pair, f"{path}[{index}]")
     elif first != second:
         yield Unequal(path, first, second)
 
 
-def _fields_of(value: object) -> tuple[str, ...]:
-    """Those of a Struct or a NamedTuple."""
+def _field_names(value: object) -> tuple[str, ...]:
+    """Return the field names of a Struct or a NamedTuple."""
     return tuple(getattr(value, "__struct_fields__", getattr(value, "_fields", ())))
 
 
-def picture_of(state: State) -> object:
+def deep_copy_as_plain_data(state: State) -> object:
     """A deep copy of all that can change in `state`, its indexes too, as plain data."""
     seen: set[int] = set()
 
     def copied(value: Any) -> object:
         if isinstance(value, tuple):
             parts = tuple(map(copied, value))
-            return dict(zip(names, parts, strict=True)) if (names := _fields_of(value)) else parts
+            return dict(zip(names, parts, strict=True)) if (names := _field_names(value)) else parts
         if isinstance(value, set):
             return frozenset(value)
         if isinstance(value, np.ndarray):
             return value.tolist()
         if isinstance(value, list | deque):
             return list(map(copied, value))
-        if (fields := _parts_of(value)) is None:
+        if (fields := _mutable_fields(value)) is None:
             return value
-        if id(value) in seen:  # an index refers to records, which are in the picture already
+        if id(value) in seen:  # an index refers to records, which are in the copy already
             return type(value).__name__
         seen.add(id(value))
         return {key: copied(part) for key, part in fields.items()}
@@ -150,7 +150,7 @@ def picture_of(state: State) -> object:
     return copied(state)
 
 
-def _parts_of(value: Any) -> Mapping[Any, Any] | None:
+def _mutable_fields(value: Any) -> Mapping[Any, Any] | None:
     """None for a value that cannot change. Forks share NodeColumns, in which only caches change."""
     if isinstance(value, dict):
         return value

@@ -13,17 +13,17 @@ from ganger.domain.describing.event_summaries import summarize_event
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log.events import Event, GroupAttempted, PodAdded
-from ganger.replay.replay import ArchivedLog, Source, StoredLog
+from ganger.replay.replay import ArchivedLog, ReplaySource, StoredLog
 from ganger.store.chain import EMPTY_HEAD, LogHead
 from ganger.store.files.archive import format_event_line, format_header_line, format_start_lines
 from ganger.testing.differences import Difference
 from ganger.testing.lines import events_of, manifest_in
 from ganger.testing.own_plugins import OwnPlugin, own_plugins
-from ganger.testing.readable_actions import main_facts
+from ganger.testing.readable_actions import format_main_fields
 
 FOLDER_VARIABLE: Final = "GANGER_FAILED_LOGS"
 REPLAY: Final = "ganger replay {log}"
-_MOST_STEPS: Final = 30
+_MAX_STEPS: Final = 30
 
 
 class DifferenceFound(AssertionError):
@@ -34,7 +34,9 @@ class DifferenceFound(AssertionError):
         self.difference, self.log, self.command = difference, log, command
 
 
-def assert_none(difference: Difference | None, source: Source, plugins: Sequence[OwnPlugin] = ()) -> None:
+def assert_no_difference(
+    difference: Difference | None, source: ReplaySource, plugins: Sequence[OwnPlugin] = ()
+) -> None:
     """Raise DifferenceFound for a `difference` in `source`. The command also checks the `plugins`.
 
     All checks fail in this one place. So Hypothesis takes a fault that shows in several ways for one fault.
@@ -42,41 +44,41 @@ def assert_none(difference: Difference | None, source: Source, plugins: Sequence
     __tracebackhide__ = True
     if difference is None:
         return
-    log, own = saved(source), list(dict.fromkeys((*plugins, *own_plugins(source))))
-    command = _command(difference, log, own)
+    log, own = save_log_to_file(source), list(dict.fromkeys((*plugins, *own_plugins(source))))
+    command = _reproduce_command(difference, log, own)
     lines = [
         *difference.lines(),
         *steps(source, difference.position),
         f"The log is in {log}. To see the difference:",
         f"  {command}",
-        *(f"But {each.problem}." for each in own if each.problem),
+        *(f"But {each.import_problem}." for each in own if each.import_problem),
     ]
     raise DifferenceFound("\n".join(lines), difference, log, command)
 
 
-def steps(source: Source, position: int) -> Iterator[str]:
+def steps(source: ReplaySource, position: int) -> Iterator[str]:
     """The last events up to `position`, each with its position, and its time since the first event."""
     events = [each for each in events_of(source) if each.position <= position]
     if not events:
         return
-    earlier = len(events) - _MOST_STEPS
+    earlier = len(events) - _MAX_STEPS
     yield f"The steps, without {count_noun(earlier, 'earlier event')}:" if earlier > 0 else "The steps:"
-    for event in events[-_MOST_STEPS:]:
+    for event in events[-_MAX_STEPS:]:
         seconds = (event.at - events[0].at) / SECOND
-        yield f"  {event.position:>4} {seconds:>7g}s  {_step(event)}"
+        yield f"  {event.position:>4} {seconds:>7g}s  {_describe_event(event)}"
 
 
-def _step(event: Event) -> str:
+def _describe_event(event: Event) -> str:
     match event.payload:
         case GroupAttempted(entity=entity):
             return f"{entity.replace('/', ' ', 1)}, {summarize_event(event.payload, entity)}"
         case PodAdded():
-            return summarize_event(event.payload, "") + main_facts(manifest_in(event))
+            return summarize_event(event.payload, "") + format_main_fields(manifest_in(event))
         case other:
             return summarize_event(other, "")
 
 
-def saved(source: Source) -> Path:
+def save_log_to_file(source: ReplaySource) -> Path:
     """A file with the log. It is named by its hash, since a test can fail with many logs."""
     if isinstance(source, ArchivedLog):
         return source.path
@@ -99,7 +101,7 @@ def _temporary_folder() -> str:
     return mkdtemp(prefix="ganger-failed-")
 
 
-def _command(difference: Difference, log: Path, plugins: Sequence[OwnPlugin]) -> str:
+def _reproduce_command(difference: Difference, log: Path, plugins: Sequence[OwnPlugin]) -> str:
     if difference.command and not (plugins and REPLAY in difference.command):  # `ganger` lacks these plugins
         return difference.command.replace("{log}", shlex.quote(str(log)))
     folders = os.pathsep.join(dict.fromkeys(each.folder for each in plugins if each.folder))

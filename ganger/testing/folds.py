@@ -8,18 +8,24 @@ from ganger.domain.log.events import Event
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.replay.replay import Source
-from ganger.testing.differences import Difference, between_states, first_unequal, picture_of, snapshot_records
+from ganger.replay.replay import ReplaySource
+from ganger.testing.differences import (
+    Difference,
+    deep_copy_as_plain_data,
+    first_unequal_field,
+    first_unequal_state_field,
+    snapshot_records,
+)
 from ganger.testing.lines import events_of, first_state
 
-PIECES: Final = (1, 7, 60)
-"""How many events are folded at once."""
+PIECE_SIZES: Final = (1, 7, 60)
+"""The numbers of events that are folded at once."""
 
-_MOST_FORKS: Final = 200
-"""A picture of a State is slow, so a longer log is forked after every few events."""
+_MAX_FORKS: Final = 200
+"""A deep copy of a State is slow, so a longer log is forked after every few events."""
 
 
-class _Way(NamedTuple):
+class _FoldVariant(NamedTuple):
     """Folds `size` events at once, and goes on with what `then` makes of the State."""
 
     name: str
@@ -32,67 +38,74 @@ class _Way(NamedTuple):
         return state
 
 
-_ONE_BY_ONE: Final = _Way("folded once", 1)
+_ONE_BY_ONE: Final = _FoldVariant("folded once", 1)
 
 
-def fold_difference(source: Source, pieces: Sequence[int] = PIECES) -> Difference | None:
+def fold_difference(source: ReplaySource, pieces: Sequence[int] = PIECE_SIZES) -> Difference | None:
     """Compares each way with a fold of one event at a time. A later event can hide a difference again."""
     events, reference = events_of(source), first_state(source)
     ways = [
-        _Way("folded again", 1),
-        *(_Way(f"folded {size} at once", size) for size in (*pieces, len(events)) if size > 1),
-        *(_Way("through a snapshot", size, _through_snapshot) for size in pieces),
-        _Way("through a fork", max(len(events) // _MOST_FORKS, 1), State.fork),
+        _FoldVariant("folded again", 1),
+        *(_FoldVariant(f"folded {size} at once", size) for size in (*pieces, len(events)) if size > 1),
+        *(_FoldVariant("through a snapshot", size, _snapshot_round_trip) for size in pieces),
+        _FoldVariant("through a fork", max(len(events) // _MAX_FORKS, 1), State.fork),
     ]
     states = [first_state(source) for _ in ways]
     for count, event in enumerate(events, 1):
-        expected = _contents(fold(reference, (event,)))
+        expected = _comparable_contents(fold(reference, (event,)))
         for index, way in enumerate(ways):
             if count % way.size == 0 or count == len(events):
                 start = (count - 1) // way.size * way.size
                 states[index] = way.fold(states[index], events[start:count])
-                if _contents(states[index]) != expected:
-                    pair = _earliest(source, way, events[:count], start) or (reference, states[index])
-                    return _between(way, *pair, pieces)
+                if _comparable_contents(states[index]) != expected:
+                    pair = _earliest_differing_states(source, way, events[:count], start) or (
+                        reference,
+                        states[index],
+                    )
+                    return _state_difference(way, *pair, pieces)
     return None
 
 
-def _contents(state: State) -> object:
+def _comparable_contents(state: State) -> object:
     return encode_state(state), snapshot_records(state)
 
 
-def _through_snapshot(state: State) -> State:
+def _snapshot_round_trip(state: State) -> State:
     return decode_state(encode_state(state))
 
 
-def _earliest(source: Source, way: _Way, events: Sequence[Event], equal: int) -> tuple[State, State] | None:
+def _earliest_differing_states(
+    source: ReplaySource, way: _FoldVariant, events: Sequence[Event], equal: int
+) -> tuple[State, State] | None:
     """Both States at the first position after `equal` events that differs; None if that is the last."""
 
-    def both(count: int) -> tuple[State, State]:
+    def fold_both_ways(count: int) -> tuple[State, State]:
         reference, other = (each.fold(first_state(source), events[:count]) for each in (_ONE_BY_ONE, way))
         return reference, other
 
-    def differ(pair: tuple[State, State]) -> bool:
-        return _contents(pair[0]) != _contents(pair[1])
+    def states_differ(pair: tuple[State, State]) -> bool:
+        return _comparable_contents(pair[0]) != _comparable_contents(pair[1])
 
-    count = bisect_left(range(len(events)), True, lo=equal + 1, key=lambda each: differ(both(each)))
-    return pair if count < len(events) and differ(pair := both(count)) else None
+    count = bisect_left(
+        range(len(events)), True, lo=equal + 1, key=lambda each: states_differ(fold_both_ways(each))
+    )
+    return pair if count < len(events) and states_differ(pair := fold_both_ways(count)) else None
 
 
-def _between(way: _Way, reference: State, other: State, pieces: Sequence[int]) -> Difference:
+def _state_difference(way: _FoldVariant, reference: State, other: State, pieces: Sequence[int]) -> Difference:
     return Difference(
         "The same events give different States.",
         reference.position,
-        between_states(reference, other),
+        first_unequal_state_field(reference, other),
         (_ONE_BY_ONE.name, way.name),
-        options=() if pieces == PIECES else ("--pieces", ",".join(map(str, pieces))),
+        options=() if pieces == PIECE_SIZES else ("--pieces", ",".join(map(str, pieces))),
     )
 
 
-def fork_difference(source: Source) -> Difference | None:
+def fork_difference(source: ReplaySource) -> Difference | None:
     """Finds a field that `State.fork` shares: it changes in one State when the other State gets an event."""
     events = events_of(source)
-    size = max(len(events) // _MOST_FORKS, 1)
+    size = max(len(events) // _MAX_FORKS, 1)
     state = first_state(source)
     for number, start in enumerate(range(0, len(events), size)):
         # The fork goes on in turns with its origin, and each of both with and without shared Pods.
@@ -110,9 +123,11 @@ def fork_difference(source: Source) -> Difference | None:
 def _fold_beside_fork(state: State, events: Sequence[Event], turn: int) -> tuple[State, Difference | None]:
     fork = state.fork(share_pods=turn % 4 < 2)
     idle, state = (state, fork) if turn % 2 else (fork, state)
-    before = picture_of(idle)
+    before = deep_copy_as_plain_data(idle)
     fold(state, events)
-    if (after := picture_of(idle)) == before or (unequal := first_unequal(before, after)) is None:
+    if (after := deep_copy_as_plain_data(idle)) == before or (
+        unequal := first_unequal_field(before, after)
+    ) is None:
         return state, None
     what = "State.fork shares a field: an event in one State has changed it in the other State."
     return state, Difference(what, state.position, unequal, ("before the event", "after the event"), "fork")

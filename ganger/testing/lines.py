@@ -12,13 +12,13 @@ from ganger.domain.log.hash_chain import GENESIS, chained_hash
 from ganger.domain.log.upcasters import EVENT_READER, draft_event
 from ganger.domain.state.snapshots.codec import decode_state
 from ganger.domain.state.state import State
-from ganger.replay.replay import DECIDED, ArchivedLog, Source
+from ganger.replay.replay import DECISION_TYPES, ArchivedLog, ReplaySource
 from ganger.store.beginnings import Start
 from ganger.store.chain import StoredEvent
 from ganger.testing.manifests import Manifest
 from ganger.testing.memory_cluster import MemoryCluster
 
-Log: TypeAlias = Source | str | os.PathLike[str]
+Log: TypeAlias = ReplaySource | str | os.PathLike[str]
 """`Lines`, the log of a cluster in a store, or an exported log or its path."""
 
 
@@ -35,7 +35,7 @@ class Lines:
             self.stored.append(StoredEvent(read.position, read.kind, read.at, line, previous))
 
     def beginning(self) -> Start | None:
-        """The State at which it begins, if not at position 1."""
+        """Return the State at which the log begins; None if it begins at position 1."""
         return self._beginning
 
     def events(self) -> Iterator[StoredEvent]:
@@ -47,22 +47,22 @@ class Lines:
         return (event for event in self.stored if event.type == "GroupAttempted")
 
 
-def source_of(log: Log) -> Source:
+def as_replay_source(log: Log) -> ReplaySource:
     return ArchivedLog(log) if isinstance(log, str | os.PathLike) else log
 
 
-def events_of(source: Source) -> list[ev.Event]:
+def events_of(source: ReplaySource) -> list[ev.Event]:
     """The events of a log, oldest first."""
     return [EVENT_READER.decode_event(each.type, each.line) for each in source.events()]
 
 
 def manifest_in(event: ev.Event, field: str = "object") -> Manifest:
-    """Empty if the event has none."""
+    """Return the manifest in `field` of the event; empty if it has none."""
     found = getattr(event.payload, field, None)
     return msgspec.json.decode(found, type=Manifest) if isinstance(found, msgspec.Raw) else {}
 
 
-def first_state(source: Source) -> State:
+def first_state(source: ReplaySource) -> State:
     """A new State from before the first event."""
     beginning = source.beginning()
     return State() if beginning is None else decode_state(beginning.state.state)
@@ -70,21 +70,23 @@ def first_state(source: Source) -> State:
 
 def lines_of(cluster: MemoryCluster) -> list[bytes]:
     """The lines of the log in `cluster`."""
-    return _lines(cluster.events, set(cluster.batches))
+    return _encode_lines(cluster.events, set(cluster.batches))
 
 
-def log_of(events: Sequence[ev.Event]) -> Lines:
+def log_from_events(events: Sequence[ev.Event]) -> Lines:
     """A log of `events`, which do not know their batches. An attempt and its decision become one batch."""
     firsts, attempt = set(), None
     for event in events:
-        is_decided = type(event.payload).__name__ in DECIDED or isinstance(event.payload, ev.ClaimPayload)
+        is_decided = type(event.payload).__name__ in DECISION_TYPES or isinstance(
+            event.payload, ev.ClaimPayload
+        )
         if not (is_decided and attempt is not None and attempt.at == event.at):
             firsts.add(event.position)
             attempt = event if isinstance(event.payload, ev.GroupAttempted) else None
-    return Lines(_lines(events, firsts))
+    return Lines(_encode_lines(events, firsts))
 
 
-def _lines(events: Sequence[ev.Event], firsts: Collection[int]) -> list[bytes]:
+def _encode_lines(events: Sequence[ev.Event], firsts: Collection[int]) -> list[bytes]:
     lines, batch = [], 1
     for event in events:
         batch = event.position if event.position in firsts else batch

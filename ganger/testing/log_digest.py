@@ -1,6 +1,6 @@
-"""What each of `Processes` does: it folds logs, replays them, and makes the next decisions.
+"""The work of each of `Processes`: it folds logs, replays them, and makes the next decisions.
 
-Each line of the standard input is a Task, and each line of the standard output an Answer, as msgpack in
+Each line of the standard input is a Task, and each line of the standard output a TaskResult, as msgpack in
 hexadecimal.
 """
 
@@ -17,10 +17,10 @@ from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.store.beginnings import Start
-from ganger.testing.decisions import plain, replay_difference
+from ganger.testing.decisions import decision_to_plain_data, replay_difference
 from ganger.testing.differences import Difference
 from ganger.testing.lines import Lines, events_of, first_state
-from ganger.testing.own_plugins import OwnPlugin, install_all
+from ganger.testing.own_plugins import OwnPlugin, install_plugins
 
 
 class Task(msgspec.Struct, frozen=True):
@@ -33,7 +33,7 @@ class Task(msgspec.Struct, frozen=True):
     is_traced: bool = False
 
 
-class Answer(msgspec.Struct, frozen=True):
+class TaskResult(msgspec.Struct, frozen=True):
     """The snapshot of the last State, the next decisions, and the first difference of a replay, if any.
 
     For a traced Task, `trace` has a hash of the State after each event. With an `error`, all else is empty.
@@ -46,8 +46,8 @@ class Answer(msgspec.Struct, frozen=True):
     error: str = ""
 
 
-def answer(task: Task) -> Answer:
-    install_all(task.plugins)
+def answer(task: Task) -> TaskResult:
+    install_plugins(task.plugins)
     log = Lines(task.lines, task.beginning)
     state, events, trace = first_state(log), events_of(log), []
     size = 1 if task.is_traced else task.size
@@ -58,9 +58,11 @@ def answer(task: Task) -> Answer:
         elif state.position % 60 == 0:
             state = decode_state(encode_state(state))  # as after a restart
     if task.is_traced:
-        return Answer(encode_state(state), trace=trace)
-    decisions = [plain(decide(state, state.at + second * SECOND)) for second in range(0, 60, 20)]
-    return Answer(encode_state(state), decisions, replay_difference(log))
+        return TaskResult(encode_state(state), trace=trace)
+    decisions = [
+        decision_to_plain_data(decide(state, state.at + second * SECOND)) for second in range(0, 60, 20)
+    ]
+    return TaskResult(encode_state(state), decisions, replay_difference(log))
 
 
 def serve() -> None:
@@ -70,6 +72,6 @@ def serve() -> None:
             with redirect_stdout(sys.stderr):  # a plugin may print
                 found = answer(msgspec.msgpack.decode(bytes.fromhex(line), type=Task))
         except Exception:  # noqa: BLE001 - the test reports it, and the process stays for the next test
-            found = Answer(error=traceback.format_exc())
+            found = TaskResult(error=traceback.format_exc())
         sys.stdout.write(msgspec.msgpack.encode(found).hex() + "\n")
         sys.stdout.flush()

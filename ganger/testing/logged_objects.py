@@ -1,6 +1,6 @@
 """The objects and the queue of a cluster, read from the manifests and events of its log alone.
 
-This is the judge of `rules.py`, so it uses nothing of the State or of the scheduler. It keeps no index, and
+This is the judge of `rules.py`, so it uses nothing of the State or of the scheduler. It has no index, and
 counts anew for each question. It knows resources, host ports, taints, cordons and node selectors. Where more
 than these could matter, it does not claim that a Pod fits. Source: kube-scheduler 1.37.
 """
@@ -57,7 +57,7 @@ class LoggedPod:
             each.get("operator", "Equal") in ("Equal", "Exists") for each in spec.get("tolerations", ())
         )
         for container in spec["containers"]:
-            self.requests.update(_thousandths(container.get("resources", {}).get("requests", {})))
+            self.requests.update(_to_milli_units(container.get("resources", {}).get("requests", {})))
             for port in container.get("ports", ()):
                 if port.get("hostIP"):
                     self.is_simple = False
@@ -91,7 +91,7 @@ class LoggedEntity:
 
 
 class LoggedObjects:
-    """The cluster after `events`. Groups and entities are kept by subject, Pods and nodes by key."""
+    """The cluster after `events`. Groups and entities are stored by subject, Pods and nodes by key."""
 
     def __init__(self, events: Iterable[ev.Event] = ()) -> None:
         self.config = ev.SchedulerConfigured()
@@ -168,9 +168,9 @@ class LoggedObjects:
             case ev.GroupAttempted() if entity := self.entities.get(payload.entity):
                 entity.snapshot = payload.snapshot
                 self._record_outcome(entity, payload.outcome, payload.at)
-            case ev.BindingFailed() if entity := self._entity_with(payload.pod):
+            case ev.BindingFailed() if entity := self._entity_of_pod(payload.pod):
                 self._record_outcome(entity, "error", event.at)
-            case ev.PodBound() | ev.PodAssumed() if entity := self._entity_with(payload.pod):
+            case ev.PodBound() | ev.PodAssumed() if entity := self._entity_of_pod(payload.pod):
                 if entity.pods[0].arrival > entity.snapshot and type(payload) is not ev.BindingCompleted:
                     entity.queued_us = entity.pods[0].created_us
             case _:
@@ -178,7 +178,7 @@ class LoggedObjects:
         for entity in self.entities.values() if self.config.gpu else ():
             entity.queued_us = None
 
-    def _entity_with(self, key: str) -> LoggedEntity | None:
+    def _entity_of_pod(self, key: str) -> LoggedEntity | None:
         return self.entities.get(self.root_of(self.pods[key]) or "") if key in self.pods else None
 
     def _record_outcome(self, entity: LoggedEntity, outcome: str, at: int) -> None:
@@ -224,16 +224,16 @@ class LoggedObjects:
         gang = self.groups[group]["spec"]["schedulingPolicy"].get("gang", {})
         return int(gang.get("minCount", gang.get("minGroupCount", 1)))
 
-    def members(self, group: str, *, on_nodes: bool) -> int:
+    def count_members(self, group: str, *, on_nodes: bool) -> int:
         """Count the Pods of a PodGroup, or those children of a composite that have their own minimum."""
         if group.startswith("PodGroup/"):
             pods = (pod for pod in self.pods.values() if pod.group == group)
             return sum(pod.node is not None or (not on_nodes and self.is_pending(pod)) for pod in pods)
         children = (each for each in self.groups if self._parent_of(each) == group)
-        return sum(self.members(each, on_nodes=on_nodes) >= self.minimum(each) for each in children)
+        return sum(self.count_members(each, on_nodes=on_nodes) >= self.minimum(each) for each in children)
 
-    def gate(self, name: str) -> str | None:
-        """Say why the entity `name` may not be tried; None if it may."""
+    def gate_reason(self, name: str) -> str | None:
+        """Return why the entity `name` may not be tried; None if it may."""
         if (entity := self.entities.get(name)) is None:
             return "it has no pending Pod, or its tree has no root"
         for pod in entity.pods:
@@ -241,14 +241,14 @@ class LoggedObjects:
                 return f"Pod {pod.key} has scheduling gates"
         if all(pod.is_deleting for pod in entity.pods):
             return "all of its pending Pods are being deleted"
-        if name in self.groups and (count := self.members(name, on_nodes=False)) < self.minimum(name):
+        if name in self.groups and (count := self.count_members(name, on_nodes=False)) < self.minimum(name):
             return f"it has {count} of the {self.minimum(name)} members that it needs"
         return None
 
     def is_due(self, name: str, now: int) -> bool:
         """Return True if the entity is certainly in the active lane: it is new, or its retry is overdue."""
         entity = self.entities[name]
-        if self.gate(name) or any(pod.spec.get(each) for pod in entity.pods for each in _CLAIM_FIELDS):
+        if self.gate_reason(name) or any(pod.spec.get(each) for pod in entity.pods for each in _CLAIM_FIELDS):
             return False
         if entity.backoff_us is None:
             return True
@@ -257,8 +257,8 @@ class LoggedObjects:
 
     # Nodes
 
-    def obstacle(self, pod: LoggedPod, node: str) -> str | None:
-        """Say why `pod` may not run on `node`, however empty the node is; None if it may."""
+    def node_rejection_reason(self, pod: LoggedPod, node: str) -> str | None:
+        """Return why `pod` may not run on `node`, however empty the node is; None if it may."""
         if node not in self.nodes:
             return "the node does not exist"
         spec, labels = self.nodes[node].get("spec", {}), self.nodes[node]["metadata"].get("labels", {})
@@ -272,12 +272,12 @@ class LoggedObjects:
             return "the node does not match the Pod's nodeSelector"
         return None
 
-    def free_for(
+    def requested_and_free(
         self, pod: LoggedPod, node: str, others: Iterable[LoggedPod]
     ) -> Iterator[tuple[str, Fraction, Fraction]]:
         """Yield each resource that limits `pod` on `node`, with the request and what `others` leave free."""
         off = self.config.profile_of(pod.scheduler).disabled_filters
-        allocatable = _thousandths(self.nodes[node].get("status", {}).get("allocatable", {}))
+        allocatable = _to_milli_units(self.nodes[node].get("status", {}).get("allocatable", {}))
         used = sum((each.requests for each in others), Counter[str]())
         for name, request in (+pod.requests).items():
             is_port = name.startswith(_PORT)
@@ -302,13 +302,13 @@ class LoggedObjects:
             or self._has_device_classes
             or self.config.profile_of(first.scheduler).added_filters
             or not all(pod.is_simple for pod in (*pods, *others))
-            or any(_demands(pod) != _demands(first) for pod in pods)
+            or any(_scheduling_demands(pod) != _scheduling_demands(first) for pod in pods)
             or any(pod.scheduler != first.scheduler for pod in members)
             or any(pod.node is None and pod.is_deleting for pod in members)
             or len({(priority_in(each), may_preempt(each)) for each in specs}) > 1
             or any(each.get("schedulingConstraints") or each.get("resourceClaims") for each in specs)
             or any(len(self.ancestors(each)) > 4 for each in groups)
-            or any(self.members(each, on_nodes=False) < self.minimum(each) for each in groups)
+            or any(self.count_members(each, on_nodes=False) < self.minimum(each) for each in groups)
         ):
             return False
         if by_preemption and may_preempt(first.spec) and not any(pod.nominated for pod in pods):
@@ -317,9 +317,9 @@ class LoggedObjects:
             others = [pod for pod in others if pod.key not in victims]
         needed = len(pods)
         if name.startswith("PodGroup/"):
-            needed = max(self.minimum(name) - self.members(name, on_nodes=True), 1)
-        for node in (each for each in self.nodes if not self.obstacle(first, each)):
-            limits = self.free_for(
+            needed = max(self.minimum(name) - self.count_members(name, on_nodes=True), 1)
+        for node in (each for each in self.nodes if not self.node_rejection_reason(first, each)):
+            limits = self.requested_and_free(
                 first, node, (pod for pod in others if (pod.node or pod.nominated) == node)
             )
             needed -= min((max(free // request, 0) for _, request, free in limits), default=len(pods))
@@ -334,9 +334,9 @@ def may_preempt(spec: Manifest) -> bool:
     return spec.get("preemptionPolicy") != "Never"
 
 
-def _demands(pod: LoggedPod) -> object:
+def _scheduling_demands(pod: LoggedPod) -> object:
     return pod.requests, pod.spec.get("nodeSelector"), pod.spec.get("tolerations")
 
 
-def _thousandths(quantities: Manifest) -> dict[str, int]:
+def _to_milli_units(quantities: Manifest) -> dict[str, int]:
     return {name: int(parse_quantity(each) * 1000) for name, each in quantities.items()}

@@ -1,9 +1,9 @@
 """A state machine for store, reducer and worker: a cluster is changed in any order.
 
-After every step the log must keep the rules of scheduling (`rules.py`), and fold to the running State. Its
+After every step the log must obey the rules of scheduling (`rules.py`), and fold to the running State. Its
 batches must be complete, its hash chain must be correct, and no entity may wait that could start. In the end
 the log must pass `assert_deterministic`, which makes each decision again, and the promises of the policy
-`gpu` must hold for each of its decisions.
+`gpu` must be met by each of its decisions.
 
 A run that has failed skips its remaining steps, and raises its first error at its end. So what a run draws
 never depends on its outcome. Otherwise a fault that shows only now and then would make Hypothesis report that
@@ -40,16 +40,16 @@ from ganger.store.snapshots import Snapshots
 from ganger.store.verify import verify_log
 from ganger.testing.actions import Action, Apply, ConfigureScheduler, Wait, perform
 from ganger.testing.determinism import Processes, assert_deterministic
-from ganger.testing.differences import Difference, Unequal, between_states
-from ganger.testing.failures import DifferenceFound, assert_none, saved, steps
+from ganger.testing.differences import Difference, Unequal, first_unequal_state_field
+from ganger.testing.failures import DifferenceFound, assert_no_difference, save_log_to_file, steps
 from ganger.testing.folds import fold_difference
 from ganger.testing.lines import events_of
 from ganger.testing.manifests import Manifest
 from ganger.testing.memory_cluster import fresh_attempt, missed_retries
 from ganger.testing.policy import policy_difference
-from ganger.testing.readable_actions import readable
+from ganger.testing.readable_actions import with_short_repr
 from ganger.testing.rules import RuleCheck
-from ganger.testing.situations import SITUATIONS, Overtake, Restart, Work, steps_of
+from ganger.testing.situations import SITUATIONS, Overtake, Restart, Work, situation_steps
 from ganger.testing.strategies import CLASSES, MACHINE_ACTIONS, contests
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
@@ -57,18 +57,20 @@ from ganger.worker.cycle_worker import Limits, Worker, bounded_steps
 
 _streams = count(1)
 
-ASKED: st.SearchStrategy[Action] = st.runner().flatmap(lambda machine: machine.asked).map(readable)
+MACHINE_CHANGES: st.SearchStrategy[Action] = (
+    st.runner().flatmap(lambda machine: machine.asked).map(with_short_repr)
+)
 """The changes that the running machine makes."""
 
 _VARIANTS = st.integers(0, 2**16)
 _Method = TypeVar("_Method", bound=Callable[..., None])
 
 
-def _step(method: _Method) -> _Method:
-    """Keep the first error of a run of Hypothesis for its end, and skip the steps after that error."""
+def _defer_first_error(method: _Method) -> _Method:
+    """Save the first error of a run of Hypothesis for its end, and skip the steps after that error."""
 
     @wraps(method)
-    def keeping_error(self: "ClusterMachine", *arguments: Any, **options: Any) -> None:
+    def deferring_wrapper(self: "ClusterMachine", *arguments: Any, **options: Any) -> None:
         try:
             if self._first_error is None:
                 method(self, *arguments, **options)
@@ -77,7 +79,7 @@ def _step(method: _Method) -> _Method:
                 raise
             self._first_error = self._first_error or error
 
-    return cast(_Method, keeping_error)
+    return cast(_Method, deferring_wrapper)
 
 
 class ClusterMachine(RuleBasedStateMachine):
@@ -111,10 +113,10 @@ class ClusterMachine(RuleBasedStateMachine):
 
     def open(self) -> None:
         """Open the cluster, as a new process does."""
-        self.cluster = self._opened()
+        self.cluster = self._open_cluster()
         self.worker = Worker(self.cluster)
 
-    def _opened(self) -> Cluster:
+    def _open_cluster(self) -> Cluster:
         return Cluster.open(self.store, self.stream, clock=self.clock, new_uid=self._new_uid)
 
     def _new_uid(self) -> str:
@@ -140,19 +142,19 @@ class ClusterMachine(RuleBasedStateMachine):
 
     # Rules
 
-    @initialize(contest=contests().map(Apply).map(readable), data=st.data())
+    @initialize(contest=contests().map(Apply).map(with_short_repr), data=st.data())
     def begin(self, contest: Action, data: st.DataObject) -> None:
         """Begin with decisions in which the scores matter, and with each situation."""
         variants = st.fixed_dictionaries(dict.fromkeys(SITUATIONS, _VARIANTS))
         situations = data.draw(variants, label="situations") if self.asked is MACHINE_ACTIONS else {}
-        changes = data.draw(st.lists(ASKED, min_size=1, max_size=3), label="changes")
-        self._begin_with(contest)
+        changes = data.draw(st.lists(MACHINE_CHANGES, min_size=1, max_size=3), label="changes")
+        self._apply_first_contest(contest)
         for situation, variant in situations.items():
-            self._play(situation, variant)
+            self._play_situation(situation, variant)
         self.act(changes)
 
-    @_step
-    def _begin_with(self, contest: Action) -> None:
+    @_defer_first_error
+    def _apply_first_contest(self, contest: Action) -> None:
         self.cluster.apply(self.classes)
         contest.on(self)
         self.work_until(0)
@@ -161,11 +163,11 @@ class ClusterMachine(RuleBasedStateMachine):
     @rule(situation=st.sampled_from(list(SITUATIONS)), variant=_VARIANTS)
     def play_a_situation(self, situation: str, variant: int) -> None:
         """Play a situation among the objects, and under the configuration, that the run has made so far."""
-        self._play(situation, variant)
+        self._play_situation(situation, variant)
 
-    @_step
-    def _play(self, situation: str, variant: int) -> None:
-        for step in steps_of(situation, variant, self.state.position):
+    @_defer_first_error
+    def _play_situation(self, situation: str, variant: int) -> None:
+        for step in situation_steps(situation, variant, self.state.position):
             match step:
                 case Work():
                     self.work_until(step.seconds)
@@ -178,35 +180,35 @@ class ClusterMachine(RuleBasedStateMachine):
                 case _:
                     self.act([step])
 
-    @rule(asked=st.lists(ASKED, min_size=1, max_size=4))
-    @_step
+    @rule(asked=st.lists(MACHINE_CHANGES, min_size=1, max_size=4))
+    @_defer_first_error
     def act(self, asked: list[Action]) -> None:
         for action in asked:
             before = self.cluster.log.head().position
-            if not self._perform(action):
+            if not self._perform_action(action):
                 after = self.cluster.log.head().position
                 self._assert_equal(
                     "A request was refused, but the log has changed.", "position", after, before
                 )
 
-    def _perform(self, action: Action) -> bool:
+    def _perform_action(self, action: Action) -> bool:
         is_left_out = self.configuration is not None and isinstance(action, ConfigureScheduler)
         return is_left_out or perform(action, self)
 
-    @rule(action=ASKED)
-    @_step
+    @rule(action=MACHINE_CHANGES)
+    @_defer_first_error
     def another_process_acts(self, action: Action) -> None:
         """Another process changes the cluster. This one sees the change when it next reads the log."""
-        self._another_process_acts_unheard(action)
+        self._act_in_other_process(action)
         self.cluster.refresh()
 
-    def _another_process_acts_unheard(self, action: Action) -> None:
-        mine, self.cluster = self.cluster, self._opened()
-        self._perform(action)
+    def _act_in_other_process(self, action: Action) -> None:
+        mine, self.cluster = self.cluster, self._open_cluster()
+        self._perform_action(action)
         self.cluster = mine
 
-    @rule(action=st.none() | ASKED)
-    @_step
+    @rule(action=st.none() | MACHINE_CHANGES)
+    @_defer_first_error
     def commit_after_newer_events(self, action: Action | None, *, is_harmless: bool = False) -> None:
         """Decide, let another process act, and then commit. Without `action`, it commits the same decision.
 
@@ -214,9 +216,9 @@ class ClusterMachine(RuleBasedStateMachine):
         """
         decision = decide(self.state, self.clock.now())
         if action is not None:
-            self._another_process_acts_unheard(action)
+            self._act_in_other_process(action)
         elif decision is not None:
-            self._opened().commit(decision)
+            self._open_cluster().commit(decision)
         try:
             if decision is not None:
                 self.cluster.commit(decision)
@@ -224,19 +226,19 @@ class ClusterMachine(RuleBasedStateMachine):
             what = "A decision was dropped for a change that it does not rely on."
             self._assert_equal(what, "committed", False, is_harmless)
         except CorruptLog:
-            self.the_rules_hold()  # they name the event that the commit check has missed
+            self.the_scheduling_rules_pass()  # they name the event that the commit check has missed
             raise
         self.cluster.refresh()
 
     @rule(steps=st.integers(1, 8), most=st.sampled_from([1, 2, 3, 64]))
-    @_step
+    @_defer_first_error
     def work(self, steps: int, most: int) -> None:
         self.worker.limits = Limits(decisions=most)
         for _ in range(steps):
             self.worker.step()
 
-    @rule(number=st.integers(1, 3), action=ASKED)
-    @_step
+    @rule(number=st.integers(1, 3), action=MACHINE_CHANGES)
+    @_defer_first_error
     def another_process_acts_in_a_run(self, number: int, action: Action) -> None:
         """Another process writes during decision `number` of a run. Then nothing of the run may be in the
         log."""
@@ -247,7 +249,7 @@ class ClusterMachine(RuleBasedStateMachine):
                 if decision is None:
                     return
                 if made == number:
-                    self._another_process_acts_unheard(action)
+                    self._act_in_other_process(action)
                 yield decision
 
         head = self.cluster.log.head()
@@ -259,12 +261,12 @@ class ClusterMachine(RuleBasedStateMachine):
             self.cluster.refresh()
 
     @rule(milliseconds=st.sampled_from([1, 400, 1000, 2500]))
-    @_step
+    @_defer_first_error
     def let_time_pass(self, milliseconds: int) -> None:
         self.clock.advance_to(self.clock.now() + milliseconds * SECOND // 1000)
 
     @rule(number=st.integers(0, 20))
-    @_step
+    @_defer_first_error
     def a_binding_fails(self, number: int) -> None:
         """A binding fails, as is possible in a live cluster."""
         bound = [
@@ -279,7 +281,7 @@ class ClusterMachine(RuleBasedStateMachine):
             self.cluster.append([failed], actor="live")
 
     @rule(seconds=st.sampled_from([0, 3, 60]))
-    @_step
+    @_defer_first_error
     def work_until(self, seconds: int) -> None:
         """Raises Livelock, as `settle` does, if the worker writes without end."""
         batches = bounded_steps(self.state)
@@ -295,7 +297,7 @@ class ClusterMachine(RuleBasedStateMachine):
         self._assert_nothing_is_due()
 
     @rule()
-    @_step
+    @_defer_first_error
     def settle(self) -> None:
         """Afterwards nothing would happen by time alone."""
         self.worker.settle(self.clock)
@@ -304,12 +306,12 @@ class ClusterMachine(RuleBasedStateMachine):
     def _assert_nothing_is_due(self) -> None:
         if self.cluster.log.begins_after():
             return  # the rules are computed from the whole log
-        self.the_rules_hold()
+        self.the_scheduling_rules_pass()
         if self.worker.limits.decisions:
-            assert_none(self._rules.idle_difference(self.clock.now()), self._log)
+            assert_no_difference(self._rules.find_untried_entity(self.clock.now()), self._log)
 
     @rule(back=st.integers(0, 20))
-    @_step
+    @_defer_first_error
     def take_a_snapshot(self, back: int) -> None:
         position = max(self.state.position - back, 1)
         stored = self.cluster.log.get(position)
@@ -318,7 +320,7 @@ class ClusterMachine(RuleBasedStateMachine):
         Snapshots(self.store, self.stream, format=FORMAT).save(position, stored.hash, body)
 
     @rule()
-    @_step
+    @_defer_first_error
     def restart(self) -> None:
         before = self.state
         self.open()
@@ -326,7 +328,7 @@ class ClusterMachine(RuleBasedStateMachine):
         self._assert_equal_states("A restart has changed the State.", before, "before the restart")
 
     @rule(back=st.integers(0, 20), seconds=st.sampled_from([0, 3, 60]))
-    @_step
+    @_defer_first_error
     def restart_from_a_snapshot(self, back: int, seconds: int | None) -> None:
         """Save a snapshot from `back` events ago, restart, and work for `seconds`, if they are given."""
         self.take_a_snapshot(back)
@@ -334,18 +336,18 @@ class ClusterMachine(RuleBasedStateMachine):
         if seconds is not None:
             self.work_until(seconds)
 
-    # What always holds
+    # Invariants
 
     @invariant()
-    def the_rules_hold(self) -> None:
+    def the_scheduling_rules_pass(self) -> None:
         stored = self.cluster.log.read(len(self._rules.events))
-        assert_none(
-            self._rules.follow([EVENT_READER.decode_event(each.type, each.line) for each in stored]),
+        assert_no_difference(
+            self._rules.check_events([EVENT_READER.decode_event(each.type, each.line) for each in stored]),
             self._log,
         )
 
     @invariant()
-    def the_log_says_it_all(self) -> None:
+    def the_log_folds_to_the_state(self) -> None:
         folded = fold(State(), events_of(self._log))
         self._assert_equal_states("Folding the log does not give the running State.", folded, "from the log")
         verified = verify_log(self.cluster.log).position
@@ -361,20 +363,22 @@ class ClusterMachine(RuleBasedStateMachine):
                 self._assert_equal(what, "type", first.kind, "GroupAttempted", first.position)
 
     @invariant()
-    def nobody_sleeps_who_could_start(self) -> None:
+    def no_retry_is_missed(self) -> None:
         for entity in missed_retries(self.state, self.clock.now()):
             made = fresh_attempt(self.state, entity, self.clock.now()).payloads[1]
             unequal = Unequal(f"entities[{entity!r}]", "waits for a change", summarize_event(made, ""))
             what, sides = f"{entity} waits although it could start.", ("in the queue", "in a new attempt")
             command = f"ganger why {entity} -f {{log}}"
-            assert_none(Difference(what, self.state.position, unequal, sides, command=command), self._log)
+            assert_no_difference(
+                Difference(what, self.state.position, unequal, sides, command=command), self._log
+            )
 
     def check_invariants(self, *arguments: Any, **options: Any) -> None:
-        """Begin to keep errors: only Hypothesis calls this, and it ends each run with `teardown`."""
+        """Begin to defer errors: only Hypothesis calls this, and it ends each run with `teardown`."""
         if not self._keeps_errors:
             self._keeps_errors = True
             vars(self)["teardown"] = partial(self._end_run, self.teardown)
-        _step(RuleBasedStateMachine.check_invariants)(self, *arguments, **options)
+        _defer_first_error(RuleBasedStateMachine.check_invariants)(self, *arguments, **options)
 
     def _end_run(self, teardown: Callable[[], None]) -> None:
         """Call `teardown` as if the step with the first error had raised it just now."""
@@ -391,14 +395,14 @@ class ClusterMachine(RuleBasedStateMachine):
             if isinstance(error, Exception) and not isinstance(error, DifferenceFound | HypothesisException):
                 told = (
                     *steps(self._log, self.cluster.log.head().position),
-                    f"The log is in {saved(self._log)}.",
+                    f"The log is in {save_log_to_file(self._log)}.",
                 )
                 error.add_note("\n".join(told))
             return
         self.settle()
-        self.nobody_sleeps_who_could_start()
+        self.no_retry_is_missed()
         assert_deterministic(self._log, self._processes)
-        assert_none(policy_difference(State(), events_of(self._log)), self._log)
+        assert_no_difference(policy_difference(State(), events_of(self._log)), self._log)
 
     @property
     def _log(self) -> StoredLog:
@@ -410,12 +414,14 @@ class ClusterMachine(RuleBasedStateMachine):
         if found != expected:
             unequal, position = Unequal(field, found, expected), position or self.cluster.log.head().position
             command = f"sed -n {position + 1}p {{log}}"  # the first line is the header
-            assert_none(
+            assert_no_difference(
                 Difference(what, position, unequal, ("found", "expected"), command=command), self._log
             )
 
     def _assert_equal_states(self, what: str, other: State, side: str) -> None:
-        """If the fold itself differs from time to time, the position at which that begins says more."""
+        """Fail if the States differ. If the fold itself varies, report the position where that begins."""
         if encode_state(other) != encode_state(self.state):
-            late = Difference(what, self.state.position, between_states(self.state, other), ("running", side))
-            assert_none(fold_difference(self._log) or late, self._log)
+            late = Difference(
+                what, self.state.position, first_unequal_state_field(self.state, other), ("running", side)
+            )
+            assert_no_difference(fold_difference(self._log) or late, self._log)

@@ -108,12 +108,12 @@ def composite(
     }
 
 
-def within(key: str) -> Manifest:
+def topology_constraint(key: str) -> Manifest:
     """A topology constraint on `key`, as a field of a group's spec."""
     return {"schedulingConstraints": {"topology": [{"key": key}]}}
 
 
-def leaf(
+def group_with_pods(
     name: str,
     min_count: int | None,
     cpus: Sequence[int],
@@ -123,7 +123,7 @@ def leaf(
     **spec: Any,
 ) -> list[Manifest]:
     """A PodGroup with the Pods `name-0`, `name-1`, …, one for each number of cores in `cpus`."""
-    above = {} if parent is None else _above(parent)
+    above = {} if parent is None else _parent_fields(parent)
     return [
         group(name, min_count, **above, **spec),
         *(
@@ -133,12 +133,12 @@ def leaf(
     ]
 
 
-def inner(name: str, min_groups: int | None, *, parent: str, **spec: Any) -> Manifest:
+def child_composite(name: str, min_groups: int | None, *, parent: str, **spec: Any) -> Manifest:
     """A composite below another one."""
     return composite(name, min_groups, parentCompositePodGroupName=parent, **spec)
 
 
-def _above(parent: str) -> Manifest:
+def _parent_fields(parent: str) -> Manifest:
     return {
         "parentCompositePodGroupName": parent,
         "workloadRef": {"workloadName": "job", "templateName": "leaf"},

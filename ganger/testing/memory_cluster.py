@@ -63,36 +63,35 @@ class MemoryCluster(MemoryLog):
 
     def apply(self, manifests: Sequence[Manifest]) -> list[RequestOutcome]:
         """Create or update objects as one batch. Raises a Refused, and changes nothing, if one is refused."""
-        batch = self._batch()
+        batch = self._new_batch()
         outcomes = [batch.apply(manifest, namespace=None) for manifest in manifests]
         self.append(*batch.payloads)
         return outcomes
 
     def delete(self, kind: str, key: str, *, grace: int | None = None) -> RequestOutcome:
         """Delete an object as a user does."""
-        batch = self._batch()
+        batch = self._new_batch()
         outcome = batch.delete(kind_named(kind), key, grace=grace)
         self.append(*batch.payloads)
         return outcome
 
     def configure(self, document: Mapping[str, Any]) -> RequestOutcome:
         """Configure the scheduler by a KubeSchedulerConfiguration. Raises Invalid or BadRequest."""
-        batch = self._batch()
+        batch = self._new_batch()
         outcome = batch.configure(document)
         self.append(*batch.payloads)
         return outcome
 
-    def let_nodes_act(self) -> "MemoryCluster":
-        """Let the kubelet and the controllers do what is due."""
+    def run_kubelet_and_controllers(self) -> "MemoryCluster":
         steps = bounded_steps(self.state)
         while (due := self.kubelet.next_due(self.state)) is not None and due <= self.now:
             next(steps)
-            batch = self._batch()
+            batch = self._new_batch()
             self.kubelet.run_due_transitions(self.state, batch, self.now)
             self.append(*batch.payloads)
         while self.controllers.has_work:
             next(steps)
-            batch = self._batch()
+            batch = self._new_batch()
             self.controllers.reconcile_next(self.state, batch)
             self.append(*batch.payloads)
         self.append(*new_stuck_events(self.state, self.now))
@@ -112,7 +111,7 @@ class MemoryCluster(MemoryLog):
         steps = bounded_steps(self.state)
         while True:
             next(steps)
-            self.let_nodes_act()
+            self.run_kubelet_and_controllers()
             self.decide()
             if self.controllers.has_work:
                 continue
@@ -126,7 +125,7 @@ class MemoryCluster(MemoryLog):
                 return self
             self.now = max(self.now, due)
 
-    def _batch(self) -> Batch:
+    def _new_batch(self) -> Batch:
         return Batch(
             self.state,
             self.manifest_at,
@@ -156,11 +155,14 @@ def missed_retries(state: State, now: int) -> list[str]:
         if entity.gate is None
         and entity.verdict is not LastOutcome.UNTRIED
         and not state.queue.is_woken(entity)
-        and any(_counts(state, entity, made) for made in fresh_attempt(state, entity.name, now).payloads[1:])
+        and any(
+            _shows_missed_retry(state, entity, made)
+            for made in fresh_attempt(state, entity.name, now).payloads[1:]
+        )
     ]
 
 
-def _counts(state: State, entity: Entity, made: ev.Payload) -> bool:
+def _shows_missed_retry(state: State, entity: Entity, made: ev.Payload) -> bool:
     if not entity.is_pod or not isinstance(made, ev.PodEvicted):
         return True
     return made.node == state.pods[entity.key].nominated

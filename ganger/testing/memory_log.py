@@ -19,7 +19,7 @@ from ganger.worker.clocks import VIRTUAL_START_US
 from ganger.worker.cycle_worker import bounded_steps
 
 
-def fact(manifest: Manifest, change: str = "Added") -> ev.Payload:
+def event_for_manifest(manifest: Manifest, change: str = "Added") -> ev.Payload:
     """The event for an added or replaced (`Updated`) `manifest`, as admission would write it."""
     stored = {
         **manifest,
@@ -45,7 +45,7 @@ class MemoryLog:
 
     def add(self, *manifests: Manifest) -> "MemoryLog":
         """Append an event for each of `manifests` that it was added."""
-        return self.append(*map(fact, manifests))
+        return self.append(*map(event_for_manifest, manifests))
 
     def append(self, *payloads: ev.Payload) -> "MemoryLog":
         """Append `payloads`."""
@@ -77,8 +77,8 @@ class MemoryLog:
             if isinstance(event.payload, ev.PodBound) and event.payload.pod == key:
                 binding = Binding(event.position, event.at, event.payload.node)
         if binding is not None:
-            position = max(at for at in self._attempts() if at < binding.position)
-        attempt = None if position is None else self._recorded(position)
+            position = max(at for at in self._attempt_positions() if at < binding.position)
+        attempt = None if position is None else self._recorded_attempt_at(position)
         return build_explanation(
             Conclusions.from_analysis(
                 explain(self.state, kind, key, now=self.now, attempt=attempt, binding=binding)
@@ -86,10 +86,10 @@ class MemoryLog:
             Audience(),
         )
 
-    def _attempts(self) -> list[int]:
+    def _attempt_positions(self) -> list[int]:
         return [event.position for event in self.events if isinstance(event.payload, ev.GroupAttempted)]
 
-    def _recorded(self, position: int) -> RecordedAttempt:
+    def _recorded_attempt_at(self, position: int) -> RecordedAttempt:
         attempt = self.events[position - 1].payload
         assert isinstance(attempt, ev.GroupAttempted)
         findings_position = attempt.same_as or position

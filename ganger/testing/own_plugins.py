@@ -1,4 +1,4 @@
-"""How another process gets the plugins that a test has given to `install`."""
+"""Passes to another process the plugins that a test has given to `install`."""
 
 import sys
 from collections.abc import Iterable
@@ -8,7 +8,7 @@ from typing import NamedTuple
 
 from ganger.domain.log.events import SchedulerConfigured
 from ganger.domain.nodes.plugins.installed import install, installed, set_plugin_loader
-from ganger.replay.replay import Source
+from ganger.replay.replay import ReplaySource
 from ganger.testing.lines import events_of, first_state
 from ganger.worker.load_plugins import load_installed_plugin
 
@@ -30,14 +30,14 @@ class OwnPlugin(NamedTuple):
         return cls(f"{name}:{plugin.__qualname__}", str(folder))
 
     @property
-    def problem(self) -> str:
-        """Why no other process can import it; empty if one can."""
+    def import_problem(self) -> str:
+        """Return why no other process can import the plugin; empty if one can."""
         if self.folder and "<locals>" not in self.name:
             return ""
         return f"another process cannot import plugin {self.name}: define it at the top of a module"
 
 
-def own_plugins(source: Source) -> list[OwnPlugin]:
+def own_plugins(source: ReplaySource) -> list[OwnPlugin]:
     """The plugins that the log enables, and that no installed package has."""
     configurations = (first_state(source).config, *(event.payload for event in events_of(source)))
     enabled = (each.added_plugins for each in configurations if isinstance(each, SchedulerConfigured))
@@ -46,7 +46,7 @@ def own_plugins(source: Source) -> list[OwnPlugin]:
     return [OwnPlugin.of(type(each)) for each in found if each is not None]
 
 
-def install_all(plugins: Iterable[OwnPlugin]) -> None:
+def install_plugins(plugins: Iterable[OwnPlugin]) -> None:
     """Make `plugins` and those of installed packages available in this process."""
     set_plugin_loader(load_installed_plugin)
     for name, folder in plugins:

@@ -21,89 +21,94 @@ from ganger.domain.log import events as ev
 from ganger.domain.nodes.node_columns import NodeColumns
 from ganger.domain.nodes.plugins.plugin import ClusterFacts, NodeFilter
 from ganger.domain.nodes.plugins.score_plugin import NodeScore
-from ganger.testing.differences import Difference, first_unequal
-from ganger.testing.failures import assert_none
-from ganger.testing.lines import log_of, manifest_in
+from ganger.testing.differences import Difference, first_unequal_field
+from ganger.testing.failures import assert_no_difference
+from ganger.testing.lines import log_from_events, manifest_in
 from ganger.testing.manifests import Manifest, key_of
-from ganger.testing.memory_log import fact
+from ganger.testing.memory_log import event_for_manifest
 from ganger.testing.own_plugins import OwnPlugin
 from ganger.worker.clocks import VIRTUAL_START_US
 
 Plugin: TypeAlias = type[NodeFilter | NodeScore]
-Answer: TypeAlias = dict[str, Any]
-"""What a plugin says for one Pod: `rules_out`, `refused` and `rate` by node, and what it would `explain`."""
+PluginAnswer: TypeAlias = dict[str, Any]
+"""A plugin's results for one Pod: `rules_out`, `refused` and `rate` by node, and what it would `explain`."""
 
 
 def assert_same_answers(
     plugin: Plugin, nodes: Sequence[Manifest], pods: Sequence[Manifest], seeds: Sequence[str] = ("0", "1")
 ) -> None:
-    """`plugin` says the same of `nodes` for each of `pods`: asked again, in reverse order, and in processes
-    with `seeds` as PYTHONHASHSEED.
+    """`plugin` gives the same results on `nodes` for each of `pods`: asked again, in reverse order, and in
+    processes with `seeds` as PYTHONHASHSEED.
 
     These processes import the class, so it must be at the top of a module.
     """
     placed = (pod | {"metadata": {"namespace": "default"} | pod["metadata"]} for pod in pods)
     events = [
-        ev.Event(position, VIRTUAL_START_US, fact(each)) for position, each in enumerate((*nodes, *placed), 1)
+        ev.Event(position, VIRTUAL_START_US, event_for_manifest(each))
+        for position, each in enumerate((*nodes, *placed), 1)
     ]
-    assert_none(plugin_difference(plugin, events, seeds), log_of(events), [OwnPlugin.of(plugin)])
+    assert_no_difference(
+        plugin_difference(plugin, events, seeds), log_from_events(events), [OwnPlugin.of(plugin)]
+    )
 
 
 def plugin_difference(plugin: Plugin, events: Sequence[ev.Event], seeds: Sequence[str]) -> Difference | None:
     """The first Pod that `events` add for which `plugin` gives two answers about the Nodes that they add."""
-    nodes = list({key_of(each): each for each in _added(events, ev.NodeAdded).values()}.values())
-    pods = _added(events, ev.PodAdded)
-    first = answers(plugin, nodes, list(pods.values()))
-    for side, others in _other_answers(plugin, nodes, list(pods.values()), first, seeds):
+    nodes = list({key_of(each): each for each in _added_manifests(events, ev.NodeAdded).values()}.values())
+    pods = _added_manifests(events, ev.PodAdded)
+    first = plugin_answers(plugin, nodes, list(pods.values()))
+    for side, others in _repeated_answers(plugin, nodes, list(pods.values()), first, seeds):
         for (position, pod), one, other in zip(pods.items(), first, others, strict=True):
-            if unequal := first_unequal(one, other):
+            if unequal := first_unequal_field(one, other):
                 what = f"Plugin {plugin.name} gives two answers for Pod {key_of(pod)}."
                 options = ("--hash-seeds", ",".join(seeds)) if seeds else ()
                 return Difference(what, position, unequal, ("asked once", side), "plugin", options)
     return None
 
 
-def _added(events: Sequence[ev.Event], kind: type[ev.Payload]) -> dict[int, Manifest]:
+def _added_manifests(events: Sequence[ev.Event], kind: type[ev.Payload]) -> dict[int, Manifest]:
     found = ((event.position, manifest_in(event)) for event in events if isinstance(event.payload, kind))
     return {position: manifest for position, manifest in found if manifest}
 
 
-def _other_answers(
+def _repeated_answers(
     plugin: Plugin,
     nodes: Sequence[Manifest],
     pods: Sequence[Manifest],
-    first: Sequence[Answer],
+    first: Sequence[PluginAnswer],
     seeds: Sequence[str],
-) -> Iterator[tuple[str, list[Answer]]]:
-    yield "asked again", answers(plugin, nodes, pods)
-    yield "asked in reverse order", answers(plugin, nodes, pods[::-1])[::-1]
+) -> Iterator[tuple[str, list[PluginAnswer]]]:
+    yield "asked again", plugin_answers(plugin, nodes, pods)
+    yield "asked in reverse order", plugin_answers(plugin, nodes, pods[::-1])[::-1]
     if issubclass(plugin, NodeFilter):
         yield "by rules_out", [each | {"refused": each["rules_out"]} for each in first]
     for seed in seeds:
-        yield f"PYTHONHASHSEED={seed}", _elsewhere(OwnPlugin.of(plugin), nodes, pods, seed)
+        yield f"PYTHONHASHSEED={seed}", _answers_in_subprocess(OwnPlugin.of(plugin), nodes, pods, seed)
 
 
-def answers(plugin: Plugin, nodes: Sequence[Manifest], pods: Sequence[Manifest]) -> list[Answer]:
-    """What a new instance of `plugin` says of `nodes`, for each of `pods` in their order."""
+def plugin_answers(plugin: Plugin, nodes: Sequence[Manifest], pods: Sequence[Manifest]) -> list[PluginAnswer]:
+    """Return the results of a new instance of `plugin` on `nodes`, for each of `pods` in their order."""
     asked, columns = plugin(), NodeColumns(map(node_facts, nodes))
-    return [_answer(asked, columns, _shape(pod, labels=plugin.reads_labels)) for pod in pods]
+    return [_answer_for_pod(asked, columns, _pod_shape(pod, labels=plugin.reads_labels)) for pod in pods]
 
 
-def _answer(plugin: NodeFilter | NodeScore, columns: NodeColumns, shape: PodShape) -> Answer:
-    said: Answer = {}
+def _answer_for_pod(plugin: NodeFilter | NodeScore, columns: NodeColumns, shape: PodShape) -> PluginAnswer:
+    results: PluginAnswer = {}
     if isinstance(plugin, NodeFilter):
-        said["rules_out"] = {node.name: bool(plugin.rules_out(node, shape)) for node in columns.facts}
-        said["refused"] = dict(zip(columns.names, plugin.refused_nodes(columns, shape).tolist(), strict=True))
-        sentences = (
-            plugin.explain(shape, ClusterFacts(columns.facts)) if any(said["refused"].values()) else ()
+        results["rules_out"] = {node.name: bool(plugin.rules_out(node, shape)) for node in columns.facts}
+        results["refused"] = dict(
+            zip(columns.names, plugin.refused_nodes(columns, shape).tolist(), strict=True)
         )
-        said["explain"] = [Audience().render(phrase(each)) for each in sentences]
+        sentences = (
+            plugin.explain(shape, ClusterFacts(columns.facts)) if any(results["refused"].values()) else ()
+        )
+        results["explain"] = [Audience().render(phrase(each)) for each in sentences]
     if isinstance(plugin, NodeScore):
-        said["rate"] = dict(zip(columns.names, plugin.raw_scores(columns, shape).tolist(), strict=True))
-    return said
+        results["rate"] = dict(zip(columns.names, plugin.raw_scores(columns, shape).tolist(), strict=True))
+    return results
 
 
-def _shape(pod: Manifest, *, labels: bool) -> PodShape:
+def _pod_shape(pod: Manifest, *, labels: bool) -> PodShape:
     """The shape of `pod` as a filter sees it."""
     metadata = pod["metadata"]
     seen = (pod["spec"], metadata.get("namespace") or "default", metadata.get("labels") or {})
@@ -111,11 +116,11 @@ def _shape(pod: Manifest, *, labels: bool) -> PodShape:
     return replace(shape, peer=peer_of(*seen)) if labels else shape
 
 
-def _elsewhere(
+def _answers_in_subprocess(
     plugin: OwnPlugin, nodes: Sequence[Manifest], pods: Sequence[Manifest], seed: str
-) -> list[Answer]:
-    if plugin.problem:
-        raise GangerError(plugin.problem)
+) -> list[PluginAnswer]:
+    if plugin.import_problem:
+        raise GangerError(plugin.import_problem)
     path = os.pathsep.join(
         filter(None, (*sys.path, plugin.folder))
     )  # what is imported here is imported there
@@ -128,14 +133,14 @@ def _elsewhere(
         check=False,
     )
     assert run.returncode == 0, f"the process with PYTHONHASHSEED={seed} has failed:\n{run.stderr}"
-    return msgspec.json.decode(run.stdout, type=list[Answer])
+    return msgspec.json.decode(run.stdout, type=list[PluginAnswer])
 
 
 def main() -> None:
     """Answer the task on standard input, for `assert_same_answers`."""
     name, nodes, pods = json.load(sys.stdin)
     with redirect_stdout(sys.stderr):  # a plugin may print
-        found = answers(resolve_name(name), nodes, pods)
+        found = plugin_answers(resolve_name(name), nodes, pods)
     json.dump(found, sys.stdout)
 
 

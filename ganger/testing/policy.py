@@ -1,4 +1,4 @@
-"""What the policy `gpu` promises, checked on a log: each decision against the State that it was made on."""
+"""Checks the promises of the policy `gpu` on a log: each decision against the State that it was made on."""
 
 from collections import Counter
 from collections.abc import Sequence
@@ -23,14 +23,14 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
 from ganger.domain.state.wanted_pods import wanted_pod_count, will_replace
 from ganger.testing.differences import BrokenRule, Difference
-from ganger.testing.failures import assert_none
-from ganger.testing.lines import log_of
+from ganger.testing.failures import assert_no_difference
+from ganger.testing.lines import log_from_events
 
 
 def assert_policy_holds(events: Sequence[ev.Event]) -> None:
     """No Pod takes room that is reserved against it, none is evicted without a rule, and no hold is idle."""
     if (difference := policy_difference(State(), events)) is not None:
-        assert_none(difference, log_of(events))
+        assert_no_difference(difference, log_from_events(events))
 
 
 def policy_difference(state: State, events: Sequence[ev.Event]) -> Difference | None:
@@ -41,11 +41,11 @@ def policy_difference(state: State, events: Sequence[ev.Event]) -> Difference | 
             match None if state.policy is None else event.payload:
                 case ev.GroupAttempted() as attempt:
                     priority = state.queue.entities[attempt.entity].priority
-                    against = _reserved_against(state, attempt, priority)
+                    against = _reservations_to_respect(state, attempt, priority)
                 case ev.PodBound() | ev.PodAssumed() as bound if not isinstance(bound, ev.BindingCompleted):
-                    _check_leaves_room(state, bound.pod, bound.node, against)
+                    _check_respects_reservations(state, bound.pod, bound.node, against)
                 case ev.PodEvicted() as evicted:
-                    _check_may_go(state, evicted, priority)
+                    _check_eviction_allowed(state, evicted, priority)
                 case _:
                     pass
         except BrokenRule as broken:
@@ -55,24 +55,24 @@ def policy_difference(state: State, events: Sequence[ev.Event]) -> Difference | 
     return None
 
 
-def _reserved_against(state: State, attempt: ev.GroupAttempted, priority: int) -> list[Reservation]:
+def _reservations_to_respect(state: State, attempt: ev.GroupAttempted, priority: int) -> list[Reservation]:
     """The reservations that `attempt` must leave alone. Each reservation must be of use."""
-    found = active_reservations(state, attempt.at) if attempt.snapshot == state.position else ()
+    current = active_reservations(state, attempt.at) if attempt.snapshot == state.position else ()
     is_outdated = next_hold_decision(state, attempt.at, partial(decide_for, state, now=attempt.at))
-    for each in () if is_outdated else found:
-        _check_can_use(state, each, attempt.at)
-    own = {each.purpose for each in found if attempt.entity in each.entities}
+    for each in () if is_outdated else current:
+        _check_reservation_is_useful(state, each, attempt.at)
+    own = {each.purpose for each in current if attempt.entity in each.entities}
     return [
         each
-        for each in found
+        for each in current
         if attempt.entity not in each.entities
         and each.priority >= priority
         and not (each.purpose is ReservationPurpose.LONG_WAIT and own - {ReservationPurpose.LONG_WAIT})
-        and not (each.purpose is ReservationPurpose.LONG_WAIT and _may_pass(state, attempt, each))
+        and not (each.purpose is ReservationPurpose.LONG_WAIT and _may_use_held_nodes(state, attempt, each))
     ]
 
 
-def _may_pass(state: State, attempt: ev.GroupAttempted, hold: Reservation) -> bool:
+def _may_use_held_nodes(state: State, attempt: ev.GroupAttempted, hold: Reservation) -> bool:
     """A gang that is ahead may use held nodes, as may a job that ends in time, or that a Pod there owns."""
     entity, holder = state.queue.entities[attempt.entity], state.queue.entities[hold.entity]
     is_older = (entity.timestamp, entity.arrival) < (holder.timestamp, holder.arrival)
@@ -88,7 +88,7 @@ def _may_pass(state: State, attempt: ev.GroupAttempted, hold: Reservation) -> bo
     return end is not None and end <= (hold.expected_end_us or 0)
 
 
-def _check_leaves_room(state: State, key: str, node: str, against: Sequence[Reservation]) -> None:
+def _check_respects_reservations(state: State, key: str, node: str, against: Sequence[Reservation]) -> None:
     pod, reserved = state.pods[key], Counter[str]()
     for share in (share for each in against for share in each.shares if share.node == node):
         reserved.update({name: int(n) * share.pods for name, n in ((PODS, 1), *share.shape.requests)})
@@ -101,7 +101,7 @@ def _check_leaves_room(state: State, key: str, node: str, against: Sequence[Rese
                 raise BrokenRule(what, f"the free {name} of {node}", left, f"at least {reserved[name]}")
 
 
-def _check_may_go(state: State, evicted: ev.PodEvicted, priority: int) -> None:
+def _check_eviction_allowed(state: State, evicted: ev.PodEvicted, priority: int) -> None:
     victim, policy = state.pods[evicted.pod], state.policy
     own, most = unit_priority(state, victim), priority if evicted.released else priority - 1
     if own > most:
@@ -121,27 +121,27 @@ def _check_may_go(state: State, evicted: ev.PodEvicted, priority: int) -> None:
             )
 
 
-def _check_can_use(state: State, held: Reservation, now: int) -> None:
+def _check_reservation_is_useful(state: State, reservation: Reservation, now: int) -> None:
     """Kept room is for a gang that runs or whose job goes on, or a service that lacks Pods.
 
     One that holds nodes starts once the others have ended.
     """
-    kind, _, key = held.entity.partition("/")
-    if held.entity in state.gpu.lost_replicas:
-        bound = [pod for pod in state.pods.values() if pod.service == held.entity and pod.node]
+    kind, _, key = reservation.entity.partition("/")
+    if reservation.entity in state.gpu.lost_replicas:
+        bound = [pod for pod in state.pods.values() if pod.service == reservation.entity and pod.node]
         count = sum(not (pod.deletion or pod.terminal) for pod in bound)
-        if count >= (wanted := wanted_pod_count(state.read_objects, held.entity) or 0):
+        if count >= (wanted := wanted_pod_count(state.read_objects, reservation.entity) or 0):
             raise BrokenRule(
                 f"room is kept for {key}, which lacks no Pod", "its Pods", count, f"under {wanted}"
             )
         return
-    if held.purpose is not ReservationPurpose.LONG_WAIT:
-        lost = state.gpu.vacancies.get(held.entity, Vacancies()).expected
+    if reservation.purpose is not ReservationPurpose.LONG_WAIT:
+        lost = state.gpu.vacancies.get(reservation.entity, Vacancies()).expected
         goes_on = any(will_replace(state.read_objects, each) for each in lost)
         if not (goes_on or any(pod.deletion is None for pod in state.bound_below(kind, key))):
             raise BrokenRule(f"room is kept for {key}, which does not run", "its bound Pods", 0, "at least 1")
         return
-    pods = pods_to_try(state, state.queue.entities[held.entity])
+    pods = pods_to_try(state, state.queue.entities[reservation.entity])
     if state.has_claims(pods):
         return  # devices are free only once a controller has released their claims
     shapes = [pod.spec.shape for pod in pods]
@@ -149,7 +149,9 @@ def _check_can_use(state: State, held: Reservation, now: int) -> None:
         return  # it may need some of the others, or another order
     later = state.fork(share_pods=False)
     assert later.policy is not None
-    others = (pod for pod in later.pods.values() if later.entity_name(pod) != held.entity or pod.deletion)
+    others = (
+        pod for pod in later.pods.values() if later.entity_name(pod) != reservation.entity or pod.deletion
+    )
     on_nodes = (pod for pod in others if pod.node and not pod.terminal)
     ending = [pod for pod in on_nodes if is_expected_to_end(pod) or deadline_of(state, pod, state.at)]
     payloads: list[ev.Payload] = [
@@ -162,9 +164,11 @@ def _check_can_use(state: State, held: Reservation, now: int) -> None:
     for claim in list(later.devices.claims.values()):
         if claim.reserved_for and all(user.uid in ended for user in claim.reserved_for):
             later.devices.remove("ResourceClaim", claim.key)
-    decision = decide_for(later, later.queue.entities[held.entity], now)
+    decision = decide_for(later, later.queue.entities[reservation.entity], now)
     if not (
-        decision.bindings or decision.victims or preemption_pause(state, state.queue.entities[held.entity])
+        decision.bindings
+        or decision.victims
+        or preemption_pause(state, state.queue.entities[reservation.entity])
     ):
-        what = f"{key} holds {held.nodes}, but would not start if the others ended"
+        what = f"{key} holds {reservation.nodes}, but would not start if the others ended"
         raise BrokenRule(what, "the outcome then", decision.attempt.outcome, "scheduled")

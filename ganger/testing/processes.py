@@ -14,18 +14,18 @@ from msgspec.structs import replace
 
 from ganger.domain.errors import GangerError
 from ganger.domain.state.snapshots.codec import decode_state
-from ganger.replay.replay import Source
-from ganger.testing.differences import Difference, between_states, first_unequal
-from ganger.testing.failures import REPLAY, assert_none
-from ganger.testing.folds import PIECES
-from ganger.testing.lines import Log, source_of
-from ganger.testing.log_digest import Answer, Task
+from ganger.replay.replay import ReplaySource
+from ganger.testing.differences import Difference, first_unequal_field, first_unequal_state_field
+from ganger.testing.failures import REPLAY, assert_no_difference
+from ganger.testing.folds import PIECE_SIZES
+from ganger.testing.lines import Log, as_replay_source
+from ganger.testing.log_digest import Task, TaskResult
 from ganger.testing.own_plugins import own_plugins
 
 HASH_SEEDS: Final = ("0", "1", "4711", "random")
 """PYTHONHASHSEED of the processes. The last one is random."""
 
-_SIZES: Final = (1000, *PIECES)
+_SIZES: Final = (1000, *PIECE_SIZES)
 _CLOCKS_APART_S: Final = 90_061
 """A day, an hour, a minute and a second. So a clock shows even if it is read in whole days or seconds."""
 
@@ -65,46 +65,57 @@ class Processes:
 
     def assert_agree(self, source: Log) -> None:
         """All processes compute the same State and the same decisions."""
-        log = source_of(source)
-        assert_none(self.difference(log), log)
+        log = as_replay_source(source)
+        assert_no_difference(self.difference(log), log)
 
-    def answers(self, source: Source) -> list[str]:
+    def result_hashes(self, source: ReplaySource) -> list[str]:
         """A hash of what each process makes of the log."""
-        found = self._ask(_task_for(source))
+        found = self._run_in_all_processes(_task_for(source))
         return [hashlib.sha256(msgspec.msgpack.encode(each)).hexdigest() for each in found]
 
-    def difference(self, source: Source) -> Difference | None:
+    def difference(self, source: ReplaySource) -> Difference | None:
         """The earliest difference between two processes, or between a process and the log."""
         task = _task_for(source)
-        found = min(self._differences(task, self._ask(task)), key=lambda each: each.position, default=None)
+        found = min(
+            self._find_differences(task, self._run_in_all_processes(task)),
+            key=lambda each: each.position,
+            default=None,
+        )
         return found and found._replace(check="processes", options=("--hash-seeds", ",".join(self._seeds)))
 
-    def _differences(self, task: Task, answers: Sequence[Answer]) -> Iterator[Difference]:
+    def _find_differences(self, task: Task, answers: Sequence[TaskResult]) -> Iterator[Difference]:
         names = [f"PYTHONHASHSEED={seed}" for seed in self._seeds]
         first = answers[0]
         for index, answer in enumerate(answers):
             sides = names[0], names[index]
             if answer.state != first.state:
-                one, other = (decode_state(each.state) for each in self._earliest(task, answers, index))
+                one, other = (
+                    decode_state(each.state)
+                    for each in self._earliest_differing_results(task, answers, index)
+                )
                 what = "Two processes with different hash seeds and clocks fold to different States."
-                yield Difference(what, one.position, between_states(one, other), sides)
+                yield Difference(what, one.position, first_unequal_state_field(one, other), sides)
             if (found := answer.replayed) is not None:
                 yield found._replace(sides=(found.sides[0], names[index]), command=f"{names[index]} {REPLAY}")
-            if unequal := first_unequal({"decisions": first.decisions}, {"decisions": answer.decisions}):
+            if unequal := first_unequal_field(
+                {"decisions": first.decisions}, {"decisions": answer.decisions}
+            ):
                 what = "Two processes with different hash seeds and clocks make different next decisions."
                 yield Difference(what, decode_state(first.state).position, unequal, sides)
 
-    def _earliest(self, task: Task, at_end: Sequence[Answer], index: int) -> tuple[Answer, Answer]:
+    def _earliest_differing_results(
+        self, task: Task, at_end: Sequence[TaskResult], index: int
+    ) -> tuple[TaskResult, TaskResult]:
         """The answers of the first process and of the one at `index`, where their States begin to differ."""
-        traced = self._ask(replace(task, is_traced=True))
+        traced = self._run_in_all_processes(replace(task, is_traced=True))
         pairs = enumerate(zip(traced[0].trace, traced[index].trace, strict=True), 1)
         if count := next((count for count, (one, other) in pairs if one != other), None):
-            earlier = self._ask(replace(task, lines=task.lines[:count], is_traced=True))
+            earlier = self._run_in_all_processes(replace(task, lines=task.lines[:count], is_traced=True))
             if earlier[0].state != earlier[index].state:
                 return earlier[0], earlier[index]
         return at_end[0], at_end[index]
 
-    def _ask(self, task: Task) -> list[Answer]:
+    def _run_in_all_processes(self, task: Task) -> list[TaskResult]:
         """Each process reads the log in pieces of another size."""
         if not self._running:
             raise GangerError("the processes do not run: use them in `with Processes() as processes:`")
@@ -113,21 +124,21 @@ class Processes:
             own = replace(task, size=_SIZES[number % len(_SIZES)])
             process.stdin.write(msgspec.msgpack.encode(own).hex() + "\n")
             process.stdin.flush()
-        answers = [_answer_of(process) for process in self._running]
+        answers = [_read_result(process) for process in self._running]
         for seed, answer in zip(self._seeds, answers, strict=True):
             assert not answer.error, f"the process with PYTHONHASHSEED={seed} has failed:\n{answer.error}"
         return answers
 
 
-def _task_for(source: Source) -> Task:
+def _task_for(source: ReplaySource) -> Task:
     plugins = own_plugins(source)
-    if problem := next((each.problem for each in plugins if each.problem), None):
+    if problem := next((each.import_problem for each in plugins if each.import_problem), None):
         raise GangerError(problem)
     return Task([stored.line for stored in source.events()], source.beginning(), plugins)
 
 
-def _answer_of(process: subprocess.Popen[str]) -> Answer:
+def _read_result(process: subprocess.Popen[str]) -> TaskResult:
     assert process.stdout is not None
     line = process.stdout.readline()
     assert line, f"process {process.pid} has ended: {process.poll()}"
-    return msgspec.msgpack.decode(bytes.fromhex(line), type=Answer)
+    return msgspec.msgpack.decode(bytes.fromhex(line), type=TaskResult)

@@ -20,7 +20,7 @@ from ganger.testing.manifests import Manifest
 _WEIGHT = st.integers(0, 100)
 
 
-def curves() -> st.SearchStrategy[tuple[CurvePoint, ...]]:
+def score_curves() -> st.SearchStrategy[tuple[CurvePoint, ...]]:
     """Curves for RequestedToCapacityRatio: at least one point, with increasing utilization."""
     points = st.dictionaries(st.integers(0, 100), st.integers(0, 10), min_size=1, max_size=5)
     return points.map(
@@ -38,7 +38,7 @@ def profiles() -> st.SearchStrategy[Profile]:
     resources = st.lists(st.builds(ScoredResource, names, st.integers(1, 100)), min_size=1, max_size=4)
     return st.builds(
         Profile,
-        curve=curves(),
+        curve=score_curves(),
         disabled_filters=st.sets(st.sampled_from(FILTER_NAMES)).map(
             lambda off: tuple(filter(off.__contains__, FILTER_NAMES))
         ),

@@ -9,7 +9,7 @@ from ganger.testing.manifests import Manifest, key_of
 
 class _ReadableApply(Apply):
     def _repr_pretty_(self, printer: Any, _: bool) -> None:
-        printer.text(f"<apply {'; '.join(map(_brief, self.manifests))}>")
+        printer.text(f"<apply {'; '.join(map(_summarize_manifest, self.manifests))}>")
 
 
 class _ReadableConfiguration(ConfigureScheduler):
@@ -18,24 +18,24 @@ class _ReadableConfiguration(ConfigureScheduler):
         printer.text(f"<configure the scheduler with the policy {policy}>")
 
 
-def readable(action: Action) -> Action:
-    """The same change. The saved log of a failure has all that the line leaves out."""
+def with_short_repr(action: Action) -> Action:
+    """Return the same action, printed in one line. The saved log of a failure has the rest."""
     if type(action) is Apply:
         return _ReadableApply(action.manifests)
     return _ReadableConfiguration(action.document) if type(action) is ConfigureScheduler else action
 
 
-def _brief(manifest: Manifest) -> str:
-    return f"{manifest['kind']} {key_of(manifest).removeprefix('default/')}{main_facts(manifest)}"
+def _summarize_manifest(manifest: Manifest) -> str:
+    return f"{manifest['kind']} {key_of(manifest).removeprefix('default/')}{format_main_fields(manifest)}"
 
 
-def main_facts(manifest: Manifest) -> str:
-    """` (cpu 2, priorityClassName high)`; empty if there are none."""
-    facts = ", ".join(_facts(manifest))
+def format_main_fields(manifest: Manifest) -> str:
+    """Return a suffix such as ` (cpu 2, priorityClassName high)`; empty if there are no such fields."""
+    facts = ", ".join(_main_field_texts(manifest))
     return f" ({facts})" if facts else ""
 
 
-def _facts(manifest: Manifest) -> Iterator[str]:
+def _main_field_texts(manifest: Manifest) -> Iterator[str]:
     spec = manifest.get("spec") or {}
     containers = spec.get("containers") or ()
     for amounts in (

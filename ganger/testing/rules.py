@@ -28,25 +28,25 @@ class RuleCheck:
         self._bound: list[str] = []
         """The keys of the Pods that the last attempt has bound so far."""
 
-    def follow(self, events: Sequence[ev.Event]) -> Difference | None:
+    def check_events(self, events: Sequence[ev.Event]) -> Difference | None:
         """Read the next whole batches, up to the first event that breaks a rule."""
         if events and isinstance(events[0].payload, ev.ClusterObserved):
             return None  # the objects of a real cluster are recorded in part, and late
         for event, following in zip_longest(events, events[1:]):
             try:
-                self._check(event.payload)
+                self._check_event(event.payload)
                 self._objects.read(event)
                 self.events.append(event)
                 if (
                     type(event.payload) in _BINDINGS
                     and type(following and following.payload) not in _BINDINGS
                 ):
-                    _check_groups(self._objects, self._bound)
+                    _check_minimum_and_topology(self._objects, self._bound)
             except BrokenRule as broken:
                 return Difference(f"{broken}.", event.position, broken.unequal, _SIDES, "rules")
         return None
 
-    def idle_difference(self, now: int) -> Difference | None:
+    def find_untried_entity(self, now: int) -> Difference | None:
         """Find an entity that is due at `now`, when the worker has nothing left to do."""
         for name, entity in self._objects.entities.items():
             if self._objects.is_due(name, now):
@@ -57,7 +57,7 @@ class RuleCheck:
                 return Difference(what, len(self.events), unequal, _SIDES, "rules", command=command)
         return None
 
-    def _check(self, payload: ev.Payload) -> None:
+    def _check_event(self, payload: ev.Payload) -> None:
         match payload:
             case ev.GroupAttempted():
                 self._attempt, self._bound = payload, []
@@ -65,8 +65,8 @@ class RuleCheck:
                 is_late = payload.snapshot < len(self.events)
                 then = LoggedObjects(self.events[: payload.snapshot]) if is_late else self._objects
                 _check_gate_and_backoff(then, payload)
-                _check_order(then, payload)
-                _check_refusal(then, payload)
+                _check_queue_order(then, payload)
+                _check_refusal_is_justified(then, payload)
             case ev.PodBound() | ev.PodAssumed() if type(payload) in _BINDINGS:
                 self._check_unchanged(f"Pod/{payload.pod}", f"Node/{payload.node}")
                 _check_binding(self._objects, payload.pod, payload.node)
@@ -82,12 +82,12 @@ class RuleCheck:
         if (attempt := self._attempt) is None:
             return
         for event in takewhile(lambda each: each.payload is not attempt, self.events[attempt.snapshot :]):
-            if (changed := _subject_of(event.payload)) in subjects:
+            if (changed := _changed_subject(event.payload)) in subjects:
                 what = f"The decision for {attempt.entity} is committed, although {changed} has changed since"
                 raise BrokenRule(what, "snapshot", attempt.snapshot, f"at least {event.position}")
 
 
-def _subject_of(payload: ev.Payload) -> str | None:
+def _changed_subject(payload: ev.Payload) -> str | None:
     match payload:
         case ev.SchedulerConfigured():
             return "Scheduler"
@@ -101,7 +101,7 @@ def _subject_of(payload: ev.Payload) -> str | None:
 
 def _check_gate_and_backoff(objects: LoggedObjects, attempt: ev.GroupAttempted) -> None:
     name = attempt.entity
-    if gate := objects.gate(name):
+    if gate := objects.gate_reason(name):
         raise BrokenRule(f"{name} is tried, although it is gated", "its gate", gate, None)
     backoff = objects.entities[name].backoff_us
     may_be_early = objects.config.gpu or name.startswith("Pod/")
@@ -110,7 +110,7 @@ def _check_gate_and_backoff(objects: LoggedObjects, attempt: ev.GroupAttempted) 
         raise BrokenRule(what, "at", rfc3339(attempt.at), f"at least {rfc3339(backoff[0])}")
 
 
-def _check_order(objects: LoggedObjects, attempt: ev.GroupAttempted) -> None:
+def _check_queue_order(objects: LoggedObjects, attempt: ev.GroupAttempted) -> None:
     """Check that no due entity has a higher priority, or the same priority and an earlier place in the queue.
 
     The policy `gpu` has its own order within a priority, and reviews its holds out of turn.
@@ -131,7 +131,7 @@ def _check_order(objects: LoggedObjects, attempt: ev.GroupAttempted) -> None:
             raise BrokenRule(what, "entity", attempt.entity, name)
 
 
-def _check_refusal(objects: LoggedObjects, attempt: ev.GroupAttempted) -> None:
+def _check_refusal_is_justified(objects: LoggedObjects, attempt: ev.GroupAttempted) -> None:
     name, outcome = attempt.entity, attempt.outcome
     if outcome != "scheduled" and objects.certainly_fits(name):
         raise BrokenRule(f"{name} is refused, although it fits", "outcome", outcome, "scheduled")
@@ -144,23 +144,23 @@ def _check_binding(objects: LoggedObjects, key: str, node: str) -> None:
     pod = objects.pods.get(key)
     if pod is None or pod.is_deleting or not objects.is_pending(pod) or pod.spec.get("schedulingGates"):
         raise BrokenRule(f"Pod {key} is bound, although it does not wait for a node", "node", node, None)
-    if obstacle := objects.obstacle(pod, node):
+    if obstacle := objects.node_rejection_reason(pod, node):
         raise BrokenRule(f"Pod {key} is bound to {node}, although {obstacle}", "node", node, "another node")
     others = (each for each in objects.pods.values() if each.node == node)
-    for resource, request, free in objects.free_for(pod, node, others):
+    for resource, request, free in objects.requested_and_free(pod, node, others):
         if request > free:
             what = f"Pod {key} overbooks the node {node}"
             raise BrokenRule(what, f"the free {resource}", f"{float(free):g}", f"at least {float(request):g}")
 
 
-def _check_groups(objects: LoggedObjects, bound: Sequence[str]) -> None:
+def _check_minimum_and_topology(objects: LoggedObjects, bound: Sequence[str]) -> None:
     """Check that each group above the `bound` Pods has its minimum on nodes, in one domain; leaves first."""
     nodes_by_group: dict[str, list[str]] = {}
     for pod in map(objects.pods.__getitem__, bound):
         for group in objects.ancestors(pod.group):
             nodes_by_group.setdefault(group, []).append(str(pod.node))
     for group, nodes in sorted(nodes_by_group.items(), key=lambda each: -len(objects.ancestors(each[0]))):
-        count, minimum = objects.members(group, on_nodes=True), objects.minimum(group)
+        count, minimum = objects.count_members(group, on_nodes=True), objects.minimum(group)
         if count < minimum:
             field, members = (
                 ("minCount", "Pods") if group.startswith("PodGroup/") else ("minGroupCount", "groups")

@@ -12,16 +12,16 @@ from typing import Any, Final, TypeAlias
 from ganger.testing.actions import Action, Apply, ChangeField, ConfigureScheduler, Delete, Wait
 from ganger.testing.manifests import (
     Manifest,
+    child_composite,
     composite,
     configuration,
-    inner,
+    group_with_pods,
     key_of,
-    leaf,
     node,
     pod,
     priority_class,
 )
-from ganger.testing.strategies import DEDICATED
+from ganger.testing.strategies import DEDICATED_TAINT
 
 _POOL: Final = "example.com/pool"
 
@@ -49,9 +49,9 @@ class Overtake:
     is_harmless: bool = False
 
 
-Step: TypeAlias = Action | Wait | Work | Restart | Overtake
+SituationStep: TypeAlias = Action | Wait | Work | Restart | Overtake
 
-_RETRY: Final = Work(75)
+_WORK_PAST_BACKOFF: Final = Work(75)
 """Longer than any backoff of three Pods under the generated configurations."""
 
 
@@ -69,166 +69,180 @@ class _Pool:
     def pod(self, suffix: str, **fields: Any) -> Manifest:
         return pod(f"{self.name}-{suffix}", cpu="1", nodeSelector={_POOL: self.name}, **fields)
 
-    def gang(self, suffix: str, size: int, parent: str | None = None, **spec: Any) -> list[Manifest]:
+    def gang_manifests(
+        self, suffix: str, size: int, parent: str | None = None, **spec: Any
+    ) -> list[Manifest]:
         """Return a PodGroup and exactly minCount Pods. `spec` is added to all of them."""
         pods = {"nodeSelector": {_POOL: self.name}, **spec}
-        return leaf(f"{self.name}-{suffix}", size, [1] * size, parent=parent, pods=pods, **spec)
+        return group_with_pods(f"{self.name}-{suffix}", size, [1] * size, parent=parent, pods=pods, **spec)
 
-    def pause(self) -> Iterator[Step]:
-        """Let the worker do all that it can, and sometimes restart it."""
-        yield _RETRY
+    def work_and_maybe_restart(self) -> Iterator[SituationStep]:
+        yield _WORK_PAST_BACKOFF
         if self.random.random() < 0.3:
             yield Restart()
 
 
-def _apply(*manifests: Manifest) -> Apply:
+def _apply_action(*manifests: Manifest) -> Apply:
     return Apply(manifests)
 
 
-def _change(manifest: Manifest, what: str, value: object = None) -> ChangeField:
+def _change_field_action(manifest: Manifest, what: str, value: object = None) -> ChangeField:
     return ChangeField(manifest["kind"], key_of(manifest), what, value)
 
 
-def _delete(manifest: Manifest) -> Delete:
+def _delete_action(manifest: Manifest) -> Delete:
     return Delete(manifest["kind"], key_of(manifest), 0)
 
 
-def one_pod_short(pool: _Pool) -> Iterator[Step]:
+def one_pod_short(pool: _Pool) -> Iterator[SituationStep]:
     """Gate a gang in each way, in any order: it lacks a Pod, its minCount is raised, or a Pod has a gate."""
-    group, *pods = pool.gang("gang", 2)
+    group, *pods = pool.gang_manifests("gang", 2)
     single = pool.pod("single", gates=["example.com/wait"])
-    yield _apply(pool.node("node", 5), group, pods[0], single)
-    yield from pool.pause()
-    yield _apply(pods[1])
-    yield _change(single, "ungate")
+    yield _apply_action(pool.node("node", 5), group, pods[0], single)
+    yield from pool.work_and_maybe_restart()
+    yield _apply_action(pods[1])
+    yield _change_field_action(single, "ungate")
     yield Work()
     late, gated = (
         pool.pod(suffix, group=group["metadata"]["name"], gates=gates)
         for suffix, gates in (("late", ()), ("gated", ["example.com/wait"]))
     )
-    ways: list[list[Step]] = [
-        [_change(group, "minCount", 5), _apply(late), _change(group, "minCount", 3)],
-        [_apply(gated), _change(gated, "ungate")],
+    ways: list[list[SituationStep]] = [
+        [
+            _change_field_action(group, "minCount", 5),
+            _apply_action(late),
+            _change_field_action(group, "minCount", 3),
+        ],
+        [_apply_action(gated), _change_field_action(gated, "ungate")],
     ]
     for *gating, ungating in pool.random.sample(ways, len(ways)):
         yield from gating
-        yield from pool.pause()
+        yield from pool.work_and_maybe_restart()
         yield ungating
         yield Work()
 
 
-def one_node_short(pool: _Pool) -> Iterator[Step]:
+def one_node_short(pool: _Pool) -> Iterator[SituationStep]:
     """Refuse a gang its last node for one reason after the other, and then let it have the node."""
-    group, *pods = pool.gang("gang", pool.size)
-    yield _apply(pool.node("first", pool.size - 1), deleted := pool.node("deleted", 1))
-    yield _delete(deleted)
-    yield _apply(group, *pods)
-    yield from pool.pause()
+    group, *pods = pool.gang_manifests("gang", pool.size)
+    yield _apply_action(pool.node("first", pool.size - 1), deleted := pool.node("deleted", 1))
+    yield _delete_action(deleted)
+    yield _apply_action(group, *pods)
+    yield from pool.work_and_maybe_restart()
     for number, fields in enumerate(pool.random.sample(_OBSTACLES, pool.random.choice([0, 5, 5, 5]))):
         # Such a node does not wake the gang, but a change of its own PodGroup does.
         relabeled = group | {"metadata": group["metadata"] | {"labels": {"change": str(number)}}}
-        yield _apply(pool.node("last", 1, **fields), relabeled)
-        yield _RETRY
-    yield _apply(pool.node("last", 1))
-    yield _RETRY
+        yield _apply_action(pool.node("last", 1, **fields), relabeled)
+        yield _WORK_PAST_BACKOFF
+    yield _apply_action(pool.node("last", 1))
+    yield _WORK_PAST_BACKOFF
 
 
 _OBSTACLES: Final[tuple[Manifest, ...]] = (
     {"cpu": "999m"},
     {"pods": 0},
-    {"taints": [DEDICATED]},
+    {"taints": [DEDICATED_TAINT]},
     {"unschedulable": True},
     {"labels": {}},
 )
 """Fields with which a node takes no Pod of its pool."""
 
 
-def full_node(pool: _Pool) -> Iterator[Step]:
+def full_node(pool: _Pool) -> Iterator[SituationStep]:
     """Pass one core from Pod to Pod. A Pod is deleted, ends or is preempted, in any order."""
     running = pool.pod("first")
-    yield _apply(pool.node("node", 1), running)
+    yield _apply_action(pool.node("node", 1), running)
     for way in pool.random.sample(["deleted", "ended"], 2):
-        yield _apply(waiting := pool.pod(f"after-{way}"))
-        yield from pool.pause()
-        yield _delete(running) if way == "deleted" else _change(running, "phase", "Succeeded")
-        yield _RETRY
+        yield _apply_action(waiting := pool.pod(f"after-{way}"))
+        yield from pool.work_and_maybe_restart()
+        yield (
+            _delete_action(running)
+            if way == "deleted"
+            else _change_field_action(running, "phase", "Succeeded")
+        )
+        yield _WORK_PAST_BACKOFF
         running = waiting
-    yield _apply(pool.pod("urgent", priorityClassName=pool.random.choice(["high", "high", "calm"])))
-    yield Overtake(_delete(running))
-    yield _apply(pool.pod("victim", node=f"{pool.name}-node"))
-    yield _RETRY
+    yield _apply_action(pool.pod("urgent", priorityClassName=pool.random.choice(["high", "high", "calm"])))
+    yield Overtake(_delete_action(running))
+    yield _apply_action(pool.pod("victim", node=f"{pool.name}-node"))
+    yield _WORK_PAST_BACKOFF
 
 
-def one_group_short(pool: _Pool) -> Iterator[Step]:
+def one_group_short(pool: _Pool) -> Iterator[SituationStep]:
     """Let a composite lack a group, then lack a core for that group, and then start."""
     root = parent = f"{pool.name}-root"
-    yield _apply(pool.node("first", 2), composite(root, 2), *pool.gang("a", 1, root))
+    yield _apply_action(pool.node("first", 2), composite(root, 2), *pool.gang_manifests("a", 1, root))
     if pool.random.random() < 0.5:
-        yield _apply(inner(parent := f"{pool.name}-inner", 1, parent=root))
-    *rest, last = pool.random.sample(pool.gang("b", 2, parent), 3)
+        yield _apply_action(child_composite(parent := f"{pool.name}-inner", 1, parent=root))
+    *rest, last = pool.random.sample(pool.gang_manifests("b", 2, parent), 3)
     for manifests in (rest, [last], [pool.node("last", 1)]):
-        yield _apply(*manifests)
-        yield from pool.pause()
+        yield _apply_action(*manifests)
+        yield from pool.work_and_maybe_restart()
 
 
-def rivals(pool: _Pool) -> Iterator[Step]:
+def rivals(pool: _Pool) -> Iterator[SituationStep]:
     """Queue Pods and gangs of two priorities at different times, before the worker sees any of them."""
-    yield _apply(pool.node("node", 1))
+    yield _apply_action(pool.node("node", 1))
     classes: list[Manifest] = [{}, {}, {"priorityClassName": pool.random.choice(["high", "calm"])}]
     for suffix, spec in zip(pool.random.sample("abc", 3), pool.random.sample(classes, 3), strict=True):
         is_gang = pool.random.random() < 0.5
-        yield _apply(*(pool.gang(suffix, 1, **spec) if is_gang else [pool.pod(suffix, **spec)]))
+        yield _apply_action(
+            *(pool.gang_manifests(suffix, 1, **spec) if is_gang else [pool.pod(suffix, **spec)])
+        )
         yield Wait(pool.random.choice([0, 400, 400]), 0)
     if pool.random.random() < 0.3:
         yield Restart()
     yield Work()
 
 
-def retries(pool: _Pool) -> Iterator[Step]:
+def retries(pool: _Pool) -> Iterator[SituationStep]:
     """Retry the older of two refused gangs during its backoffs, and then add a node for one of them."""
-    yield _apply(*pool.gang("older", 1), *pool.gang("younger", 1))
+    yield _apply_action(*pool.gang_manifests("older", 1), *pool.gang_manifests("younger", 1))
     for number in range(pool.size):
         yield Work(2)
-        yield _apply(pool.pod(f"more-{number}", group=f"{pool.name}-older"))
-    yield from pool.pause()
-    yield _apply(pool.node("node", 1))
+        yield _apply_action(pool.pod(f"more-{number}", group=f"{pool.name}-older"))
+    yield from pool.work_and_maybe_restart()
+    yield _apply_action(pool.node("node", 1))
     yield Work()
 
 
-def late_commits(pool: _Pool) -> Iterator[Step]:
+def late_commits(pool: _Pool) -> Iterator[SituationStep]:
     """Change each object that the decision for a gang relies on before the commit, and change it back."""
-    host, (group, running, *pods) = pool.node("node", 3), pool.gang("gang", 3)
+    host, (group, running, *pods) = pool.node("node", 3), pool.gang_manifests("gang", 3)
     running["spec"]["nodeName"] = host["metadata"]["name"]
     squatter = pool.pod("squatter", node=host["metadata"]["name"])
     changes: list[tuple[Action, Action]] = [
-        (_apply(pool.node("node", 3, **pool.random.choice(_OBSTACLES))), _apply(host)),
-        (_delete(host), _apply(host)),
-        (_apply(squatter), _delete(squatter)),
-        (_delete(pods[0]), _apply(pods[0])),
-        (_delete(running), _apply(running)),
-        (_change(pods[1], "phase", "Failed"), _apply(pool.pod("spare", group=group["metadata"]["name"]))),
-        (_change(group, "minCount", 4), _apply(group)),
+        (_apply_action(pool.node("node", 3, **pool.random.choice(_OBSTACLES))), _apply_action(host)),
+        (_delete_action(host), _apply_action(host)),
+        (_apply_action(squatter), _delete_action(squatter)),
+        (_delete_action(pods[0]), _apply_action(pods[0])),
+        (_delete_action(running), _apply_action(running)),
+        (
+            _change_field_action(pods[1], "phase", "Failed"),
+            _apply_action(pool.pod("spare", group=group["metadata"]["name"])),
+        ),
+        (_change_field_action(group, "minCount", 4), _apply_action(group)),
     ]
     if pool.random.random() < 0.5:
         slower = configuration(podMaxBackoffSeconds=11)
         changes.append((ConfigureScheduler(slower), ConfigureScheduler(configuration())))
     yield Work()
-    yield _apply(host, group, running, *pods)
+    yield _apply_action(host, group, running, *pods)
     for change, undoing in pool.random.sample(changes, len(changes)):
         yield Overtake(change)
         yield undoing
-    harmless = Overtake(_apply(priority_class(pool.name, 1)), is_harmless=True)
+    harmless = Overtake(_apply_action(priority_class(pool.name, 1)), is_harmless=True)
     yield pool.random.choice([harmless, Overtake(None)])
     yield Work()
 
 
-SITUATIONS: Final[dict[str, Callable[[_Pool], Iterator[Step]]]] = {
+SITUATIONS: Final[dict[str, Callable[[_Pool], Iterator[SituationStep]]]] = {
     each.__name__: each
     for each in (one_pod_short, one_node_short, full_node, one_group_short, rivals, retries, late_commits)
 }
 
 
-def steps_of(situation: str, variant: int, number: int) -> Iterator[Step]:
+def situation_steps(situation: str, variant: int, number: int) -> Iterator[SituationStep]:
     """Yield the steps of a `situation`, or none for the variant 0. `number` makes its names unique."""
     if variant:
         yield from SITUATIONS[situation](_Pool(f"{situation.replace('_', '-')}-{number}", Random(variant)))

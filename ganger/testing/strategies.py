@@ -36,14 +36,14 @@ MEMBERS = {name: tuple(f"{name}-{number}" for number in range(5)) for name in GR
 SINGLES = ("s0", "s1", "s2", "s3")
 PODS = (*SINGLES, *(name for names in MEMBERS.values() for name in names))
 HIGH_GROUP = "g2"
-"""Most of its members have its priority, which is higher than that of other groups."""
+"""The PodGroup with a higher priority than the other groups. Most of its members have that priority."""
 PARENTS = ("c0", "c1", "c2", "c3")
 HIGH_PARENT = PARENTS[-1]
 """The parent with the priority of the Pods in HIGH_GROUP."""
 BUDGETS = ("b0", "b1")
 SMALL_GROUP = "small"
-DEDICATED = {"key": "dedicated", "value": "gpu", "effect": "NoSchedule"}
-DISLIKED = {"key": "old", "value": "", "effect": "PreferNoSchedule"}
+DEDICATED_TAINT = {"key": "dedicated", "value": "gpu", "effect": "NoSchedule"}
+PREFER_NO_SCHEDULE_TAINT = {"key": "old", "value": "", "effect": "PreferNoSchedule"}
 FINALIZER = "example.com/held"
 ZONE = "topology.kubernetes.io/zone"
 
@@ -51,19 +51,19 @@ ZONE = "topology.kubernetes.io/zone"
 CLASSES = (priority_class("high", 100), priority_class("calm", 100, "Never"))
 
 
-def _node(random: Random, name: str = "", *, is_open: bool = False) -> Manifest:
+def _random_node(random: Random, name: str = "", *, is_open: bool = False) -> Manifest:
     return node(
         name or random.choice(NODES),
         cpu=random.choice(["1", "2", "4"]),
         gpu=random.choice([None, 1, 2]),
         pods=random.choice([2, 110, 110]),
         labels={ZONE: random.choice("ab")},
-        taints=random.choice([[], [], [], [DEDICATED], [DISLIKED]]),
+        taints=random.choice([[], [], [], [DEDICATED_TAINT], [PREFER_NO_SCHEDULE_TAINT]]),
         unschedulable=random.random() < 0.1 and not is_open,
     )
 
 
-def _group(random: Random) -> Manifest:
+def _random_pod_group(random: Random) -> Manifest:
     name = random.choice(GROUPS)
     spec: Manifest = {}
     if name == HIGH_GROUP:
@@ -72,20 +72,20 @@ def _group(random: Random) -> Manifest:
         above = HIGH_PARENT if name == HIGH_GROUP else random.choice(PARENTS)
         spec["parentCompositePodGroupName"] = above
         spec["workloadRef"] = {"workloadName": "job", "templateName": "leaf"}
-    return group(name, random.choice([None, 1, 2, 2, 3, 3, 4]), **spec, **_bounds(random))
+    return group(name, random.choice([None, 1, 2, 2, 3, 3, 4]), **spec, **_random_group_options(random))
 
 
-def _composite(random: Random) -> Manifest:
+def _random_composite_group(random: Random) -> Manifest:
     name = random.choice(PARENTS)
     spec: Manifest = {}
     if name == HIGH_PARENT:
         spec["priorityClassName"] = random.choice(["high", "high", "calm"])
     elif name != PARENTS[0] and random.random() < 0.7:
         spec["parentCompositePodGroupName"] = random.choice(PARENTS[:-1])
-    return composite(name, random.choice([None, 1, 1, 2]), **spec, **_bounds(random))
+    return composite(name, random.choice([None, 1, 1, 2]), **spec, **_random_group_options(random))
 
 
-def _bounds(random: Random) -> Manifest:
+def _random_group_options(random: Random) -> Manifest:
     """Topology constraint and disruption mode of a group."""
     bounds: Manifest = {}
     if random.random() < 0.2:
@@ -95,12 +95,12 @@ def _bounds(random: Random) -> Manifest:
     return bounds
 
 
-def _budget(random: Random) -> Manifest:
-    kept: Manifest = {"minAvailable": random.choice([1, 2, "50%"])}
-    return budget(random.choice(BUDGETS), labels={"app": "a"}, **kept)
+def _random_disruption_budget(random: Random) -> Manifest:
+    spec: Manifest = {"minAvailable": random.choice([1, 2, "50%"])}
+    return budget(random.choice(BUDGETS), labels={"app": "a"}, **spec)
 
 
-def _pod(random: Random, name: str) -> Manifest:
+def _random_pod(random: Random, name: str) -> Manifest:
     joined = name.partition("-")[0] if "-" in name else None
     spec: Manifest = {}
     if random.random() < (0.9 if joined == HIGH_GROUP else 0.05):
@@ -113,7 +113,7 @@ def _pod(random: Random, name: str) -> Manifest:
         spec["schedulerName"] = "other-scheduler"
     if random.random() < 0.3:
         spec["terminationGracePeriodSeconds"] = random.choice([0, 5])
-    made = pod(
+    manifest = pod(
         name,
         cpu=random.choice(["500m", "1", "1", "2"]),
         gpu=random.choice([None, None, None, 1]),
@@ -123,40 +123,40 @@ def _pod(random: Random, name: str) -> Manifest:
         **spec,
     )
     if random.random() < 0.3:
-        made["metadata"]["labels"] = {"app": "a"}
-    if random.random() < 0.06 and "nodeName" not in made["spec"]:
-        made["spec"]["schedulingGates"] = [{"name": "example.com/wait"}]
+        manifest["metadata"]["labels"] = {"app": "a"}
+    if random.random() < 0.06 and "nodeName" not in manifest["spec"]:
+        manifest["spec"]["schedulingGates"] = [{"name": "example.com/wait"}]
     if random.random() < 0.06:
-        made["metadata"]["finalizers"] = [FINALIZER]
+        manifest["metadata"]["finalizers"] = [FINALIZER]
     if random.random() < 0.1:
-        made["spec"]["containers"][0]["ports"] = [{"containerPort": 80, "hostPort": 80}]
-    return made
+        manifest["spec"]["containers"][0]["ports"] = [{"containerPort": 80, "hostPort": 80}]
+    return manifest
 
 
-def _gang(random: Random) -> tuple[Manifest, ...]:
+def _random_gang(random: Random) -> tuple[Manifest, ...]:
     """A group and some of its Pods, which are equal or all different."""
-    made = _group(random)
-    names = MEMBERS[made["metadata"]["name"]]
+    pod_group = _random_pod_group(random)
+    names = MEMBERS[pod_group["metadata"]["name"]]
     seed = random.randrange(1000)
     alike = random.random() < 0.6
     pods = [
-        _pod(Random(seed if alike else seed + number), name)
+        _random_pod(Random(seed if alike else seed + number), name)
         for number, name in enumerate(random.sample(names, random.randint(1, len(names))))
     ]
-    return tuple(random.choice([[made, *pods], [*pods, made], pods, [made, *pods]]))
+    return tuple(random.choice([[pod_group, *pods], [*pods, pod_group], pods, [pod_group, *pods]]))
 
 
-def _tree(random: Random) -> tuple[Manifest, ...]:
+def _random_group_tree(random: Random) -> tuple[Manifest, ...]:
     """Composites, and one or two groups with Pods, most of them below a composite."""
-    above = [_composite(random) for _ in range(random.randint(1, 2))]
-    below = [each for _ in range(random.randint(1, 2)) for each in _gang(random)]
+    above = [_random_composite_group(random) for _ in range(random.randint(1, 2))]
+    below = [each for _ in range(random.randint(1, 2)) for each in _random_gang(random)]
     unique = {(each["kind"], each["metadata"]["name"]): each for each in [*above, *below]}
     return tuple(unique.values())
 
 
-def _of_a_team(random: Random) -> tuple[Manifest, ...]:
+def _random_namespaced_gang(random: Random) -> tuple[Manifest, ...]:
     """A gang in one of two namespaces. Most of its Pods have a deadline."""
-    namespace, gang = random.choice(["default", "other"]), _gang(random)
+    namespace, gang = random.choice(["default", "other"]), _random_gang(random)
     for each in gang:
         each["metadata"]["namespace"] = namespace
         if each["kind"] == "Pod" and random.random() < 0.8:
@@ -164,10 +164,11 @@ def _of_a_team(random: Random) -> tuple[Manifest, ...]:
     return gang
 
 
-def _contest(random: Random) -> tuple[Manifest, ...]:
+def _random_scoring_scenario(random: Random) -> tuple[Manifest, ...]:
     """Two to four nodes, and small Pods that fit on each of them. So only the scores choose their nodes."""
     nodes = [
-        _node(random, name, is_open=True) for name in random.sample(NODES, random.randint(2, len(NODES)))
+        _random_node(random, name, is_open=True)
+        for name in random.sample(NODES, random.randint(2, len(NODES)))
     ]
     brief = {"ganger.dev/run-seconds": "3"}
     gang = random.choice([None, SMALL_GROUP])
@@ -179,40 +180,44 @@ def _contest(random: Random) -> tuple[Manifest, ...]:
 
 
 # Created once. Hypothesis then chooses among them, and failing examples shrink to few of them.
-SOME_NODES = [_node(Random(seed)) for seed in range(60)]
-SOME_GROUPS = [_group(Random(seed)) for seed in range(40)]
-SOME_PODS = [_pod(Random(seed), PODS[seed % len(PODS)]) for seed in range(400)]
-SOME_GANGS = [_gang(Random(seed)) for seed in range(200)]
-SOME_GANGS_OF_TEAMS = [_of_a_team(Random(seed)) for seed in range(100)]
-SOME_COMPOSITES = [_composite(Random(seed)) for seed in range(60)]
-SOME_TREES = [_tree(Random(seed)) for seed in range(200)]
-SOME_BUDGETS = [_budget(Random(seed)) for seed in range(20)]
-SOME_CONTESTS = [_contest(Random(seed)) for seed in range(60)]
+SOME_NODES = [_random_node(Random(seed)) for seed in range(60)]
+SOME_GROUPS = [_random_pod_group(Random(seed)) for seed in range(40)]
+SOME_PODS = [_random_pod(Random(seed), PODS[seed % len(PODS)]) for seed in range(400)]
+SOME_GANGS = [_random_gang(Random(seed)) for seed in range(200)]
+SOME_GANGS_OF_TEAMS = [_random_namespaced_gang(Random(seed)) for seed in range(100)]
+SOME_COMPOSITES = [_random_composite_group(Random(seed)) for seed in range(60)]
+SOME_TREES = [_random_group_tree(Random(seed)) for seed in range(200)]
+SOME_BUDGETS = [_random_disruption_budget(Random(seed)) for seed in range(20)]
+SOME_CONTESTS = [_random_scoring_scenario(Random(seed)) for seed in range(60)]
 
 
-def _among(values: Sequence[T]) -> st.SearchStrategy[T]:
-    """One of `values`. They are not part of the strategy's representation, which would be long."""
+def _sampled_by_index(values: Sequence[T]) -> st.SearchStrategy[T]:
+    """Return a strategy for one of `values`, whose repr omits them, since it would be long."""
     return st.integers(0, len(values) - 1).map(lambda index: values[index])
 
 
 # Created once, since Hypothesis takes longer to validate new strategies than to use them.
 _POD_KEYS = st.sampled_from([f"default/{name}" for name in PODS])
 _GROUP_KEYS = st.sampled_from([f"default/{name}" for name in GROUPS])
-_NODE_MANIFESTS = _among(SOME_NODES)
-_POD_MANIFESTS = _among(SOME_PODS)
+_NODE_MANIFESTS = _sampled_by_index(SOME_NODES)
+_POD_MANIFESTS = _sampled_by_index(SOME_PODS)
 _ACTIONS: tuple[st.SearchStrategy[Action], ...] = (
-    *[st.builds(Apply, _among(SOME_GANGS)) for _ in range(3)],
-    *[st.builds(Apply, _among(SOME_TREES)) for _ in range(3)],
-    st.builds(Apply, st.tuples(_among(SOME_COMPOSITES))),
-    st.builds(Apply, st.tuples(_among(SOME_BUDGETS))),
+    *[st.builds(Apply, _sampled_by_index(SOME_GANGS)) for _ in range(3)],
+    *[st.builds(Apply, _sampled_by_index(SOME_TREES)) for _ in range(3)],
+    st.builds(Apply, st.tuples(_sampled_by_index(SOME_COMPOSITES))),
+    st.builds(Apply, st.tuples(_sampled_by_index(SOME_BUDGETS))),
     st.builds(Apply, st.lists(_POD_MANIFESTS, min_size=1, max_size=3, unique_by=key_of).map(tuple)),
     *[st.builds(Apply, st.tuples(_NODE_MANIFESTS)) for _ in range(3)],
-    st.builds(Apply, st.tuples(_among(SOME_GROUPS))),
+    st.builds(Apply, st.tuples(_sampled_by_index(SOME_GROUPS))),
     st.builds(Delete, st.just("Pod"), _POD_KEYS, st.sampled_from([None, None, 0])),
     st.builds(Delete, st.just("Node"), st.sampled_from(NODES)),
     st.builds(Delete, st.just("PodGroup"), _GROUP_KEYS),
-    st.builds(Delete, st.just("CompositePodGroup"), _among([f"default/{name}" for name in PARENTS])),
-    st.builds(Delete, st.just("PodDisruptionBudget"), _among([f"default/{name}" for name in BUDGETS])),
+    st.builds(
+        Delete, st.just("CompositePodGroup"), _sampled_by_index([f"default/{name}" for name in PARENTS])
+    ),
+    st.builds(
+        Delete, st.just("PodDisruptionBudget"), _sampled_by_index([f"default/{name}" for name in BUDGETS])
+    ),
     st.builds(ChangeField, st.just("PodGroup"), _GROUP_KEYS, st.just("minCount"), st.integers(1, 5)),
     st.builds(ChangeField, st.just("Pod"), _POD_KEYS, st.sampled_from(["ungate", "tolerate", "release"])),
     st.builds(
@@ -226,7 +231,7 @@ _SOME_ACTIONS = st.one_of(*_ACTIONS)
 _ANY_ACTIONS = st.one_of(*_ACTIONS, st.builds(ConfigureScheduler, configurations()))
 MACHINE_ACTIONS = st.one_of(
     _ANY_ACTIONS,
-    *[st.builds(Apply, _among(SOME_GANGS_OF_TEAMS)) for _ in range(3)],
+    *[st.builds(Apply, _sampled_by_index(SOME_GANGS_OF_TEAMS)) for _ in range(3)],
     st.builds(ChangeField, st.just("Pod"), _POD_KEYS, st.just("deadline"), st.sampled_from([2, 50])),
 )
 """`any_actions()`, with deadlines and a second namespace."""
@@ -239,7 +244,7 @@ def node_manifests() -> st.SearchStrategy[Manifest]:
 
 def contests() -> st.SearchStrategy[tuple[Manifest, ...]]:
     """Nodes, and a few brief Pods that fit on each node, so that the scores decide."""
-    return _among(SOME_CONTESTS)
+    return _sampled_by_index(SOME_CONTESTS)
 
 
 def pod_manifests() -> st.SearchStrategy[Manifest]:
@@ -249,12 +254,12 @@ def pod_manifests() -> st.SearchStrategy[Manifest]:
 
 def gangs() -> st.SearchStrategy[tuple[Manifest, ...]]:
     """Groups with their Pods: the group first, last or missing."""
-    return _among(SOME_GANGS)
+    return _sampled_by_index(SOME_GANGS)
 
 
 def trees() -> st.SearchStrategy[tuple[Manifest, ...]]:
     """CompositePodGroups with PodGroups and Pods, most of them below one of the composites."""
-    return _among(SOME_TREES)
+    return _sampled_by_index(SOME_TREES)
 
 
 def priority_classes() -> st.SearchStrategy[Manifest]:
@@ -264,7 +269,7 @@ def priority_classes() -> st.SearchStrategy[Manifest]:
 
 def budgets() -> st.SearchStrategy[Manifest]:
     """PodDisruptionBudgets for some of the Pods."""
-    return _among(SOME_BUDGETS)
+    return _sampled_by_index(SOME_BUDGETS)
 
 
 def clusters() -> st.SearchStrategy[tuple[Manifest, ...]]:
@@ -276,10 +281,10 @@ def clusters() -> st.SearchStrategy[tuple[Manifest, ...]]:
         st.lists(_POD_MANIFESTS, max_size=3),
         st.lists(budgets(), max_size=2),
     )
-    return parts.map(lambda drawn: _each_once([*CLASSES, *chain.from_iterable(drawn)]))
+    return parts.map(lambda drawn: _deduplicate_manifests([*CLASSES, *chain.from_iterable(drawn)]))
 
 
-def _each_once(manifests: Sequence[Manifest]) -> tuple[Manifest, ...]:
+def _deduplicate_manifests(manifests: Sequence[Manifest]) -> tuple[Manifest, ...]:
     return tuple({(each["kind"], key_of(each)): each for each in reversed(manifests)}.values())[::-1]
 
 
@@ -294,7 +299,7 @@ def any_actions() -> st.SearchStrategy[Action]:
 
 
 def waits() -> st.SearchStrategy[Wait]:
-    """Up to a minute, with any number of decisions."""
+    """Return a strategy for steps that advance the clock by up to a minute, and run some cycles."""
     return _WAITS
 
 
@@ -306,7 +311,7 @@ def memory_clusters(
     A step is a change from `asked`, or some time in which nodes and the scheduler act.
     """
     return st.builds(
-        _cluster,
+        _cluster_after_steps,
         st.lists(_NODE_MANIFESTS, max_size=4, unique_by=key_of),
         st.lists(st.one_of(asked, asked, _WAITS), min_size=min_size, max_size=max_size),
     )
@@ -321,12 +326,12 @@ def logs(
     )
 
 
-def _cluster(nodes: list[Manifest], steps: list[Action | Wait]) -> MemoryCluster:
+def _cluster_after_steps(nodes: list[Manifest], steps: list[Action | Wait]) -> MemoryCluster:
     cluster = MemoryCluster(*CLASSES, *nodes)
     for step in steps:
         if isinstance(step, Wait):
             cluster.now += step.milliseconds * SECOND // 1000
-            cluster.let_nodes_act()
+            cluster.run_kubelet_and_controllers()
             for _ in range(step.cycles):
                 if cluster.cycle() is None:
                     break

@@ -59,41 +59,41 @@ def job_differences(
     evicted: Sequence[DrainedPod],
     waiting: WaitingJobs,
 ) -> Iterator[JobDifference]:
-    """`differences` by job, in the order of names."""
+    """Group `differences` by job, and yield the jobs in the order of their names."""
     by_job: dict[str, list[OutcomeDifference]] = {}
     for each in differences:
         by_job.setdefault(job_of[each.entity], []).append(each)
     drained = Counter(each.job for each in evicted)
     lost = Counter(each.job for each in evicted if not each.replaced)
     displaced = [each for each in waiting.entities(()) if job_of.get(each) in drained]
-    causes = waiting.by_cause(displaced, job_of, merge=False)
+    causes = waiting.group_by_cause(displaced, job_of, merge=False)
     because = {job: each.because for each in causes for job in each.jobs}
-    for job, own in sorted(by_job.items()):
-        before = [each.without for each in own if each.without]
-        after = [each.changed for each in own if each.changed]
+    for job, of_job in sorted(by_job.items()):
+        before = [each.without for each in of_job if each.without]
+        after = [each.changed for each in of_job if each.changed]
         old = {pod: node for each in before for pod, node in each.nodes.items()}
         new = [node for each in after for pod, node in each.nodes.items() if old.get(pod) != node]
         yield JobDifference(
             job=job,
-            effect=_effect(before, after, has_moved=bool(new), has_lost=job in lost),
-            entities=tuple(each.entity for each in own),
+            effect=_classify_effect(before, after, has_moved=bool(new), has_lost=job in lost),
+            entities=tuple(each.entity for each in of_job),
             evicted=drained[job],
             lost=lost[job],
             placed=len(new),
             nodes=tuple(sorted(set(new))),
-            waiting=_waiting(after),
+            waiting=_unbound_pod_count(after),
             because=because.get(job),
         )
 
 
-def _effect(
+def _classify_effect(
     before: Sequence[EntityOutcome], after: Sequence[EntityOutcome], *, has_moved: bool, has_lost: bool
 ) -> JobEffect:
     had, has = (sum(len(each.nodes) - len(each.orphaned) for each in side) for side in (before, after))
     if has_lost:
         return "stops"
     if has < had:
-        return "waits" if _waiting(after) > _waiting(before) else "stops"
+        return "waits" if _unbound_pod_count(after) > _unbound_pod_count(before) else "stops"
     if any(each.verdict == CANNOT_TELL for each in after):
         return "unknown"
     if any(each.evicted for each in before) and not any(each.evicted for each in after):
@@ -101,5 +101,5 @@ def _effect(
     return "starts" if has > had else "moves" if has_moved else "differs"
 
 
-def _waiting(outcomes: Sequence[EntityOutcome]) -> int:
+def _unbound_pod_count(outcomes: Sequence[EntityOutcome]) -> int:
     return sum(each.pods - each.bound for each in outcomes)

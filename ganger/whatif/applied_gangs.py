@@ -14,25 +14,29 @@ from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 
 
-def is_gang(manifest: Mapping[str, Any]) -> bool:
-    """Whether it is the PodGroup of Volcano, KAI or scheduler-plugins."""
+def is_third_party_pod_group(manifest: Mapping[str, Any]) -> bool:
+    """Return True if `manifest` is a PodGroup of Volcano, KAI or scheduler-plugins."""
     adapter = adapter_for_kind(str(manifest.get("apiVersion")).rpartition("/")[0], str(manifest.get("kind")))
     return adapter is not None and not isinstance(adapter, Kueue)
 
 
-def apply_gang(cluster: Cluster, manifest: dict[str, Any]) -> RequestOutcome:
-    """A PodGroup that exists keeps its uid and its status. Raises BadRequest if `manifest` is invalid."""
+def apply_pod_group(cluster: Cluster, manifest: dict[str, Any]) -> RequestOutcome:
+    """Apply a PodGroup; an existing one retains its uid and status. Raises BadRequest if it is invalid."""
     group, _, version = manifest["apiVersion"].rpartition("/")
     kind = Kind(name=manifest["kind"], group=group, versions=(version,), plural="podgroups")
     name, state = manifest_name(manifest), cluster.state
     namespace = manifest["metadata"].get("namespace") or "default"
     key, trial = f"{namespace}/{name}", Trial(cluster, state, cluster.clock.now())
-    known, read = (
+    existing, read = (
         state.groups.get(key) or state.composites.get(key),
         state.read_objects.get(kind.qualified_name, {}),
     )
-    metadata = {"name": name, "namespace": namespace, "uid": trial.new_uid() if known is None else known.uid}
+    metadata = {
+        "name": name,
+        "namespace": namespace,
+        "uid": trial.new_uid() if existing is None else existing.uid,
+    }
     status = read[key].manifest.get("status") if key in read else None
     wanted = {**manifest, "metadata": {**manifest["metadata"], **metadata}, "status": status or {}}
     cluster.append(observed_events_for(trial, [wanted]), actor=USER)
-    return RequestOutcome(kind, key, "created" if known is None else "configured", manifest)
+    return RequestOutcome(kind, key, "created" if existing is None else "configured", manifest)

@@ -18,23 +18,23 @@ from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 
 
-def kind_to_delete(word: str) -> Kind:
+def parse_kind_to_delete(word: str) -> Kind:
     """One of ganger's own kinds, or else a kind of job that is called `word`. The cluster may know it."""
     return find_kind(word) or _kind_of_job(word)
 
 
-def delete_any(cluster: Cluster, targets: Iterable[tuple[Kind, str]]) -> list[RequestOutcome]:
+def delete_from_fork(cluster: Cluster, targets: Iterable[tuple[Kind, str]]) -> list[RequestOutcome]:
     """Delete objects of a fork, by kind and key. The Pods of a job go at once. Raises NotFound."""
     objects: list[tuple[Kind, str]] = []
     outcomes: list[RequestOutcome] = []
     for kind, key in dict.fromkeys(targets):
-        if kind is NAMESPACE and cluster.state.observed is not None:  # a simulated one keeps its objects
+        if kind is NAMESPACE and cluster.state.observed is not None:  # a simulated one retains its objects
             outcomes += _delete_jobs(cluster, all_jobs(cluster, cluster.state, key))
         if find_kind(kind.name) is not None:
             objects.append((kind, key))
             continue
         namespace, _, name = key.partition("/")
-        found = JobFinder(cluster, cluster.state, namespace, only=True).of_kind(kind.name, name)
+        found = JobFinder(cluster, cluster.state, namespace, only=True).find_of_kind(kind.name, name)
         if not isinstance(found, Ref):
             objects += ((each.kind, each.key) for each in found)
         elif deleted := _delete_jobs(cluster, [found]):
@@ -45,16 +45,16 @@ def delete_any(cluster: Cluster, targets: Iterable[tuple[Kind, str]]) -> list[Re
 
 
 def _delete_jobs(cluster: Cluster, jobs: Iterable[Ref]) -> list[RequestOutcome]:
-    """The outcomes of those that still have an object. Jobs can share a group, which goes once."""
+    """Delete the `jobs` that still have an object, and return their outcomes. A shared group goes once."""
     cases = (Case(cluster, cluster.state, cluster.clock.now(), ref) for ref in jobs)
-    gone = {case.ref: payloads for case in cases if (payloads := list(_gone_with(case)))}
+    gone = {case.ref: payloads for case in cases if (payloads := list(_deletion_events(case)))}
     if gone:
         cluster.append(list(dict.fromkeys(chain.from_iterable(gone.values()))), actor=USER)
     return [RequestOutcome(_kind_of_job(ref.kind), ref.key, "deleted", None) for ref in gone]
 
 
-def _gone_with(case: Case) -> Iterator[Payload]:
-    """Its Workload goes with it, and gives back its quota."""
+def _deletion_events(case: Case) -> Iterator[Payload]:
+    """Yield the events that delete a job and its Kueue Workload, which releases its quota."""
     yield from job_deletion_events(case.job)
     if (workload := stored_workload(case)) is not None:
         metadata = workload["metadata"]

@@ -1,4 +1,4 @@
-"""Evictions from nodes in a fork: a drain, which keeps to budgets, and a new NoExecute taint.
+"""Evictions from nodes in a fork: a drain, which respects budgets, and a new NoExecute taint.
 
 kubectl lists the Pods of a node once, and asks for each eviction until it is granted. The API server grants
 one while the budget of the Pod has more healthy Pods than it needs. So a budget is spent Pod by Pod, and
@@ -30,8 +30,8 @@ from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.whatif.gangs_below_minimum import BelowMinimum
 from ganger.worker.cluster import Cluster, random_uid
 
-_MIRROR: Final = "kubernetes.io/config.mirror"
-_OF_TEMPLATE: Final = ("annotations", "labels", "namespace", "ownerReferences")
+_MIRROR_ANNOTATION: Final = "kubernetes.io/config.mirror"
+_TEMPLATE_METADATA: Final = ("annotations", "labels", "namespace", "ownerReferences")
 
 
 class DrainedPod(WhatIfPart, frozen=True, kw_only=True):
@@ -63,98 +63,105 @@ class Drain:
 
     def __init__(self, fork: Fork, before: State, nodes: Collection[str]) -> None:
         self._fork = fork
-        pods = pods_on(fork.cluster, nodes) if nodes else []
-        self._left = {pod.key: (pod.uid, manifest) for pod, manifest in pods if not belongs_to_node(manifest)}
+        pods = active_pods_on_nodes(fork.cluster, nodes) if nodes else []
+        self._left = {
+            pod.key: (pod.uid, manifest) for pod, manifest in pods if not is_daemon_or_mirror_pod(manifest)
+        }
         self._ignored = len(pods) - len(self._left)
         self._budgets = {
-            pod.key: [key for key, budget in sorted(fork.state.budgets.items()) if _covers(budget, pod)]
+            pod.key: [
+                key for key, budget in sorted(fork.state.budgets.items()) if _budget_covers_pod(budget, pod)
+            ]
             for pod, _ in pods
             if pod.key in self._left
         }
         concerned = {key for keys in self._budgets.values() for key in keys}
-        self._needed = {key: _needed(fork, before, fork.state.budgets[key]) for key in concerned}
+        self._needed = {
+            key: _required_healthy_pods(fork, before, fork.state.budgets[key]) for key in concerned
+        }
         self._evicted: list[DrainedPod] = []
         self._below: dict[str, BelowMinimum] = {}
 
-    def can_go_on(self) -> bool:
-        """Whether an eviction would be granted now."""
-        return any(self._granted())
+    def can_evict_now(self) -> bool:
+        return any(self._evictable_pods())
 
-    def evict(self) -> bool:
+    def evict_allowed_pods(self) -> bool:
         """Make all evictions that are granted now; False if there is none."""
-        pods, cluster = list(self._granted()), self._fork.cluster
+        pods, cluster = list(self._evictable_pods()), self._fork.cluster
         if not pods:
             return False
-        self._note_gangs(pods)
+        self._record_gangs_below_minimum(pods)
         batch, again = cluster.new_batch(), []
         for pod in pods:
             _, manifest = self._left.pop(pod.key)
             metadata = manifest["metadata"]
             batch.remove(POD, pod.key)
-            if replaced := _controller(metadata) is not None:
-                again.append(made_again(manifest, pod.name, random_uid(), batch.now, group=pod.group))
+            if replaced := _controller_reference(metadata) is not None:
+                again.append(
+                    replacement_pod_event(manifest, pod.name, random_uid(), batch.now, group=pod.group)
+                )
             job = f"PodGroup/{pod.group}" if pod.group else owning_job_of(metadata) or pod.subject
             self._evicted.append(DrainedPod(pod=pod.key, job=job, node=str(pod.node), replaced=replaced))
         cluster.append([*batch.payloads, *again], actor=USER)
         return True
 
     def outcome(self, *, is_final: bool) -> DrainOutcome:
-        """Raises BadRequest if Pods are left although the fork `is_final`: kubectl would wait for ever."""
+        """Return the result. Raises BadRequest if Pods remain and `is_final`: kubectl would never end."""
         state = self._fork.state
-        held = next(map(self._refusal, self._remaining()), "")
-        if held and is_final:
-            raise BadRequest(held)
+        blocker = next(map(self._blocked_eviction_message, self._remaining_pods()), "")
+        if blocker and is_final:
+            raise BadRequest(blocker)
         return DrainOutcome(
             evicted=tuple(self._evicted),
             ignored=self._ignored,
             below_minimum=tuple(each for _, each in sorted(self._below.items())),
-            unfinished=held,
+            unfinished=blocker,
             unread_budgets=state.observed is not None and not state.budgets,
         )
 
-    def _remaining(self) -> Iterator[Pod]:
+    def _remaining_pods(self) -> Iterator[Pod]:
         for key, (uid, _) in self._left.items():
             pod = self._fork.state.pods.get(key)
             if pod is not None and pod.uid == uid and is_active(pod):
                 yield pod
 
     def _budgets_of(self, pod: Pod) -> list[str]:
-        """No budget is asked for a Pod that has not started."""
+        """Return the keys of the budgets that cover `pod`. None applies to a Pod that has not started."""
         budgets = self._fork.state.budgets
         return [] if pod.phase == "Pending" else [key for key in self._budgets[pod.key] if key in budgets]
 
-    def _granted(self) -> Iterator[Pod]:
+    def _evictable_pods(self) -> Iterator[Pod]:
         state = self._fork.state
         spare: dict[str, int] = {}
-        for pod in self._remaining():
+        for pod in self._remaining_pods():
             match self._budgets_of(pod):
                 case []:
                     yield pod
                 case [key]:
                     if key not in spare:
-                        spare[key] = _healthy(state.budgets[key], state) - self._needed[key]
+                        spare[key] = _healthy_pod_count(state.budgets[key], state) - self._needed[key]
                     if spare[key] > 0:
                         spare[key] -= 1
                         yield pod
                 case _:
                     pass  # the API server evicts no Pod that has several budgets
 
-    def _refusal(self, pod: Pod) -> str:
+    def _blocked_eviction_message(self, pod: Pod) -> str:
         state, keys = self._fork.state, self._budgets_of(pod)
         start = f"cannot drain node {pod.node}"
         if len(keys) > 1:
             return f"{start}: Pod {pod.key} has more than one PodDisruptionBudget: {', '.join(keys)}"
         if not keys:
             return f"{start}: Pod {pod.key} was not evicted yet"
-        told = f"{start}: PodDisruptionBudget {keys[0]} does not allow the eviction of Pod {pod.key}"
+        message = f"{start}: PodDisruptionBudget {keys[0]} does not allow the eviction of Pod {pod.key}"
         spent = [each for each in self._evicted if keys[0] in self._budgets[each.pod]]
         if not spent:
-            return told
+            return message
         waits = any(each.pod in state.pods and state.pods[each.pod].node is None for each in spent)
         why = "a replacement gets no node" if waits else "too few Pods run again"
-        return f"{told}: after {len(spent)} {by_count(len(spent), 'eviction', 'evictions')}, {why}"
+        return f"{message}: after {len(spent)} {by_count(len(spent), 'eviction', 'evictions')}, {why}"
 
-    def _note_gangs(self, leaving: list[Pod]) -> None:
+    def _record_gangs_below_minimum(self, leaving: list[Pod]) -> None:
         state = self._fork.state
         for key, number in Counter(pod.group for pod in leaving if pod.group).items():
             group, running = state.groups.get(key), len(state.members_of(key).bound)
@@ -164,22 +171,24 @@ class Drain:
                 )
 
 
-def pods_on(cluster: Cluster, nodes: Collection[str]) -> list[tuple[Pod, Mapping[str, Any]]]:
+def active_pods_on_nodes(cluster: Cluster, nodes: Collection[str]) -> list[tuple[Pod, Mapping[str, Any]]]:
     """The Pods on `nodes` that neither have ended nor are being deleted, by key, with their manifests."""
     pods = [pod for pod in cluster.state.pods.values() if pod.bound_to in nodes and is_active(pod)]
     manifests = cluster.manifests_at({pod.manifest for pod in pods})
     return [(pod, manifests[pod.manifest]) for pod in sorted(pods, key=lambda pod: pod.key)]
 
 
-def belongs_to_node(manifest: Mapping[str, Any]) -> bool:
-    """Whether it is a DaemonSet Pod or a mirror Pod. Of the latter, a record keeps only the owner."""
+def is_daemon_or_mirror_pod(manifest: Mapping[str, Any]) -> bool:
+    """Return True for a DaemonSet Pod or a mirror Pod. A record has only the owner of a mirror Pod."""
     metadata = manifest["metadata"]
-    owner = _controller(metadata) or {}
+    owner = _controller_reference(metadata) or {}
     is_daemon = owner.get("kind") == "DaemonSet" and owner.get("apiVersion", "apps/v1") == "apps/v1"
-    return is_daemon or owner.get("kind") == "Node" or _MIRROR in (metadata.get("annotations") or {})
+    return (
+        is_daemon or owner.get("kind") == "Node" or _MIRROR_ANNOTATION in (metadata.get("annotations") or {})
+    )
 
 
-def made_again(
+def replacement_pod_event(
     manifest: Mapping[str, Any],
     name: str,
     uid: str,
@@ -189,7 +198,7 @@ def made_again(
     node: str | None = None,
 ) -> PodAdded:
     """A new Pod of the same template as the Pod `manifest`. It waits for the scheduler, or is on `node`."""
-    metadata = {field: value for field, value in manifest["metadata"].items() if field in _OF_TEMPLATE}
+    metadata = {field: value for field, value in manifest["metadata"].items() if field in _TEMPLATE_METADATA}
     metadata |= {"name": name, "uid": uid, "creationTimestamp": rfc3339(now)}
     spec = {field: value for field, value in manifest["spec"].items() if field != "nodeName"}
     if node is not None:
@@ -199,35 +208,35 @@ def made_again(
     return PodAdded(key=key, group=group, node=node, object=Raw(canonical_json(body)))
 
 
-def _controller(metadata: Mapping[str, Any]) -> Mapping[str, Any] | None:
+def _controller_reference(metadata: Mapping[str, Any]) -> Mapping[str, Any] | None:
     return next((each for each in metadata.get("ownerReferences") or () if each.get("controller")), None)
 
 
-def _covers(budget: DisruptionBudget, pod: Pod) -> bool:
+def _budget_covers_pod(budget: DisruptionBudget, pod: Pod) -> bool:
     """For an eviction, unlike a preemption, an empty selector covers the whole namespace."""
     if budget.selector is None or pod.namespace != budget.namespace:
         return False
     return selects_labels(budget.selector, dict(pod.labels))
 
 
-def _covered(budget: DisruptionBudget, state: State) -> list[Pod]:
-    return [pod for pod in state.pods.values() if _covers(budget, pod) and not pod.terminal]
+def _covered_pods(budget: DisruptionBudget, state: State) -> list[Pod]:
+    return [pod for pod in state.pods.values() if _budget_covers_pod(budget, pod) and not pod.terminal]
 
 
-def _healthy(budget: DisruptionBudget, state: State) -> int:
-    return budget_status_among(budget, _covered(budget, state)).healthy
+def _healthy_pod_count(budget: DisruptionBudget, state: State) -> int:
+    return budget_status_among(budget, _covered_pods(budget, state)).healthy
 
 
-def _needed(fork: Fork, before: State, budget: DisruptionBudget) -> int:
-    """How many Pods of `budget` must keep running.
+def _required_healthy_pods(fork: Fork, before: State, budget: DisruptionBudget) -> int:
+    """Return the number of Pods of `budget` that must stay running.
 
     Its status also knows which Pods are not ready, so that decides, unless the change has edited the budget.
     """
     if budget.observed is None or before.budgets.get(budget.key) != budget:
-        return budget_status_among(budget, _covered(budget, fork.state)).desired
+        return budget_status_among(budget, _covered_pods(budget, fork.state)).desired
     status = (fork.cluster.new_batch().get("PodDisruptionBudget", budget.key) or {}).get("status") or {}
     lacking = max(0, status.get("desiredHealthy", 0) - status.get("currentHealthy", 0))
-    return _healthy(budget, before) - (budget.observed.allowed or -lacking)
+    return _healthy_pod_count(budget, before) - (budget.observed.allowed or -lacking)
 
 
 # Pods that Kubernetes would evict because of a new NoExecute taint. Here they stay.

@@ -22,7 +22,7 @@ class BelowMinimum(WhatIfPart, frozen=True, kw_only=True):
     left: int
 
 
-def below_minimum(without: State, changed: State) -> Iterator[BelowMinimum]:
+def gangs_below_minimum(without: State, changed: State) -> Iterator[BelowMinimum]:
     """The gangs that have their minimum in `without`, but not in `changed`, by name."""
     before, after = _MemberCounts(without), _MemberCounts(changed)
     for kind in (COMPOSITE, POD_GROUP):
@@ -30,7 +30,7 @@ def below_minimum(without: State, changed: State) -> Iterator[BelowMinimum]:
             same = without.groups_of(kind).get(key)
             if group.policy != "gang" or same is None:
                 continue
-            members, left = before.of(same), after.of(group)
+            members, left = before.member_count(same), after.member_count(group)
             if left < group.min_count <= members:
                 yield BelowMinimum(group=group.subject, minimum=group.min_count, members=members, left=left)
 
@@ -42,12 +42,11 @@ class _MemberCounts:
         self._state = state
         self._succeeded = Counter(pod.group for pod in state.pods.values() if pod.phase == "Succeeded")
 
-    def of(self, group: Group) -> int:
-        """How many members `group` has."""
-        return self._count(self._state.forest.tree(group))
+    def member_count(self, group: Group) -> int:
+        return self._count_in_tree(self._state.forest.tree(group))
 
-    def _count(self, tree: Tree) -> int:
+    def _count_in_tree(self, tree: Tree) -> int:
         key = tree.group.key
         if tree.group.kind == POD_GROUP:
             return self._state.members_of(key).created_count + self._succeeded[key]
-        return sum(self._count(child) >= child.group.min_count for child in tree.children)
+        return sum(self._count_in_tree(child) >= child.group.min_count for child in tree.children)

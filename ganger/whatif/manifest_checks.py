@@ -23,7 +23,7 @@ from ganger.domain.workloads.validation.placeholders import (
 _OLD_ZONE: Final = "US/Pacific"
 
 
-def check_manifest(
+def validate_submitted_manifest(
     manifest: Mapping[str, Any], readers: Readers = READER_OF, *, is_accepted: bool = False
 ) -> None:
     """Raise BadRequest if `manifest` has a placeholder, is an invalid job or Pod, or wants too many Pods.
@@ -35,11 +35,11 @@ def check_manifest(
     hint = ". If it is valid, check the paths in its JobKind" if is_of_user else ""
     if not (is_accepted and is_built_in_kind(manifest)):
         found = list(manifest_faults(manifest, readers, is_accepted=is_accepted))
-        raise_if_invalid(manifest, found or _zone_faults(manifest), hint)
-    raise_if_invalid(manifest, _size_faults(manifest, readers), hint)
+        raise_if_invalid(manifest, found or _time_zone_faults(manifest), hint)
+    raise_if_invalid(manifest, _pod_count_faults(manifest, readers), hint)
 
 
-def _zone_faults(manifest: Mapping[str, Any]) -> Faults:
+def _time_zone_faults(manifest: Mapping[str, Any]) -> Faults:
     """Yield the unknown time zone of a schedule. Not every machine has all names, so some cannot tell."""
     for path, parent, field, name in walk_leaf_values(manifest):
         if (parent, field) == ("spec", "timeZone") and qualified_kind(manifest) in READER_OF:
@@ -48,7 +48,7 @@ def _zone_faults(manifest: Mapping[str, Any]) -> Faults:
                 yield faults.invalid(path, name, "unknown time zone: must be a name such as Europe/Berlin")
 
 
-def _size_faults(manifest: Mapping[str, Any], readers: Readers) -> list[FieldError]:
+def _pod_count_faults(manifest: Mapping[str, Any], readers: Readers) -> list[FieldError]:
     if (reader := readers.get(qualified_kind(manifest))) is None:
         return []
     try:

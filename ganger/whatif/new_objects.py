@@ -26,11 +26,11 @@ from ganger.domain.workloads.jobs.reader import JobPart, PodRole
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.queues.kueue.reading import has_queues
 from ganger.domain.workloads.validation.manifest_faults import raise_if_invalid
+from ganger.whatif.controller_objects import blocks_or_is_unknown, objects_for_pods
 from ganger.whatif.forking.forks import Fork
-from ganger.whatif.kueue_turns import case_in
-from ganger.whatif.made_objects import stops_or_doubts, with_pods
+from ganger.whatif.kueue_cycles import case_in_fork
 from ganger.whatif.submissions import Submission
-from ganger.whatif.unchecked import unchecked_queues
+from ganger.whatif.unchecked import unchecked_queue_clauses
 from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
 from ganger.why.checks.runner import findings_of
@@ -40,14 +40,14 @@ from ganger.why.trial.planned_claims import PlannedClaims
 from ganger.why.trial.trial import Trial
 from ganger.worker.batch import RequestOutcome
 
-MOST_PODS: Final = 100
+MAX_SINGLE_PODS: Final = 100
 """Only so many single Pods of a change are judged one by one."""
 
 
-def admit_new(
+def admit_new_objects(
     without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome], accepted: Container[str] = ()
 ) -> list[Submission]:
-    """Returns the Pods without a controller, which are jobs of their own. Raises BadRequest for a refusal.
+    """Admit new jobs and Pods; return the Pods without a controller. Raises BadRequest for a refusal.
 
     The objects whose subjects are `accepted` have passed the real admission in a dry run.
     """
@@ -57,35 +57,37 @@ def admit_new(
     if changed.state.observed is None:
         return []
 
-    def has_passed(ref: Ref) -> bool:  # a dry run does not see a default queue among the manifests
+    def passed_dry_run(ref: Ref) -> bool:  # a dry run does not see a default queue among the manifests
         had, has = (kueue.has_default_queue(each.state, ref.namespace) for each in (without, changed))
         return ref.subject in accepted and had >= has
 
     new = [each for each in outcomes if each.change == "created" and each.object is not None]
     for each in new:
         if each.kind.qualified_name in readers_in(changed.state):
-            _pass_kueue_webhook(changed, each, has_passed(Ref.parse(f"{each.kind.name}/{each.key}")))
+            _apply_kueue_webhook(changed, each, passed_dry_run(Ref.parse(f"{each.kind.name}/{each.key}")))
     records = (changed.state.pods.get(each.key) for each in new if each.kind is POD)
     manifests = (changed.cluster.manifest_at(pod.manifest) for pod in records if pod and pod.node is None)
-    pods = [_as_pod(each) for each in manifests if not each["metadata"].get("ownerReferences")]
-    if checked := [changed.state.pods[_ref_of(pod).key] for pod in pods[:MOST_PODS]]:
-        changed.cluster.append([_gone(each) for each in checked], actor=USER)  # they come again, in turn
+    pods = [_with_pod_type_meta(each) for each in manifests if not each["metadata"].get("ownerReferences")]
+    if checked := [changed.state.pods[_pod_ref(pod).key] for pod in pods[:MAX_SINGLE_PODS]]:
+        # They come again, in turn.
+        changed.cluster.append([_pod_deleted_event(each) for each in checked], actor=USER)
     gated: list[Manifest] = []
     found = [
-        _admit_pod(without, changed, pod, gated.append, has_passed(_ref_of(pod))) for pod in pods[:MOST_PODS]
+        _admit_pod(without, changed, pod, gated.append, passed_dry_run(_pod_ref(pod)))
+        for pod in pods[:MAX_SINGLE_PODS]
     ]
-    doubts = dict(_add_with_workloads(changed, gated))
+    doubts = dict(_add_pods_with_workloads(changed, gated))
     return [
         *(each._replace(not_judged=doubts.get(each.ref, each.not_judged)) for each in found),
         *(
-            Submission(_ref_of(pod), (), 1, f"only {MOST_PODS} single Pods are checked")
-            for pod in pods[MOST_PODS:]
+            Submission(_pod_ref(pod), (), 1, f"only {MAX_SINGLE_PODS} single Pods are checked")
+            for pod in pods[MAX_SINGLE_PODS:]
         ),
     ]
 
 
-def _pass_kueue_webhook(fork: Fork, job: RequestOutcome, has_passed: bool) -> None:
-    """Raises BadRequest if the webhook would refuse the job."""
+def _apply_kueue_webhook(fork: Fork, job: RequestOutcome, has_passed: bool) -> None:
+    """Add Kueue's queue labels to the job. Raises BadRequest if the webhook would refuse it."""
     reader, state = readers_in(fork.state)[job.kind.qualified_name], fork.state
     declared = reader.declared
     stored = state.read_objects[declared.name][job.key]
@@ -112,11 +114,15 @@ def _admit_pod(
 
     A Pod that `has_passed` a dry run is complete. But that run did not count the other Pods against a quota.
     """
-    ref, state = _ref_of(written), fork.state
+    ref, state = _pod_ref(written), fork.state
     assumed = () if has_passed else describe_added_tolerations(state, written["spec"])
-    case = _Uncreated.of(fork, ref, written, original=_Uncreated.of(without, ref, written))
+    case = _UncreatedPodCase.from_manifest(
+        fork, ref, written, original=_UncreatedPodCase.from_manifest(without, ref, written)
+    )
     if refusals := [
-        each for each in _refusals(case) if not has_passed or each.code == Code.CREATION_QUOTA_EXCEEDED
+        each
+        for each in _creation_refusals(case)
+        if not has_passed or each.code == Code.CREATION_QUOTA_EXCEEDED
     ]:
         return Submission(ref, refusals, 1, "", assumed=assumed)
     pod = written if has_passed else template_as_created(state, ref.namespace, written)
@@ -125,7 +131,7 @@ def _admit_pod(
     if kueue.queue_name_of(pod) and has_queues(state):
         gate(kueue.with_admission_gate(pod))
         return Submission(ref, (), 1, "", assumed=assumed)
-    made = with_pods(case, pod, [pod], 1)
+    made = objects_for_pods(case, pod, [pod], 1)
     findings = made.findings
     if made.blocked is None:
         planned = PlannedClaims(case.trial(), ref.namespace, pod["spec"]).events_for_pod(
@@ -133,41 +139,47 @@ def _admit_pod(
         )
         claims = [each for each in planned if isinstance(each, PersistentVolumeClaimAdded)]
         fork.cluster.append([*claims, *made.events], actor=USER)  # the next Pod finds their quota used
-        findings = findings or [each for each in findings_of(case_in(fork, ref)) if _is_lasting(each)]
-    after = made.blocked or case_in(fork, ref)
-    doubt = made.doubt or next(unchecked_queues(after, pod, kueue.queue_name_of(pod), is_queued=False), "")
+        findings = findings or [
+            each for each in findings_of(case_in_fork(fork, ref)) if _applies_despite_binding(each)
+        ]
+    after = made.blocked or case_in_fork(fork, ref)
+    doubt = made.doubt or next(
+        unchecked_queue_clauses(after, pod, kueue.queue_name_of(pod), is_queued=False), ""
+    )
     return Submission(ref, findings, 1, doubt, assumed=assumed, blocked=made.blocked)
 
 
-def _is_lasting(finding: Finding) -> bool:
-    """Whether it can hold also for a Pod that gets a node in a fork."""
-    return finding.stage is Stage.SCHEDULING and stops_or_doubts(finding)
+def _applies_despite_binding(finding: Finding) -> bool:
+    """Return True if `finding` can apply even to a Pod that gets a node in a fork."""
+    return finding.stage is Stage.SCHEDULING and blocks_or_is_unknown(finding)
 
 
-def _add_with_workloads(fork: Fork, gated: Sequence[Manifest]) -> Iterator[tuple[Ref, str]]:
-    """Yields the Pods that stay out of `fork` since their Workload is not known, each with the reason."""
+def _add_pods_with_workloads(fork: Fork, gated: Sequence[Manifest]) -> Iterator[tuple[Ref, str]]:
+    """Add the `gated` Pods with their Workloads. Yield those whose Workload is unknown, with the reason."""
     groups: dict[tuple[str, str], list[Manifest]] = {}
     for pod in gated:
-        ref = _ref_of(pod)
+        ref = _pod_ref(pod)
         groups.setdefault((ref.namespace, kueue.pod_group_name_of(pod) or ref.key), []).append(pod)
     for turn, pods in enumerate(groups.values(), 1):  # the times of objects have whole seconds
         try:
             workload = kueue.build_workload(fork.state, pods, fork.clock.now() + turn * SECOND)
         except ValueError as error:
-            yield from ((_ref_of(pod), str(error)) for pod in pods)
+            yield from ((_pod_ref(pod), str(error)) for pod in pods)
         else:
             trial = Trial(fork.cluster, fork.state, fork.clock.now())
             fork.cluster.append(observed_events_for(trial, [workload, *pods]), actor=USER)
 
 
 @dataclasses.dataclass(frozen=True)
-class _Uncreated(Case):
+class _UncreatedPodCase(Case):
     """A Pod that does not exist yet, seen as a job that lacks this one Pod."""
 
     written: Manifest = dataclasses.field(default_factory=dict)
 
     @classmethod
-    def of(cls, fork: Fork, ref: Ref, written: Manifest, original: Case | None = None) -> "_Uncreated":
+    def from_manifest(
+        cls, fork: Fork, ref: Ref, written: Manifest, original: Case | None = None
+    ) -> "_UncreatedPodCase":
         forked_at = fork.branch.base.position
         return cls(
             fork.cluster,
@@ -189,18 +201,18 @@ class _Uncreated(Case):
         return None
 
 
-def _refusals(case: Case) -> list[Finding]:
+def _creation_refusals(case: Case) -> list[Finding]:
     checks = (each for each in checks_of(Stage.CREATION) if each.applies(case) and not each.is_last_resort)
     return [finding for check in checks for finding in check.run(case) if finding.needs_change]
 
 
-def _as_pod(manifest: Manifest) -> Manifest:
+def _with_pod_type_meta(manifest: Manifest) -> Manifest:
     return {**manifest, "apiVersion": POD.api_version, "kind": POD.name}
 
 
-def _ref_of(pod: Manifest) -> Ref:
+def _pod_ref(pod: Manifest) -> Ref:
     return Ref(POD.name, pod["metadata"]["namespace"], pod["metadata"]["name"])
 
 
-def _gone(pod: Pod) -> PodDeleted:
+def _pod_deleted_event(pod: Pod) -> PodDeleted:
     return PodDeleted(key=pod.key, uid=pod.uid, group=pod.group)

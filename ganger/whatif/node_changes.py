@@ -11,7 +11,7 @@ from ganger.domain.kube.kinds import NODE, not_found_error
 from ganger.domain.kube.taints import NO_SCHEDULE
 from ganger.domain.log.envelope import USER
 from ganger.domain.nodes.plugins.node_unschedulable import CORDON
-from ganger.whatif.drain import belongs_to_node, made_again, pods_on
+from ganger.whatif.drain import active_pods_on_nodes, is_daemon_or_mirror_pod, replacement_pod_event
 from ganger.why.counterfactuals.more_nodes import become_new_node, driver_copy_edits
 from ganger.why.trial.editing import apply_edit
 from ganger.worker.batch import RequestOutcome
@@ -21,7 +21,7 @@ MOST_NEW_NODES: Final = 5_000
 """As many as Kubernetes supports in a cluster."""
 
 
-class NodesLike(NamedTuple):
+class NodeCopies(NamedTuple):
     number: int
     like: str
 
@@ -29,11 +29,11 @@ class NodesLike(NamedTuple):
 class NodeChanges(NamedTuple):
     """Nodes to add, to cordon and to drain, by name."""
 
-    add: Sequence[NodesLike] = ()
+    add: Sequence[NodeCopies] = ()
     cordon: Sequence[str] = ()
     drain: Sequence[str] = ()
 
-    def check(self) -> None:
+    def validate(self) -> None:
         """Raise BadRequest for a wrong number of new nodes."""
         for number in (*(each.number for each in self.add), sum(each.number for each in self.add) or 1):
             if not 1 <= number <= MOST_NEW_NODES:
@@ -41,7 +41,7 @@ class NodeChanges(NamedTuple):
                     f"number of nodes to add: Invalid value: {number}: must be from 1 to {MOST_NEW_NODES}"
                 )
 
-    def make(self, cluster: Cluster) -> tuple[list[RequestOutcome], set[str]]:
+    def apply_to_cluster(self, cluster: Cluster) -> tuple[list[RequestOutcome], set[str]]:
         """Add nodes, then cordon, also the nodes to drain. Raises NotFound.
 
         Also returns the Pods that come with the new nodes, as `Pod/namespace/name`.
@@ -49,11 +49,11 @@ class NodeChanges(NamedTuple):
         outcomes: list[RequestOutcome] = []
         daemons: set[str] = set()
         for each in self.add:
-            names = _add(cluster, each)
-            daemons.update(_start_daemons(cluster, each.like, names))
+            names = _add_node_copies(cluster, each)
+            daemons.update(_copy_daemon_pods(cluster, each.like, names))
             outcomes += [RequestOutcome(NODE, name, "created", None) for name in names]
         for name in dict.fromkeys((*self.cordon, *self.drain)):
-            _cordon(cluster, name)
+            _cordon_node(cluster, name)
             outcomes.append(RequestOutcome(NODE, name, "drained" if name in self.drain else "cordoned", None))
         return outcomes, daemons
 
@@ -61,7 +61,7 @@ class NodeChanges(NamedTuple):
 NO_NODE_CHANGES: Final = NodeChanges()
 
 
-def _add(cluster: Cluster, wanted: NodesLike) -> list[str]:
+def _add_node_copies(cluster: Cluster, wanted: NodeCopies) -> list[str]:
     state, batch, model = cluster.state, cluster.new_batch(), wanted.like
     free = (name for n in count(1) if (name := f"{model}-{n}") not in state.node_records)
     names = list(islice(free, wanted.number))
@@ -73,12 +73,12 @@ def _add(cluster: Cluster, wanted: NodesLike) -> list[str]:
     return names
 
 
-def _start_daemons(cluster: Cluster, model: str, nodes: Sequence[str]) -> Iterator[str]:
-    """The DaemonSet Pods and static Pods of `model` take their room on the new `nodes`, too."""
+def _copy_daemon_pods(cluster: Cluster, model: str, nodes: Sequence[str]) -> Iterator[str]:
+    """Copy the DaemonSet and static Pods of node `model` to the new `nodes`, and return their subjects."""
     payloads = [
-        made_again(manifest, f"{pod.name}-{node}", random_uid(), cluster.clock.now(), node=node)
-        for pod, manifest in pods_on(cluster, {model})
-        if belongs_to_node(manifest)
+        replacement_pod_event(manifest, f"{pod.name}-{node}", random_uid(), cluster.clock.now(), node=node)
+        for pod, manifest in active_pods_on_nodes(cluster, {model})
+        if is_daemon_or_mirror_pod(manifest)
         for node in nodes
     ]
     if payloads:
@@ -86,8 +86,8 @@ def _start_daemons(cluster: Cluster, model: str, nodes: Sequence[str]) -> Iterat
     return (f"Pod/{each.key}" for each in payloads)
 
 
-def _cordon(cluster: Cluster, name: str) -> None:
-    """As kubectl does, with the taint that the node controller then adds."""
+def _cordon_node(cluster: Cluster, name: str) -> None:
+    """Cordon a node as kubectl does, with the taint that the node controller then adds."""
     batch = cluster.new_batch()
     node = batch.get(NODE.name, name)
     if node is None:

@@ -1,4 +1,4 @@
-"""What waits with and without a change, grouped by cause."""
+"""The jobs that wait with and without a change, grouped by cause."""
 
 from collections.abc import Callable, Collection, Hashable, Iterable, Mapping
 from typing import Final, NamedTuple
@@ -12,7 +12,7 @@ from ganger.domain.findings.shown import render_finding
 from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
-from ganger.whatif.kueue_turns import case_in
+from ganger.whatif.kueue_cycles import case_in_fork
 from ganger.why.checks.runner import findings_of
 from ganger.why.explaining.explain import explain
 
@@ -43,7 +43,7 @@ class _Cause(NamedTuple):
 
 
 class WaitingJobs:
-    """What waits at the end of `fork`. `stopped` are jobs without Pods, with their findings if known.
+    """The jobs that wait at the end of `fork`. `stopped` are those without Pods, with any known findings.
 
     With `every`, the number of diagnoses has no limit. Grouping makes none once it is too `late`.
     """
@@ -76,10 +76,12 @@ class WaitingJobs:
         rest = (each for each in self._pods if each not in affected)
         return [*self._stopped, *sorted(rest, key=lambda each: (not each.startswith(POD_GROUP), each))]
 
-    def one(self, entity: str) -> StillWaiting:
-        return StillWaiting(entity=entity, verdict=self._verdict(entity), because=self._cause(entity).because)
+    def describe_entity(self, entity: str) -> StillWaiting:
+        return StillWaiting(
+            entity=entity, verdict=self._verdict_of(entity), because=self._main_cause(entity).because
+        )
 
-    def by_cause(
+    def group_by_cause(
         self, entities: Iterable[str], job_of: Mapping[str, str], *, merge: bool = True
     ) -> list[WaitingForCause]:
         """The jobs of `entities`, the most frequent cause first. Of jobs that are alike, one is diagnosed.
@@ -89,28 +91,28 @@ class WaitingJobs:
         alike: dict[Hashable, dict[str, str]] = {}
         seen: set[Hashable] = set()
         for entity in entities:
-            job, asked = job_of.get(entity, entity), self._asked(entity)
-            if (job, asked) not in seen:
-                seen.add((job, asked))
-                is_plain = self._verdict(entity) == VerdictKind.UNSCHEDULABLE
-                alike.setdefault(asked if is_plain else (job, asked), {})[job] = entity
-        found: dict[Hashable, tuple[str | None, str, dict[str, str]]] = {}
+            job, demand = job_of.get(entity, entity), self._demand_key(entity)
+            if (job, demand) not in seen:
+                seen.add((job, demand))
+                is_plain = self._verdict_of(entity) == VerdictKind.UNSCHEDULABLE
+                alike.setdefault(demand if is_plain else (job, demand), {})[job] = entity
+        groups: dict[Hashable, tuple[str | None, str, dict[str, str]]] = {}
         for index, jobs in enumerate(sorted(alike.values(), key=len, reverse=True)):
             first = next(iter(jobs.values()))
             if first in self._causes or ((self._every or index < _MOST_DIAGNOSES) and not self._late()):
-                code, resource, because = self._cause(first)
-                found.setdefault((code, resource) if merge else first, (code, because or code, {}))[2].update(
-                    jobs
-                )
+                code, resource, because = self._main_cause(first)
+                groups.setdefault((code, resource) if merge else first, (code, because or code, {}))[
+                    2
+                ].update(jobs)
             else:
-                found.setdefault(None, (None, "the cause was not looked up", {}))[2].update(jobs)
+                groups.setdefault(None, (None, "the cause was not looked up", {}))[2].update(jobs)
         causes = (
-            WaitingForCause(code=code, because=why, jobs=(*jobs,)) for code, why, jobs in found.values()
+            WaitingForCause(code=code, because=why, jobs=(*jobs,)) for code, why, jobs in groups.values()
         )
         return sorted(causes, key=lambda each: (each.code is None, -len(each.jobs)))
 
-    def _asked(self, entity: str) -> Hashable:
-        """Equal for entities that ask the same of the scheduler."""
+    def _demand_key(self, entity: str) -> Hashable:
+        """Return a key that is equal for entities with the same demands on the scheduler."""
         pods = self._pods.get(entity, [])
         if not pods or self._fork.state.has_claims(pods):
             return entity
@@ -121,18 +123,18 @@ class WaitingJobs:
         )
         return len(pods), rules, specs
 
-    def _verdict(self, entity: str) -> str:
+    def _verdict_of(self, entity: str) -> str:
         if entity in self._stopped:
             return str(VerdictKind.GATED)
         kind, _, key = entity.partition("/")
         return str(explain(self._fork.state, kind, key, now=self._fork.clock.now()).verdict)
 
-    def _cause(self, entity: str) -> _Cause:
+    def _main_cause(self, entity: str) -> _Cause:
         if entity not in self._causes:
             ref = Ref.parse(entity)
-            first = next(iter(self._stopped.get(entity) or findings_of(case_in(self._fork, ref))), None)
+            first = next(iter(self._stopped.get(entity) or findings_of(case_in_fork(self._fork, ref))), None)
             if first is None:
-                self._causes[entity] = _Cause(self._verdict(entity), None, None)
+                self._causes[entity] = _Cause(self._verdict_of(entity), None, None)
             else:
                 because = render_finding(first, Audience(ref.namespace)).details
                 self._causes[entity] = _Cause(first.code, first.resource, because)

@@ -21,14 +21,14 @@ from ganger.domain.workloads.jobs.reader import JobReader, PodRole
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.other_kinds import is_job_kind
 from ganger.history.lookup.jobs import all_jobs
+from ganger.whatif.controller_objects import blocks_or_is_unknown, simulate_job_controller
 from ganger.whatif.forking.forks import Fork
-from ganger.whatif.kueue_turns import case_beside, case_in
-from ganger.whatif.made_objects import objects_of_job, stops_or_doubts
+from ganger.whatif.kueue_cycles import case_in_fork, case_with_original
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.whatif.unchecked import (
-    assumptions_about,
-    doubts_about,
+    job_assumption_sentences,
     may_use_several_flavors,
+    unchecked_job_clauses,
     with_unlisted_capacity,
 )
 from ganger.why.case.case import Case
@@ -38,7 +38,7 @@ from ganger.why.trial.admitted_gangs import QueueAdditions
 from ganger.why.trial.editing import read_kind_for
 from ganger.worker.batch import RequestOutcome
 
-_EARLY: Final = (Stage.CONTROLLER, Stage.QUEUE, Stage.CREATION)
+_STAGES_BEFORE_PODS: Final = (Stage.CONTROLLER, Stage.QUEUE, Stage.CREATION)
 """The stages that decide whether a job gets Pods."""
 
 
@@ -58,7 +58,7 @@ class QueueAnswer(NamedTuple):
 class Submission(NamedTuple):
     """A job after its controller has acted: what the checks found before, and how many Pods must be bound.
 
-    `blocked` is the job with its Pods, if Volcano or KAI keeps them waiting. The fork then lacks them.
+    `blocked` is the job with its Pods, if Volcano or KAI gates them. The fork then lacks them.
     """
 
     ref: Ref
@@ -71,20 +71,20 @@ class Submission(NamedTuple):
 
     @property
     def is_stopped(self) -> bool:
-        return self.is_queued or self.blocked is not None or _stops(self.findings)
+        return self.is_queued or self.blocked is not None or _blocks_pod_creation(self.findings)
 
-    def case(self, fork: Fork) -> Case | None:
+    def case_for_fork(self, fork: Fork) -> Case | None:
         """The job in `fork`, or else with its `blocked` Pods. None for a single Pod that was refused."""
         if self.blocked is not None:
             return self.blocked
         return (
             None
             if self.ref.kind == POD.name and self.ref.key not in fork.state.pods
-            else case_in(fork, self.ref)
+            else case_in_fork(fork, self.ref)
         )
 
-    def _at_the_end(self, case: Case) -> tuple[bool, Sequence[Finding]]:
-        """Whether the Pods that it needs have nodes, and else what `why` says of it."""
+    def _final_placement(self, case: Case) -> tuple[bool, Sequence[Finding]]:
+        """Return whether the Pods that the job needs have nodes, and the findings that still apply."""
         placed = sum(pod.bound_to is not None and pod.phase != "Failed" for pod in case.job.pods)
         # Room can have come with time. But a fork also places the Pods of a scheduler that does not run.
         lasting = [
@@ -103,10 +103,10 @@ class Submission(NamedTuple):
         ]
         return False, [*lasting, *late] if late else self.findings
 
-    def result(self, fork: Fork) -> SubmittedJob:
-        """What has become of it at the end of `fork`."""
-        case = None if self.is_stopped else self.case(fork)
-        is_placed, findings = (False, self.findings) if case is None else self._at_the_end(case)
+    def final_result(self, fork: Fork) -> SubmittedJob:
+        """Return whether the job starts, and its findings, at the end of `fork`."""
+        case = None if self.is_stopped else self.case_for_fork(fork)
+        is_placed, findings = (False, self.findings) if case is None else self._final_placement(case)
         findings, more = (
             with_unlisted_capacity(at, findings) if (at := case or self.blocked) else (findings, "")
         )
@@ -128,16 +128,16 @@ class Submission(NamedTuple):
         )
 
 
-def submit(
+def submit_changed_jobs(
     without: Fork, changed: Fork, outcomes: Iterable[RequestOutcome], queued: Mapping[Ref, Submission | None]
 ) -> list[Submission]:
     """Let the controllers of the jobs among `outcomes` act, in order, unless Kueue has `queued` them."""
-    jobs = jobs_among(outcomes)
-    return [queued.get(ref) or submitted(without, changed, ref, written=jobs[ref]) for ref in jobs]
+    jobs = job_manifests_among(outcomes)
+    return [queued.get(ref) or submit_job(without, changed, ref, written=jobs[ref]) for ref in jobs]
 
 
-def jobs_among(outcomes: Iterable[RequestOutcome]) -> dict[Ref, Mapping[str, Any] | None]:
-    """Each with its manifest, as its user wrote it; None if it is deleted."""
+def job_manifests_among(outcomes: Iterable[RequestOutcome]) -> dict[Ref, Mapping[str, Any] | None]:
+    """Return the manifest of each job in `outcomes`, as its user wrote it; None if it is deleted."""
     return {
         Ref.parse(f"{one.kind.name}/{one.key}"): one.object
         for one in outcomes
@@ -145,23 +145,32 @@ def jobs_among(outcomes: Iterable[RequestOutcome]) -> dict[Ref, Mapping[str, Any
     }
 
 
-def release(
+def resubmit_stopped_jobs(
     without: Fork, changed: Fork, outcomes: Sequence[RequestOutcome], queued: Container[Ref]
 ) -> Iterator[Submission]:
     """Let the controllers of other jobs act that were stopped, if `outcomes` have or free a quota."""
     readers = readers_in(changed.state)
     read = [each for each in outcomes if each.object is not None and read_kind_for(each.object, readers)]
-    own = jobs_among(read)
-    places = {ref.namespace for each in read if (ref := Ref.parse(f"{each.kind.name}/{each.key}")) not in own}
+    changed_jobs = job_manifests_among(read)
+    places = {
+        ref.namespace
+        for each in read
+        if (ref := Ref.parse(f"{each.kind.name}/{each.key}")) not in changed_jobs
+    }
     places.update(each.key.partition("/")[0] for each in outcomes if each.object is None and "/" in each.key)
     for namespace in [""] if "" in places else sorted(places):
         for ref in all_jobs(without.cluster, without.state, namespace or None):
-            before = case_in(without, ref)
-            if ref not in own and ref not in queued and before.job.missing and _stops(findings_of(before)):
-                yield submitted(without, changed, ref)
+            before = case_in_fork(without, ref)
+            if (
+                ref not in changed_jobs
+                and ref not in queued
+                and before.job.missing
+                and _blocks_pod_creation(findings_of(before))
+            ):
+                yield submit_job(without, changed, ref)
 
 
-def submitted(
+def submit_job(
     without: Fork,
     fork: Fork,
     ref: Ref,
@@ -173,15 +182,15 @@ def submitted(
 
     `written` is the job as its user wrote it.
     """
-    case = case_beside(without, case_in(fork, ref))
+    case = case_with_original(without, case_in_fork(fork, ref))
     job, facts = case.job, case.job.parts[0].facts if case.job.parts else None
-    findings = list(filter(stops_or_doubts, findings_of(case)))
+    findings = list(filter(blocks_or_is_unknown, findings_of(case)))
     roles: Sequence[PodRole] = job.missing if job.pods or facts is None else facts.roles
     needed = (job.needed if job.pods else (facts and facts.minimum) or sum(one.number for one in roles)) or 0
     if queue is not None and (queue.placings is not None or queue.doubt):
         findings = [each for each in findings if each.stage is not Stage.QUEUE]
         roles, needed = queue.roles, queue.needed
-    assumed = tuple(assumptions_about(case, written))
+    assumed = tuple(job_assumption_sentences(case, written))
     if queue is not None and not queue.admits:
         if may_use_several_flavors(case, findings, written):
             findings = [each for each in findings if each.stage is not Stage.QUEUE]
@@ -189,26 +198,29 @@ def submitted(
                 doubt="no flavor has quota for all its Pods, but Kueue admits them one by one"
             )
         return Submission(ref, findings, needed, queue.doubt, is_queued=True, assumed=assumed)
-    if _stops(findings):
+    if _blocks_pod_creation(findings):
         return Submission(ref, findings, needed, "", assumed=assumed)
-    roles = _with_annotations(roles, written, job.parts[0].reader if job.parts else None)
-    made = objects_of_job(case, written, roles, needed, queue.placings if queue else None)
-    if made.events:
-        with preserve_ownership_index(fork.state, case.makers, made.events):
-            fork.cluster.append(made.events, actor=USER)
-    if made.blocked is not None:
+    roles = _with_template_metadata(roles, written, job.parts[0].reader if job.parts else None)
+    created = simulate_job_controller(case, written, roles, needed, queue.placings if queue else None)
+    if created.events:
+        with preserve_ownership_index(fork.state, case.makers, created.events):
+            fork.cluster.append(created.events, actor=USER)
+    if created.blocked is not None:
         findings = [each for each in findings if each.stage is not Stage.SCHEDULING]
-    findings += (each for each in made.findings if each not in findings)
-    doubts = made.doubt, *doubts_about(case, case_in(fork, ref), written, is_queued=queue is not None)
+    findings += (each for each in created.findings if each not in findings)
+    doubts = (
+        created.doubt,
+        *unchecked_job_clauses(case, case_in_fork(fork, ref), written, is_queued=queue is not None),
+    )
     return Submission(
-        ref, findings, needed, next(filter(None, doubts), ""), assumed=assumed, blocked=made.blocked
+        ref, findings, needed, next(filter(None, doubts), ""), assumed=assumed, blocked=created.blocked
     )
 
 
-def _with_annotations(
+def _with_template_metadata(
     roles: Sequence[PodRole], written: Mapping[str, Any] | None, reader: JobReader | None
 ) -> Sequence[PodRole]:
-    """A log keeps only some annotations of a template. Others can name a Queue."""
+    """Return `roles` with the metadata as `written`. A log drops annotations that can name a Queue."""
     if written is None or reader is None:
         return roles
     whole = {each.name.lower(): each.template for each in read_job_facts(reader, written).roles}
@@ -220,5 +232,5 @@ def _with_annotations(
     ]
 
 
-def _stops(findings: Iterable[Finding]) -> bool:
-    return any(each.needs_change and each.stage in _EARLY for each in findings)
+def _blocks_pod_creation(findings: Iterable[Finding]) -> bool:
+    return any(each.needs_change and each.stage in _STAGES_BEFORE_PODS for each in findings)

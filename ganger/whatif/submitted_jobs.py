@@ -1,4 +1,4 @@
-"""What `whatif` says of a job among the manifests of its change."""
+"""The answer of `whatif` for a job among the manifests of its change."""
 
 from collections.abc import Mapping
 from typing import Final
@@ -52,7 +52,7 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
 
     @property
     def names(self) -> set[str]:
-        """All subjects that stand for it."""
+        """Return the job's subject, and the groups and Pods by which other lists name it."""
         return {self.subject, *self.listed_as}
 
     @property
@@ -61,7 +61,7 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
         causes = (each.summary for each in self.findings if each.status is not Effect.UNKNOWN)
         return self.not_judged or next(causes, "")
 
-    def after(self, dry_run: DryRun) -> "SubmittedJob":
+    def with_dry_run(self, dry_run: DryRun) -> "SubmittedJob":
         """Add the server's warnings. An unchecked job gets no answer, and any unchecked object no yes."""
         own = (why for name, why in dry_run.unchecked.items() if self.subject == name)
         others = (f"{name} is not checked: {why}" for name, why in dry_run.unchecked.items() if self.starts)
@@ -70,7 +70,7 @@ class SubmittedJob(WhatIfPart, frozen=True, kw_only=True):
             return replace(job, starts=None, not_judged=doubt)
         return job
 
-    def cut_short(self) -> "SubmittedJob":
+    def with_deadline_exceeded(self) -> "SubmittedJob":
         """The answer if the simulation has not ended: Pods that wait for nodes may still get them."""
         stages = {each.stage for each in self.findings if each.status is Effect.WOULD_BLOCK}
         if self.starts is not False or stages - {Stage.SCHEDULING}:

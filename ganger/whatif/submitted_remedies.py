@@ -21,7 +21,7 @@ from ganger.domain.log.events import PodDeleted
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.whatif.submitted_jobs import SubmittedJob
-from ganger.whatif.unchecked import with_extenders, with_unlisted_capacity
+from ganger.whatif.unchecked import with_extender_resources, with_unlisted_capacity
 from ganger.why.answer.shown_remedies import helpful_changes
 from ganger.why.case.case import Case
 from ganger.why.case.job_edits import follow_up_step_clause
@@ -29,52 +29,56 @@ from ganger.why.checks.runner import findings_of
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import findings_with_advice
 
-_CHANGING: Final = frozenset({"annotate", "delete", "label", "patch", "scale", "taint", "uncordon"})
+_MUTATING_VERBS: Final = frozenset({"annotate", "delete", "label", "patch", "scale", "taint", "uncordon"})
 _KINDS_OF_GROUPS: Final = (POD_GROUP.name, COMPOSITE_POD_GROUP.name, WORKLOAD.name)
-_AGAIN: Final = re.compile(r", and (?:create|submit) (?:it|them) again|, after you delete it")
+_RESUBMIT_PATTERN: Final = re.compile(r", and (?:create|submit) (?:it|them) again|, after you delete it")
 
 
-def with_help(
+def with_remedies(
     job: SubmittedJob, case: Case, *, before: State, applied: Mapping[Ref, str], late: Callable[[], bool]
 ) -> SubmittedJob:
-    """`job`, which `case` is about, with what would help.
+    """Return `job`, which `case` is about, with the remedies that would start it.
 
     `before` is the cluster without the change, and `applied` says what the change did to each of its objects.
     """
     case = case.for_its_scheduler()
     limits = with_unlisted_capacity(case, findings_of(case))[0]
-    case = with_extenders(case)
-    found = findings_with_advice(case, SearchBudget(None, late))
+    case = with_extender_resources(case)
+    search = findings_with_advice(case, SearchBudget(None, late))
     remedies = [one for each in limits if each.code == Code.SCHEDULING_NO_SCALE_UP for one in each.remedies]
-    remedies += [each for each in found.remedies if each not in remedies]
-    made = {ref for ref, change in applied.items() if change == "created"}
-    if Ref.parse(job.subject) in made:
-        remedies += _for_all_pods(case, {each.kind for each in remedies}, late)
-        made.update(_made_for(case.job, before))
-        remedies = [_before_submission(case, each, made) for each in remedies]
+    remedies += [each for each in search.remedies if each not in remedies]
+    created = {ref for ref, change in applied.items() if change == "created"}
+    if Ref.parse(job.subject) in created:
+        remedies += _remedies_ignoring_bound_pods(case, {each.kind for each in remedies}, late)
+        created.update(_fork_only_objects(case.job, before))
+        remedies = [_adapt_to_unsubmitted_job(case, each, created) for each in remedies]
         # Before a job is submitted, a change of its template does no harm.
         remedies.sort(key=lambda each: (each.is_detail, each.kind != "changeTemplate"))
-    shown = filter(None, (_in_manifests(each, {*applied, *made}) for each in remedies))
+    shown = filter(None, (_commands_to_manifest_edits(each, {*applied, *created}) for each in remedies))
     return replace(
         job,
-        findings=_with_outlook(job, found.findings[0]) if found.findings else job.findings,
+        findings=_with_main_finding(job, search.findings[0]) if search.findings else job.findings,
         would_help=helpful_changes(shown, Audience(job.namespace)),
-        would_help_cut_off=bool(found.not_tried),
+        would_help_cut_off=bool(search.not_tried),
     )
 
 
-def _for_all_pods(case: Case, known: Collection[str], late: Callable[[], bool]) -> list[Remedy]:
+def _remedies_ignoring_bound_pods(
+    case: Case, known_kinds: Collection[str], late: Callable[[], bool]
+) -> list[Remedy]:
     """Return further changes of a new job. The search spares bound Pods, but these exist only in the fork."""
     if not case.job.bound:
         return []
     gone = (PodDeleted(key=pod.key, uid=pod.uid, group=pod.group, node=pod.node) for pod in case.job.pods)
     found = findings_with_advice(case.on_trial(case.trial().assume(gone)), SearchBudget(None, late)).remedies
     return [
-        one for one in found if one.edits and one.kind not in known and one.subjects == (case.ref.subject,)
+        one
+        for one in found
+        if one.edits and one.kind not in known_kinds and one.subjects == (case.ref.subject,)
     ]
 
 
-def _with_outlook(job: SubmittedJob, main: Finding) -> tuple[ShownFinding, ...]:
+def _with_main_finding(job: SubmittedJob, main: Finding) -> tuple[ShownFinding, ...]:
     """Return the findings of `job`, with the words of `why` for the `main` one."""
     if not job.findings or job.findings[0].code != main.code:
         return job.findings
@@ -82,8 +86,7 @@ def _with_outlook(job: SubmittedJob, main: Finding) -> tuple[ShownFinding, ...]:
     return (replace(render_finding(main, Audience(job.namespace)), status=first.status), *others)
 
 
-def _made_for(job: JobView, before: State) -> Iterator[Ref]:
-    """The objects of a new job that only the changed fork has."""
+def _fork_only_objects(job: JobView, before: State) -> Iterator[Ref]:
     yield from (part.ref for part in job.parts)
     yield from (Ref.parse(pod.subject) for pod in job.pods if pod.key not in before.pods)
     for key in {*(pod.group for pod in job.pods if pod.group), *(group.key for group in job.groups)}:
@@ -91,40 +94,40 @@ def _made_for(job: JobView, before: State) -> Iterator[Ref]:
             yield from (Ref.parse(f"{kind}/{key}") for kind in _KINDS_OF_GROUPS)
 
 
-def _before_submission(case: Case, remedy: Remedy, made: Collection[Ref]) -> Remedy:
-    """Objects that were only `made` in the fork lose no Pods, and nothing needs to replace them."""
+def _adapt_to_unsubmitted_job(case: Case, remedy: Remedy, made: Collection[Ref]) -> Remedy:
+    """Return `remedy` without the lost Pods and the recreation of objects `made` only in the fork."""
     loses = tuple(each for each in remedy.loses if Ref.parse(each.subject) not in made)
     if not all(Ref.parse(each) in made for each in remedy.subjects):
         return replace(remedy, loses=loses)
     steps = (*follow_up_step_clause(case, is_template=True), *follow_up_step_clause(case, is_template=False))
     parts = (part for part in remedy.phrase if part not in steps)
-    phrase = [_AGAIN.sub("", part) if isinstance(part, str) else part for part in parts]
+    phrase = [_RESUBMIT_PATTERN.sub("", part) if isinstance(part, str) else part for part in parts]
     if isinstance(phrase[0], str) and phrase[0].startswith("recreate "):
         phrase[0] = phrase[0].removeprefix("re")
     return replace(remedy, phrase=tuple(phrase), loses=loses)
 
 
-def _in_manifests(remedy: Remedy, absent: Collection[Ref]) -> Remedy | None:
+def _commands_to_manifest_edits(remedy: Remedy, absent: Collection[Ref]) -> Remedy | None:
     """`remedy` without commands about `absent` objects; None if it only looks at them."""
-    about = {command: _object_of(shlex.split(command), absent) for command in remedy.commands}
-    own = [(shlex.split(command), ref) for command, ref in about.items() if ref is not None]
-    if not own:
+    about = {command: _command_target(shlex.split(command), absent) for command in remedy.commands}
+    on_absent = [(shlex.split(command), ref) for command, ref in about.items() if ref is not None]
+    if not on_absent:
         return remedy
     changes: dict[Ref, list[str]] = {}
-    for words, ref in own:
-        if words[1] in _CHANGING:
-            changes.setdefault(ref, []).extend(_changes(words))
+    for words, ref in on_absent:
+        if words[1] in _MUTATING_VERBS:
+            changes.setdefault(ref, []).extend(_describe_kubectl_edits(words))
     others = tuple(command for command, ref in about.items() if ref is None)
     if not (changes or others or remedy.edits):
         return None
     phrase = remedy.phrase
-    for ref, told in changes.items():
+    for ref, edits in changes.items():
         whose = ("the manifest",) if len(changes) == 1 and ref in phrase else ("the manifest of ", ref)
-        phrase = (*phrase, "; in ", *whose, f", {' and '.join(told) or 'make this change'}")
+        phrase = (*phrase, "; in ", *whose, f", {' and '.join(edits) or 'make this change'}")
     return replace(remedy, phrase=phrase, commands=others)
 
 
-def _object_of(words: Sequence[str], among: Collection[Ref]) -> Ref | None:
+def _command_target(words: Sequence[str], among: Collection[Ref]) -> Ref | None:
     """The object that a command names, as `KIND NAME` or as `KIND/NAME`."""
     namespace = words[words.index("-n") + 1] if "-n" in words[:-1] else ""
     names = [part for word in words[2:] for part in word.removeprefix("--from=").split("/", 1)]
@@ -133,8 +136,7 @@ def _object_of(words: Sequence[str], among: Collection[Ref]) -> Ref | None:
     return min((ref for ref in named if ref.namespace == namespace), default=None)
 
 
-def _changes(words: Sequence[str]) -> Iterator[str]:
-    """What a kubectl command changes, in words."""
+def _describe_kubectl_edits(words: Sequence[str]) -> Iterator[str]:
     if words[1] == "delete":
         yield "remove this object"
     elif words[1] in ("label", "annotate"):
@@ -143,7 +145,9 @@ def _changes(words: Sequence[str]) -> Iterator[str]:
         yield from (f"set the {noun} {pair}" for pair in pairs)
     elif words[1] == "patch" and "-p" in words:
         patch = json.loads(words[words.index("-p") + 1])
-        fields = _merged(patch, "") if isinstance(patch, dict) else map(_pointed, patch)
+        fields = (
+            _flatten_merge_patch(patch, "") if isinstance(patch, dict) else map(_parse_json_patch_step, patch)
+        )
         for path, value in fields:
             if value is None:
                 yield f"remove {path}"
@@ -153,15 +157,15 @@ def _changes(words: Sequence[str]) -> Iterator[str]:
                 yield f"set {path} to {json.dumps(value)}"
 
 
-def _merged(patch: dict[str, Any], above: str) -> Iterator[tuple[str, Any]]:
+def _flatten_merge_patch(patch: dict[str, Any], above: str) -> Iterator[tuple[str, Any]]:
     for name, value in patch.items():
         if isinstance(value, dict) and value:
-            yield from _merged(value, f"{above}{name}.")
+            yield from _flatten_merge_patch(value, f"{above}{name}.")
         else:
             yield f"{above}{name}", value
 
 
-def _pointed(step: dict[str, Any]) -> tuple[str, Any]:
+def _parse_json_patch_step(step: dict[str, Any]) -> tuple[str, Any]:
     names = (each.replace("~1", "/").replace("~0", "~") for each in step["path"].split("/")[1:])
     path = "".join(f"[{name}]" if name.isdecimal() else f".{name}" for name in names)
     return path.removeprefix("."), step.get("value")

@@ -35,7 +35,7 @@ from ganger.why.checks.common.pod_faults import needed_pod_count
 from ganger.why.checks.runner import findings_of
 from ganger.why.checks.scheduling.unplaced_pods import unplaced_pods
 
-_LACKS: Final = frozenset(
+_CAPACITY_CODES: Final = frozenset(
     {
         Code.SCHEDULING_AFFINITY,
         Code.SCHEDULING_CORDONS,
@@ -50,9 +50,9 @@ _LACKS: Final = frozenset(
 """The causes that more capacity can end."""
 
 
-def assumptions_about(case: Case, written: Mapping[str, Any] | None) -> Iterator[str]:
+def job_assumption_sentences(case: Case, written: Mapping[str, Any] | None) -> Iterator[str]:
     if written is not None:
-        yield from describe_assumed_labels(_stored(case), written)
+        yield from describe_assumed_labels(_job_manifest(case), written)
     for part in case.job.parts[:1]:
         yield from part.facts.assumed if part.facts else ()
     specs = ((role.template or {}).get("spec") or {} for role in case.job.missing)
@@ -61,15 +61,15 @@ def assumptions_about(case: Case, written: Mapping[str, Any] | None) -> Iterator
     )
 
 
-def doubts_about(
+def unchecked_job_clauses(
     case: Case, with_pods: Case, written: Mapping[str, Any] | None, *, is_queued: bool
 ) -> Iterator[str]:
-    """Yield clauses on what can keep a job from starting, and was not checked. Later it is `with_pods`."""
+    """Yield clauses on unchecked things that can block a job. `with_pods` is the job once it has Pods."""
     if not case.job.parts:
         return
     top = case.job.parts[0]
-    stored = _stored(case)
-    yield from unchecked_queues(
+    stored = _job_manifest(case)
+    yield from unchecked_queue_clauses(
         with_pods, {**stored, **(written or {})}, queue_name_of(stored), is_queued=is_queued
     )
     if GROUP_TEMPLATE in Section(written or {}).at("metadata", "annotations").fields:
@@ -78,7 +78,7 @@ def doubts_about(
     yield from describe_possible_mistakes(written or {}, readers_in(case.state))
 
 
-def unchecked_queues(
+def unchecked_queue_clauses(
     case: Case, written: Mapping[str, Any], of_kueue: str, *, is_queued: bool
 ) -> Iterator[str]:
     """Yield a clause for each queue that a job names, other than that `of_kueue` and that of its PodGroup."""
@@ -93,7 +93,7 @@ def may_use_several_flavors(
     case: Case, findings: Iterable[Finding], written: Mapping[str, Any] | None
 ) -> bool:
     """Return whether a refusal may be wrong, since the checks make one Workload where Kueue makes several."""
-    is_in_parts = has_several_workloads(_stored(case), written or _stored(case))
+    is_in_parts = has_several_workloads(_job_manifest(case), written or _job_manifest(case))
     if not is_in_parts or (case.job.wanted or 0) < 2 or (queued := queued_workload(case)) is None:
         return False
     has_several = queued.queue is not None and any(len(each.flavors) > 1 for each in queued.queue.groups)
@@ -103,29 +103,31 @@ def may_use_several_flavors(
 def with_unlisted_capacity(case: Case, findings: Sequence[Finding]) -> tuple[Sequence[Finding], str]:
     """Return `findings`, and a clause if they only show a lack that an extender or an autoscaler may end."""
     state, causes = case.state, [each for each in findings if each.needs_change]
-    are_lacks = (one.code in _LACKS or (one.code == Code.SCHEDULING_ROOM and one.resource) for one in causes)
+    are_lacks = (
+        one.code in _CAPACITY_CODES or (one.code == Code.SCHEDULING_ROOM and one.resource) for one in causes
+    )
     if state.observed is None or not causes or not all(are_lacks):
         return findings, ""
     pods = [pod for each in unplaced_pods(case) for pod in each.pods]
     hidden = extender_resources(state, {name for pod in pods for name, _ in pod.spec.shape.requests})
     spare = len(pods) + len(case.job.bound) - (needed_pod_count(case.job) or len(pods) + len(case.job.bound))
-    room, shapes = FreeRoom(state), Counter(_without(pod.spec.shape, hidden) for pod in pods)
+    room, shapes = FreeRoom(state), Counter(_shape_without_resources(pod.spec.shape, hidden) for pod in pods)
     lacking = +Counter(
         {one: n - max(spare, 0) - room.count_fitting_shapes({one: n}) for one, n in shapes.items()}
     )
     if hidden and not lacking:
         return findings, f"a scheduler extender seems to manage {first_few(hidden)}, which no node lists"
     if hidden:  # another lack is the cause
-        causes = [each for each in findings_of(with_extenders(case)) if each.needs_change] or causes
+        causes = [each for each in findings_of(with_extender_resources(case)) if each.needs_change] or causes
         findings = [*causes, *(each for each in findings if not each.needs_change)]
     codes = {each.code for each in causes}
     if (
         not pods
         or (Code.SCHEDULING_RESOURCE_MISSPELT in codes and not hidden)
-        or (not lacking and any(map(_seeks_pods, shapes)))
+        or (not lacking and any(map(_has_pod_affinity, shapes)))
     ):
         return findings, ""
-    cases = [lacking] if lacking else [Counter([one]) for one in shapes]  # other rules can keep any Pod out
+    cases = [lacking] if lacking else [Counter([one]) for one in shapes]  # other rules can exclude any Pod
     answers = (
         autoscaler_outlook(state, each, is_about_taints=Code.SCHEDULING_TAINTS in codes) for each in cases
     )
@@ -143,7 +145,7 @@ def with_unlisted_capacity(case: Case, findings: Sequence[Finding]) -> tuple[Seq
     return [*findings, at_limit] if limit else findings, ""
 
 
-def with_extenders(case: Case) -> Case:
+def with_extender_resources(case: Case) -> Case:
     """Return `case` on nodes that have plenty of what an extender hands out, so that it is not blamed."""
     asked = {name for each in unplaced_pods(case) for pod in each.pods for name, _ in pod.spec.shape.requests}
     if case.state.observed is None or not (hidden := extender_resources(case.state, asked)):
@@ -151,15 +153,15 @@ def with_extenders(case: Case) -> Case:
     return case.after_edits(unlimited_resource_edits(case.state, hidden)) or case
 
 
-def _without(shape: PodShape, resources: Container[str]) -> PodShape:
+def _shape_without_resources(shape: PodShape, resources: Container[str]) -> PodShape:
     return replace(shape, requests=tuple(each for each in shape.requests if each[0] not in resources))
 
 
-def _seeks_pods(shape: PodShape) -> bool:
-    """Return whether it must be near other Pods, which a new node does not have."""
+def _has_pod_affinity(shape: PodShape) -> bool:
+    """Return True if the Pod must be near other Pods, which a new node does not have."""
     return bool(shape.peer and shape.peer.terms and shape.peer.terms.affinity)
 
 
-def _stored(case: Case) -> Mapping[str, Any]:
+def _job_manifest(case: Case) -> Mapping[str, Any]:
     """Return the object of the job; an empty one for a single Pod."""
     return (case.job.parts[0].manifest if case.job.parts else None) or {}

@@ -8,16 +8,16 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.pods_of_jobs import manifest_name
 from ganger.domain.workloads.jobs.registry import READER_OF, Readers
 from ganger.domain.workloads.own_kinds import is_job_kind_manifest, readers_after_apply
-from ganger.whatif.applied_gangs import is_gang
+from ganger.whatif.applied_gangs import is_third_party_pod_group
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.why.trial.editing import read_kind_for
 
 _WITHOUT_CUSTOM_KINDS: Final = frozenset({"apiextensions.k8s.io", *(kind.group for kind in KINDS)})
 
 
-def is_kept_whole(manifest: dict[str, Any], readers: Readers = READER_OF) -> bool:
+def is_applied_unchanged(manifest: dict[str, Any], readers: Readers = READER_OF) -> bool:
     """Whether `whatif` takes `manifest` as it is, where `apply` would skip it or take its Pods."""
-    return _is_known(manifest, readers) or is_unknown_job(manifest, readers)
+    return _is_known_kind(manifest, readers) or is_unknown_job(manifest, readers)
 
 
 def is_unknown_job(manifest: dict[str, Any], readers: Readers = READER_OF) -> bool:
@@ -29,12 +29,12 @@ def is_unknown_job(manifest: dict[str, Any], readers: Readers = READER_OF) -> bo
     if not (isinstance(kind, str) and kind and isinstance(api_version, str)):
         return False
     group = api_version.rpartition("/")[0]
-    if "." not in group or group in _WITHOUT_CUSTOM_KINDS or _is_known(manifest, readers):
+    if "." not in group or group in _WITHOUT_CUSTOM_KINDS or _is_known_kind(manifest, readers):
         return False
     return _requests_resources({name: part for name, part in manifest.items() if name != "status"})
 
 
-def unknown_jobs(manifests: Sequence[dict[str, Any]], state: State) -> list[SubmittedJob]:
+def unknown_job_answers(manifests: Sequence[dict[str, Any]], state: State) -> list[SubmittedJob]:
     """The answers for the unknown jobs among `manifests`. Raises BadRequest for one without a name."""
     readers = readers_after_apply(state, manifests)
     return [
@@ -52,8 +52,12 @@ def unknown_jobs(manifests: Sequence[dict[str, Any]], state: State) -> list[Subm
     ]
 
 
-def _is_known(manifest: dict[str, Any], readers: Readers) -> bool:
-    return read_kind_for(manifest, readers) is not None or is_gang(manifest) or is_job_kind_manifest(manifest)
+def _is_known_kind(manifest: dict[str, Any], readers: Readers) -> bool:
+    return (
+        read_kind_for(manifest, readers) is not None
+        or is_third_party_pod_group(manifest)
+        or is_job_kind_manifest(manifest)
+    )
 
 
 def _requests_resources(manifest: Mapping[str, Any]) -> bool:
@@ -63,14 +67,14 @@ def _requests_resources(manifest: Mapping[str, Any]) -> bool:
         if isinstance(value, list):
             left += value
         elif isinstance(value, dict):
-            if any(_is_request(str(name).lower(), part) for name, part in value.items()):
+            if any(_is_pod_or_resource_field(str(name).lower(), part) for name, part in value.items()):
                 return True
             left += value.values()
     return False
 
 
-def _is_request(name: str, value: Any) -> bool:
-    """Operators also have names such as `initContainers`, `workerPodTemplate` and `resourcesPerNode`."""
+def _is_pod_or_resource_field(name: str, value: Any) -> bool:
+    """Return True for containers, Pod templates and requests, also with names like `workerPodTemplate`."""
     if isinstance(value, list):
         return name.endswith("containers") and any(isinstance(each, dict) for each in value)
     if not (isinstance(value, dict) and value):

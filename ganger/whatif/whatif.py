@@ -17,13 +17,12 @@ from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import JobView
 from ganger.domain.workloads.read_scope import lacks_other_namespaces
-from ganger.history.gaps import not_watched_at
+from ganger.history.gaps import describe_gaps_at
 from ganger.history.times import moments
-from ganger.replay.exporting.log_window import end_of_batch
+from ganger.replay.exporting.log_window import batch_boundary_after
 from ganger.store.chain import LogHead
 from ganger.store.errors import StreamNotEmpty
 from ganger.store.log import EventLog
-from ganger.whatif.admissions import Admissions, WorkloadOutcome
 from ganger.whatif.affected_jobs import (
     JobDifference,
     OutcomeDifference,
@@ -31,15 +30,23 @@ from ganger.whatif.affected_jobs import (
     jobs_by_entity,
 )
 from ganger.whatif.drain import Drain, DrainOutcome, TaintEviction, taint_evictions
-from ganger.whatif.forking.forks import Fork, Pace, advance_together, forks_of, keep, pace_of
+from ganger.whatif.forking.forks import (
+    AttemptSchedule,
+    Fork,
+    advance_together,
+    attempt_schedule_of,
+    create_forks,
+    save_fork,
+)
 from ganger.whatif.forking.outcomes import OutcomeTracker, WhatIfPart
-from ganger.whatif.gangs_below_minimum import BelowMinimum, below_minimum
-from ganger.whatif.held_gangs import HeldOutcome, held_outcomes
-from ganger.whatif.kueue_turns import case_beside
-from ganger.whatif.new_objects import admit_new
+from ganger.whatif.gangs_below_minimum import BelowMinimum, gangs_below_minimum
+from ganger.whatif.gated_gangs import HeldOutcome, gated_gang_outcomes
+from ganger.whatif.kueue_admissions import AdmissionComparison, WorkloadOutcome
+from ganger.whatif.kueue_cycles import case_with_original
+from ganger.whatif.new_objects import admit_new_objects
 from ganger.whatif.node_changes import NO_NODE_CHANGES, NodeChanges
 from ganger.whatif.still_waiting import StillWaiting, WaitingForCause, WaitingJobs
-from ganger.whatif.submissions import Submission, release, submit
+from ganger.whatif.submissions import Submission, resubmit_stopped_jobs, submit_changed_jobs
 from ganger.whatif.submitted_jobs import NOT_ASKED, DryRun, SubmittedJob
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import CLUSTER_NAME, CLUSTER_NAME_RULE, Cluster
@@ -50,7 +57,7 @@ DEADLINE_S = 30.0
 _MOST_WAITING: Final = 5
 _MOST_SEARCHES: Final = 5
 """Remedies are searched for only so many submitted jobs."""
-_OF_ONE_VERSION: Final = ("resourceVersion", "uid")
+_VERSION_FIELDS: Final = ("resourceVersion", "uid")
 
 Change = Callable[[Cluster], Sequence[RequestOutcome]]
 """Makes the changes in a cluster."""
@@ -160,96 +167,107 @@ def whatif(
     `nodes` are changed after `change`. That raises NotFound, and BadRequest for a drain that never ends. With
     `all_waiting`, the cause is looked up for all that still waits, however much that is. `unknown` are the
     submitted jobs that `change` leaves out, since ganger does not know their kinds. `dry_run` is what the
-    API server said of the manifests.
+    API server reported about the manifests.
     """
-    nodes.check()
+    nodes.validate()
     ends = time.monotonic() + deadline_s
     head = parent.log.head()
     if save is not None:
-        _check_unused(parent, save)
+        _validate_new_stream_name(parent, save)
     moment = _moment_of_fork(parent, head, at)
-    without, changed = forks = forks_of(parent, moment, 2, head=head.position)
-    courses = [OutcomeTracker(fork) for fork in forks]
+    without, changed = forks = create_forks(parent, moment, 2, head=head.position)
+    trackers = [OutcomeTracker(fork) for fork in forks]
     start = without.clock.now()
     outcomes = list(change(changed.cluster))
-    of_nodes, daemons = nodes.make(changed.cluster)
+    of_nodes, daemons = nodes.apply_to_cluster(changed.cluster)
     outcomes += of_nodes
     drain = Drain(changed, without.state, set(nodes.drain))
-    single_pods = admit_new(without, changed, outcomes, dry_run.accepted)
-    kueue = Admissions(without, changed, outcomes) if Admissions.apply_to(changed, outcomes) else None
-    queued = kueue.act() if kueue else {}
-    released = list(release(without, changed, outcomes, queued))
-    submissions = [*submit(without, changed, outcomes, queued), *single_pods]
+    single_pods = admit_new_objects(without, changed, outcomes, dry_run.accepted)
+    kueue = (
+        AdmissionComparison(without, changed, outcomes)
+        if AdmissionComparison.is_needed(changed, outcomes)
+        else None
+    )
+    queued = kueue.evict_and_admit() if kueue else {}
+    released = list(resubmit_stopped_jobs(without, changed, outcomes, queued))
+    submissions = [*submit_changed_jobs(without, changed, outcomes, queued), *single_pods]
     edited = {outcome.key for outcome in outcomes if outcome.kind is NODE} & changed.state.node_records.keys()
     evictions = tuple(taint_evictions(without.state, changed.state, sorted(edited)))
     until = None if span_us is None else start + span_us
 
-    def late() -> bool:
+    def is_past_deadline() -> bool:
         return time.monotonic() > ends or unwanted()
 
     recorded, complete = None, True
     if moment.position < head.position:
         stop = head.at if until is None else min(head.at, until)
-        complete = _run(forks, drain, stop, late, pace_of(parent, moment.position, head.position))
-        recorded = _recorded(parent, forks, stop)
-    complete = complete and _run(forks, drain, until, late)
+        complete = _run_forks_with_drain(
+            forks, drain, stop, is_past_deadline, attempt_schedule_of(parent, moment.position, head.position)
+        )
+        recorded = _compare_with_log(parent, forks, stop)
+    complete = complete and _run_forks_with_drain(forks, drain, until, is_past_deadline)
     drained = drain.outcome(is_final=complete and until is None) if nodes.drain else None
-    compared = sorted((courses[0].concerned() | courses[1].concerned()) - daemons)
-    found = list(_differences(compared, *courses))
+    compared = sorted((trackers[0].affected_entities() | trackers[1].affected_entities()) - daemons)
+    differences = list(_outcome_differences(compared, *trackers))
     if save is not None:
-        keep(changed, save)
+        save_fork(changed, save)
     stopped = {each.ref: each.findings for each in released if each.is_stopped}
     waiting = WaitingJobs(
-        changed, {**stopped, **dict.fromkeys(kueue.waiting() if kueue else ())}, every=all_waiting, late=late
+        changed,
+        {**stopped, **dict.fromkeys(kueue.jobs_still_without_quota() if kueue else ())},
+        every=all_waiting,
+        late=is_past_deadline,
     )
-    unaffected = waiting.entities({each.entity for each in found})
+    unaffected = waiting.entities({each.entity for each in differences})
     job_of = jobs_by_entity({*compared, *unaffected}, forks)
     answer = WhatIf(
         fork=LogMoment(position=moment.position, time=rfc3339_micro(start)),
         until=rfc3339_micro(max(fork.clock.now() for fork in forks)),
         complete=complete,
-        changes=tuple(_told(outcome) for outcome in outcomes),
+        changes=tuple(_describe_request_outcome(outcome) for outcome in outcomes),
         recorded=recorded,
         compared=len(compared),
-        differences=tuple(found),
-        below_minimum=tuple(below_minimum(without.state, changed.state)),
+        differences=tuple(differences),
+        below_minimum=tuple(gangs_below_minimum(without.state, changed.state)),
         taint_evictions=evictions,
-        held=tuple(held_outcomes(without, changed, kueue.judged() if kueue else ())),
-        admissions=tuple(kueue.outcomes()) if kueue else (),
-        still_waiting=tuple(map(waiting.one, unaffected[:_MOST_WAITING])),
-        not_judged=tuple(_unjudged_starts(courses[1])),
-        unread_pods=_lacks_pods(without.state),
-        jobs=tuple(job_differences(found, job_of, drained.evicted if drained else (), waiting)),
+        held=tuple(gated_gang_outcomes(without, changed, kueue.differing_groups() if kueue else ())),
+        admissions=tuple(kueue.workload_outcomes()) if kueue else (),
+        still_waiting=tuple(map(waiting.describe_entity, unaffected[:_MOST_WAITING])),
+        not_judged=tuple(_unjudged_starts(trackers[1])),
+        unread_pods=_has_unread_namespaces(without.state),
+        jobs=tuple(job_differences(differences, job_of, drained.evicted if drained else (), waiting)),
         compared_jobs=len({job_of[each] for each in compared}),
-        waiting_by_cause=tuple(waiting.by_cause(unaffected, job_of)),
+        waiting_by_cause=tuple(waiting.group_by_cause(unaffected, job_of)),
         drain=drained,
-        not_watched=(without.state.observed is not None and not_watched_at(parent.log, start)) or UNSET,
+        not_watched=(without.state.observed is not None and describe_gaps_at(parent.log, start)) or UNSET,
         dry_run=UNSET if without.state.observed is None else dry_run,
     )
     jobs = _with_warnings(
-        [*(_result(one, changed, job_of, complete=complete) for one in submissions), *unknown],
+        [*(_submission_result(one, changed, job_of, complete=complete) for one in submissions), *unknown],
         outcomes,
         dry_run,
     )
-    return replace(answer, submitted=tuple(_with_remedies(jobs, submissions, forks, outcomes, late)))
+    return replace(
+        answer, submitted=tuple(_with_remedies(jobs, submissions, forks, outcomes, is_past_deadline))
+    )
 
 
-def _result(
+def _submission_result(
     submission: Submission, changed: Fork, job_of: Mapping[str, str], *, complete: bool
 ) -> SubmittedJob:
-    job, case = submission.result(changed), submission.case(changed)
+    job, case = submission.final_result(changed), submission.case_for_fork(changed)
     view = JobView(submission.ref) if case is None else case.job
     entities = {each.subject for each in view.groups}
     entities.update(f"{POD_GROUP.name}/{pod.group}" if pod.group else pod.subject for pod in view.pods)
     job = replace(job, listed_as=tuple(sorted({job_of.get(each, each) for each in entities} - {job.subject})))
-    return job if complete else job.cut_short()
+    return job if complete else job.with_deadline_exceeded()
 
 
 def _with_warnings(
     jobs: Iterable[SubmittedJob], outcomes: Sequence[RequestOutcome], dry_run: DryRun
 ) -> list[SubmittedJob]:
     warnings = {f"{each.kind.name}/{each.key}": each.warnings for each in outcomes}
-    return [replace(job, warnings=warnings.get(job.subject, ())).after(dry_run) for job in jobs]
+    return [replace(job, warnings=warnings.get(job.subject, ())).with_dry_run(dry_run) for job in jobs]
 
 
 def _with_remedies(
@@ -264,20 +282,23 @@ def _with_remedies(
     changes = (each for each in outcomes if each.object is not None and each.change != "unchanged")
     applied, searches = {Ref.parse(f"{each.kind.name}/{each.key}"): each.change for each in changes}, 0
     for job, submission in zip_longest(jobs, submissions):  # the unknown jobs come last, and have no answer
-        if job.starts is not False or (case := submission.case(changed)) is None:
+        if job.starts is not False or (case := submission.case_for_fork(changed)) is None:
             yield job
         elif searches >= _MOST_SEARCHES or late():
             yield replace(job, would_help_cut_off=True)
         else:
-            from ganger.whatif.submitted_remedies import with_help
+            from ganger.whatif.submitted_remedies import with_remedies
 
             searches += 1
-            case = case_beside(without, case)
-            yield with_help(job, case, before=without.state, applied=applied, late=late)
+            case = case_with_original(without, case)
+            yield with_remedies(job, case, before=without.state, applied=applied, late=late)
 
 
-def _lacks_pods(state: State) -> bool:
-    """A made-up cluster can have a single Namespace. A real one never has, and its objects have times."""
+def _has_unread_namespaces(state: State) -> bool:
+    """Return True if the Pods of some namespaces may not have been read.
+
+    A made-up cluster can have a single Namespace. A real one never has, and its objects have times.
+    """
     listed = state.other_objects.get(NAMESPACE.name, {})
     is_made_up = not any(each.created_us for each in listed.values())
     is_alone = listed.keys() == {pod.namespace for pod in state.pods.values()}
@@ -288,46 +309,52 @@ def _moment_of_fork(parent: Cluster, head: LogHead, at: moments.Moment | None) -
     moment = at or moments.Moment(head.position, max(parent.clock.now(), head.at))
     if moment.position > head.position:
         raise Expired(f"position {moment.position} is in the future: the log ends at {head.position}")
-    return moment._replace(position=end_of_batch(parent.log, moment.position))
+    return moment._replace(position=batch_boundary_after(parent.log, moment.position))
 
 
-def _run(
-    forks: Sequence[Fork], drain: Drain, until: int | None, late: Callable[[], bool], pace: Pace | None = None
+def _run_forks_with_drain(
+    forks: Sequence[Fork],
+    drain: Drain,
+    until: int | None,
+    late: Callable[[], bool],
+    pace: AttemptSchedule | None = None,
 ) -> bool:
     """Run `forks`, and evict whenever `drain` can go on; False if it got too `late`."""
-    drain.evict()
-    while advance_together(forks, pace=pace, until=until, late=late, enough=drain.can_go_on):
-        if not drain.evict():
+    drain.evict_allowed_pods()
+    while advance_together(
+        forks, pace=pace, until=until, is_past_deadline=late, should_stop=drain.can_evict_now
+    ):
+        if not drain.evict_allowed_pods():
             return True
     return False
 
 
 def _unjudged_starts(changed: OutcomeTracker) -> Iterator[UnjudgedStart]:
-    for entity in sorted(changed.concerned()):
-        if unread := changed.unread_for(entity):
+    for entity in sorted(changed.affected_entities()):
+        if unread := changed.unread_kinds_for(entity):
             yield UnjudgedStart(entity=entity, unread=unread)
-        elif said := changed.placed_despite(entity):
+        elif said := changed.unmodelled_reasons_for(entity):
             yield UnjudgedStart(entity=entity, unread=(), said=said)
 
 
-def as_wanted(manifests: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
-    """`manifests` without what ties them to one version of an object.
+def strip_version_fields(manifests: Iterable[Mapping[str, Any]]) -> list[dict[str, Any]]:
+    """Return `manifests` without `resourceVersion` and `uid`.
 
     People edit what `kubectl get -o yaml` has printed. Its resourceVersion is that of their own cluster, and
     means nothing in a copy.
     """
-    return [_without_version(manifest) for manifest in manifests]
+    return [_without_version_fields(manifest) for manifest in manifests]
 
 
-def _without_version(manifest: Mapping[str, Any]) -> dict[str, Any]:
+def _without_version_fields(manifest: Mapping[str, Any]) -> dict[str, Any]:
     metadata = manifest.get("metadata")
     if not isinstance(metadata, dict):
         return dict(manifest)
-    kept = {name: value for name, value in metadata.items() if name not in _OF_ONE_VERSION}
+    kept = {name: value for name, value in metadata.items() if name not in _VERSION_FIELDS}
     return {**manifest, "metadata": kept}
 
 
-def _check_unused(parent: Cluster, name: str) -> None:
+def _validate_new_stream_name(parent: Cluster, name: str) -> None:
     """Raise BadRequest or StreamNotEmpty before the forks run."""
     if not CLUSTER_NAME.fullmatch(name):
         raise BadRequest(f'save: Invalid value: "{name}": {CLUSTER_NAME_RULE}')
@@ -336,11 +363,11 @@ def _check_unused(parent: Cluster, name: str) -> None:
         raise StreamNotEmpty(name, position, advice="use another name for `save`")
 
 
-def _told(outcome: RequestOutcome) -> str:
+def _describe_request_outcome(outcome: RequestOutcome) -> str:
     return f"{outcome.kind.name}{f'/{outcome.key}' if outcome.key else ''} {outcome.change}"
 
 
-def _recorded(parent: Cluster, forks: Sequence[Fork], stop: int) -> ComparedWithLog:
+def _compare_with_log(parent: Cluster, forks: Sequence[Fork], stop: int) -> ComparedWithLog:
     """Compare the first of `forks` with the log of `parent` at the time `stop`."""
     without, changed = forks
     position = parent.log.position_at(stop)
@@ -349,14 +376,13 @@ def _recorded(parent: Cluster, forks: Sequence[Fork], stop: int) -> ComparedWith
         until=LogMoment(position=position, time=rfc3339_micro(stop)),
         requests=len(without.requests.made),
         dropped=len(without.requests.made - changed.requests.made),
-        elsewhere=tuple(_elsewhere(log, without.state, stop)),
-        without_end=tuple(sorted({key for fork in forks for key in fork.requests.without_end})),
+        elsewhere=tuple(_moved_pods(log, without.state, stop)),
+        without_end=tuple(sorted({key for fork in forks for key in fork.requests.pods_without_end})),
     )
 
 
-def _elsewhere(log: State, again: State, now: int) -> Iterator[MovedPod]:
-    """Pods on another node than in the log. Pods that the log has not tried yet, or that end there, do not
-    count."""
+def _moved_pods(log: State, again: State, now: int) -> Iterator[MovedPod]:
+    """Yield the Pods on another node than in the log, except those that the log has not tried or deletes."""
     for key, pod in sorted(log.pods.items()):
         if pod.deletion is not None or log.lane_of(pod, now) is Lane.ACTIVE:
             continue
@@ -366,10 +392,10 @@ def _elsewhere(log: State, again: State, now: int) -> Iterator[MovedPod]:
             yield MovedPod(pod=key, log=pod.node, again=node)
 
 
-def _differences(
+def _outcome_differences(
     entities: Iterable[str], without: OutcomeTracker, changed: OutcomeTracker
 ) -> Iterator[OutcomeDifference]:
     for entity in entities:
-        left, right = without.of(entity), changed.of(entity)
+        left, right = without.outcome_of(entity), changed.outcome_of(entity)
         if left != right:
             yield OutcomeDifference(entity=entity, without=left, changed=right)

@@ -13,10 +13,10 @@ from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, POD, POD_GROUP, WORKLO
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
-from ganger.history.gaps import naming_gaps, not_watched_at
-from ganger.history.lookup.deleted import before_deletion, deletion_of_job
+from ganger.history.gaps import add_gaps_to_not_found, describe_gaps_at
+from ganger.history.lookup.deleted import job_deletion_event, position_before_deletion
 from ganger.history.observed_preemptions import preemption_of_pod
-from ganger.history.wait import wait_of
+from ganger.history.wait import summarize_wait
 from ganger.why.answer.concluding import conclusions_of
 from ganger.why.answer.conclusions import Conclusions, SchedulingStatus, build_explanation
 from ganger.why.answer.explanation import AppliedRules, Explanation
@@ -125,7 +125,7 @@ def _state_and_time(
     if state.observed is None and cluster.state.observed is None:
         yield state, at
         return
-    with naming_gaps(cluster.log, at):
+    with add_gaps_to_not_found(cluster.log, at):
         yield state, at
 
 
@@ -135,7 +135,10 @@ def _build_explanation(
     audience = Audience(concluded.analysis.object.namespace or "", sees)
     if state.observed is None:
         return build_explanation(concluded, audience)
-    gaps, rules = not_watched_at(cluster.log, now), AppliedRules.from_cluster_version(state.observed.version)
+    gaps, rules = (
+        describe_gaps_at(cluster.log, now),
+        AppliedRules.from_cluster_version(state.observed.version),
+    )
     return build_explanation(concluded, audience, not_watched=gaps, rules=rules)
 
 
@@ -157,7 +160,7 @@ def _job_conclusions(case: Case, budget: _Budget) -> Conclusions:
     """The conclusions about a job. If it is deleted, they begin with the findings of its last wait."""
     cluster, now = case.cluster, _run_checks(case, budget)
     deleted = first_finding_with_code(now.findings, Code.CONTROLLER_DELETED)
-    began = None if deleted is None else deletion_of_job(cluster.log, case.ref, case.state.position)
+    began = None if deleted is None else job_deletion_event(cluster.log, case.ref, case.state.position)
     if deleted is None or began is None or began.position <= cluster.log.begins_after():
         return now
     before = _run_checks(Case(cluster, cluster.state_at(began.position - 1), began.at, case.ref, case.level))
@@ -203,14 +206,14 @@ def _last_wait_conclusions(last: PastCluster, kind: Kind, key: str, level: int) 
     was_never_tried = isinstance(record, Group) and last.deciding_attempt(kind, record) is None
     if not isinstance(record, Pod | Group) or (last.state.observed is None and not was_never_tried):
         return _object_conclusions(last, kind, key, level)
-    position = before_deletion(cluster.log, kind, key, last.state.position)
+    position = position_before_deletion(cluster.log, kind, key, last.state.position)
     began = PastCluster(cluster, cluster.state_at(position), cluster.event(position + 1).at)
     then = _object_conclusions(began, kind, key, level)
     if then.status.verdict is not VerdictKind.SCHEDULED:
         return then
     stood, wait = (
         Conclusions.from_analysis(last.analyze_object(kind, record)),
-        wait_of(cluster, last.state, record),
+        summarize_wait(cluster, last.state, record),
     )
     return replace(stood, findings=then.findings, started=then.started, wait=wait)
 

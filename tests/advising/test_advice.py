@@ -7,14 +7,14 @@ import pytest
 from msgspec.structs import replace
 
 from ganger.advising import adviser, second_scheduler
-from ganger.advising.adviser import INCOMPLETE_AFTER_US, TURN_US, Adviser
+from ganger.advising.adviser import INCOMPLETE_AFTER_US, TIME_SLICE_US, Adviser
 from ganger.domain.describing.advice import advice_on_entity
 from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Advised, PodAndNode
 from ganger.domain.observing.observer import Observation
 from ganger.domain.state.state import State
-from ganger.history.history import history
+from ganger.history.history import object_history
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store
 from ganger.why.question import why
@@ -108,11 +108,11 @@ def test_slow_decisions_are_made_one_in_each_turn(
     record: Advising, monkeypatch: pytest.MonkeyPatch, most_unseen: int, listed: bool, nodes: int
 ) -> None:
     def slowly(*question: Any) -> Advised | None:
-        record.clock.advance_to(record.clock.now() + TURN_US)
+        record.clock.advance_to(record.clock.now() + TIME_SLICE_US)
         return advice_on_entity(*question)
 
     monkeypatch.setattr(second_scheduler, "advice_on_entity", slowly)
-    monkeypatch.setattr(adviser, "MOST_UNSEEN", most_unseen)
+    monkeypatch.setattr(adviser, "MAX_BACKLOG", most_unseen)
     first = record.see(*(refused(pod(name, cpu="9")) for name in "abc"), node("n2"))
     assert [len(each) for each in (first, record.see(), record.see(), record.see())] == [1, 1, 1, 0]
     assert {(each.listed, each.shapes[0].total) for each in record.advice} == {(listed, nodes)}
@@ -159,7 +159,7 @@ def test_an_error_after_a_node_was_chosen_is_no_disagreement(record: Advising, s
 
 def test_a_member_has_the_advice_in_its_history_and_both_voices_in_why(record: Advising) -> None:
     record.see(group("g", 3), *MEMBERS, *map(refused, MEMBERS))
-    *_, last = history(record.cluster, POD, "default/g-1")
+    *_, last = object_history(record.cluster, POD, "default/g-1")
     assert last.summary.startswith("ganger finds: minCount (3) cannot be satisfied")
     told = why(record.cluster, POD, "default/g-1", level=0)
     assert (told.summary, told.agrees, bool(told.finding)) == (NO_CPU, True, True)

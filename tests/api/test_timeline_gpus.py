@@ -5,9 +5,9 @@ import pytest
 
 from ganger.cli.text.timeline import render_timeline
 from ganger.domain.kube.times import SECOND
-from ganger.history.timeline import timeline
-from ganger.report import gpus_in_time
-from ganger.report.gpus_in_time import with_gpus
+from ganger.history.timeline import build_timeline
+from ganger.report import gpu_time_series
+from ganger.report.gpu_time_series import timeline_with_gpus
 from support.objects.build import node, pod
 from support.objects.mixed_gpus import job_with, supply
 from support.running.api_world import BOOK, NODES, PODS, Api
@@ -42,13 +42,13 @@ def test_the_page_shows_them_first(sliced: Api) -> None:
 @pytest.mark.parametrize(("phases", "is_shown"), [((), True), (("Unbound",) * 3, False)])
 def test_people_see_them_where_they_differ(phases, is_shown, tmp_path) -> None:
     with observed(tmp_path, added(*supply("whole"), *job_with("whole", "a", 3, *phases))) as cluster:
-        found = with_gpus(cluster, timeline(cluster))
+        found = timeline_with_gpus(cluster, build_timeline(cluster))
     assert msgspec.to_builtins(found.moments[-1].gpus) == {"allocatable": 8, "inUse": 0, "waiting": 6}
     assert ("GPU cards  0 of 8 in use, 6 waiting" in render_timeline(found).plain) is is_shown
 
 
 def test_a_long_fold_must_be_asked_for_once(sliced: Api, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(gpus_in_time, "MOST_WORK", 3)
+    monkeypatch.setattr(gpu_time_series, "MAX_PROJECTION_COST", 3)
     found = sliced.get(f"{BOOK}/timeline")
     assert "gpus" not in found["moments"][-1]
     assert "--gpus" in found["notes"][0]

@@ -10,7 +10,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.sources.reading.files import ReadTally, open_file_source
 from ganger.sources.reading.write_observations import write_sources_to_log
-from ganger.whatif import tried_help
+from ganger.whatif import remedy_simulation
 from ganger.why.help_cache import MAX_CACHED, SearchResultCache
 from ganger.why.remedies import job_search
 from ganger.worker.cycle_worker import Worker
@@ -112,7 +112,7 @@ def test_a_change_that_does_not_help(api: Api, at: int) -> None:
 
 
 def test_a_simulation_has_a_limit(api: Api, at: int, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(tried_help, "MOST_EVENTS", 10)
+    monkeypatch.setattr(remedy_simulation, "MOST_EVENTS", 10)
     text = _tried(api, f"/ui{GANG}?at={at}")["addNodes"]
     assert "does not start within" in text
     assert "reached its limit" in text

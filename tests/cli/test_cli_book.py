@@ -14,7 +14,7 @@ from ganger.store.schema_revision import REVISION
 from support.commands.cli_world import Ganger, Golden, MemoryCluster
 from support.objects.build import composite, group, node, pod
 from support.objects.claiming import CLASSES, disk_claim, mounting
-from support.objects.trees import NO_VICTIMS, WRAP, leaf
+from support.objects.trees import NO_VICTIMS, WRAP, group_with_pods
 
 SCENARIO = """
 name: a gang of one starts
@@ -327,7 +327,7 @@ def test_run_until_settled(folder: Path, ganger: Ganger) -> None:
 
 def test_run_says_why_a_tree_was_refused(folder: Path, ganger: Ganger) -> None:
     MemoryCluster(folder).apply(
-        node("n1", cpu="1"), composite("job", 1), *leaf("g", 1, [2], parent="job")
+        node("n1", cpu="1"), composite("job", 1), *group_with_pods("g", 1, [2], parent="job")
     ).store.close()
 
     result = ganger("run", "--until-settled", "--virtual-time")
@@ -430,7 +430,7 @@ def test_a_link_stays_a_link(book: MemoryCluster, ganger: Ganger, folder: Path) 
 
 
 def test_a_run_settles_although_a_volume_never_comes(ganger: Ganger) -> None:
-    gang = leaf("g", 2, [1, 1], pods={"volumes": mounting("d")})
+    gang = group_with_pods("g", 2, [1, 1], pods={"volumes": mounting("d")})
     ganger.out(
         "apply", "-f", "-", stdin=yaml.dump_all([*CLASSES, node("n1"), disk_claim("d", "never"), *gang])
     )

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from ganger.store.engine import open_store
-from ganger.testing.manifests import composite, leaf
+from ganger.testing.manifests import composite, group_with_pods
 from support.commands.cli_world import Ganger
 from support.objects.build import Manifest, group, node, pod
 from support.running.advising import Advising, refused
@@ -27,7 +27,7 @@ CLUSTER = [
 ]
 MEMBERS = [pod(f"trainer-{number}", cpu="3", group="trainer") for number in range(2)]
 GANG = [group("trainer", 2), *MEMBERS, refused(MEMBERS[0], NO_CPU)]
-TREE = [composite("job", 1), *leaf("part", 2, [5, 5], parent="job")]
+TREE = [composite("job", 1), *group_with_pods("part", 2, [5, 5], parent="job")]
 TERM = {"labelSelector": {"matchLabels": {"app": "db"}}, "topologyKey": "zone"}
 REQUIRED = {"requiredDuringSchedulingIgnoredDuringExecution": [TERM]}
 SPREAD = [{**TERM, "maxSkew": 1, "whenUnsatisfiable": "DoNotSchedule"}]

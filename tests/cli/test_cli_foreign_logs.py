@@ -19,7 +19,13 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.log.hash_chain import GENESIS, chained_hash
 from ganger.domain.state.snapshots.codec import FORMAT
-from ganger.testing.manifests import budget, configuration, leaf, priority_class, within
+from ganger.testing.manifests import (
+    budget,
+    configuration,
+    group_with_pods,
+    priority_class,
+    topology_constraint,
+)
 from support.commands.cli_world import MemoryCluster
 from support.commands.odd_input import NOT_THERE, ganger, no_settings, paths
 from support.objects.build import composite, group, node, pod
@@ -61,9 +67,9 @@ def events(tmp_path_factory: pytest.TempPathFactory) -> Events:
     urgent = [pod(f"urgent-{n}", gpu=4, group="urgent", priorityClassName="high") for n in range(2)]
     book.apply(group("urgent", 2, priorityClassName="high"), *urgent).wait(60)
     book.apply(
-        composite("tree", 2, **within("zone")),
-        *leaf("left", 1, [1], parent="tree", **within("rack")),
-        *leaf("right", 2, [1, 9], parent="tree"),
+        composite("tree", 2, **topology_constraint("zone")),
+        *group_with_pods("left", 1, [1], parent="tree", **topology_constraint("rack")),
+        *group_with_pods("right", 2, [1, 9], parent="tree"),
     )
     book.wait(30)
     gone = ("podgroup", "default/few"), ("node", "n2"), ("namespace", "team-a"), ("pdb", "default/keep")

@@ -8,7 +8,7 @@ import yaml
 from rich.text import Text
 
 from ganger.domain.kube.times import rfc3339
-from ganger.tables.unsafe_characters import visible
+from ganger.tables.unsafe_characters import replace_unsafe_characters
 from support.commands.cli_world import Ganger, Golden, MemoryCluster
 from support.objects.build import VIRTUAL_START_US, group, node, pod
 
@@ -251,6 +251,6 @@ def test_what_is_printed_gives_a_terminal_no_orders(book: MemoryCluster, ganger:
 
 def test_a_text_keeps_its_letters_and_its_styles() -> None:
     text = Text("a\x1bb").append("c", style="red")
-    assert visible("größe 🙂\tis\nfine") == "größe 🙂\tis\nfine"
-    text.plain = visible(text.plain)
+    assert replace_unsafe_characters("größe 🙂\tis\nfine") == "größe 🙂\tis\nfine"
+    text.plain = replace_unsafe_characters(text.plain)
     assert (text.plain, [(each.start, each.end) for each in text.spans]) == ("a␛bc", [(3, 4)])

@@ -15,7 +15,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.testing.manifests import budget, leaf, priority_class, within
+from ganger.testing.manifests import budget, group_with_pods, priority_class, topology_constraint
 from support.commands.odd_input import NOT_THERE, ganger, no_settings, paths
 from support.objects.build import composite, group, node, pod
 from support.suite.rounds import rounds
@@ -88,8 +88,8 @@ def cluster() -> list[Object]:
         group("trainer", 2),
         *(pod(f"trainer-{number}", gpu=8, group="trainer", labels={"app": "x"}) for number in range(2)),
         {**pod("web", cpu=1), "status": {"phase": "Running", "startTime": "2026-12-17T07:00:00Z"}},
-        composite("tree", 1, **within("zone")),
-        *leaf("left", 1, [1], parent="tree"),
+        composite("tree", 1, **topology_constraint("zone")),
+        *group_with_pods("left", 1, [1], parent="tree"),
         _volcano("foreign"),
         pod("foreign-0", annotations={"scheduling.k8s.io/group-name": "foreign"}, schedulerName="volcano"),
         _workload("queued"),

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.advising.unjudged_reasons import known_reasons
+from ganger.advising.unjudged_reasons import sanitized_reasons
 from ganger.domain.kube.kinds import CLAIM_KINDS, NODE, POD, PRIORITY_CLASS, Kind
 from ganger.domain.workloads.read_scope import (
     describe_forbidden_kinds,
@@ -107,13 +107,14 @@ def test_errors_of_kubectl_share_a_line():
     ],
 )
 def test_a_cause_has_only_fixed_words_of_the_scheduler(reasons, expected):
-    assert known_reasons(f"0/3 nodes are available: {reasons}. preemption: not eligible", []) == expected
+    assert sanitized_reasons(f"0/3 nodes are available: {reasons}. preemption: not eligible", []) == expected
 
 
 def test_each_line_of_kai_is_a_reason():
     reasons = ["1 node(s) didn't have enough resources: GPUs", "3 node is unschedulable"]
     assert (
-        known_reasons("no nodes with enough resources were found: {}. \n{}.".format(*reasons), []) == reasons
+        sanitized_reasons("no nodes with enough resources were found: {}. \n{}.".format(*reasons), [])
+        == reasons
     )
 
 

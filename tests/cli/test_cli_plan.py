@@ -144,7 +144,7 @@ def free_port():
 
 
 def test_a_dask_address_that_does_not_answer(ganger, trace, monkeypatch):
-    monkeypatch.setattr("ganger.plan.executors._CONNECT_S", 0.2)
+    monkeypatch.setattr("ganger.plan.executors._CONNECT_TIMEOUT_S", 0.2)
     address = f"127.0.0.1:{free_port()}"
     assert f"the Dask scheduler at {address} does not answer" in ganger.error(
         "plan", trace, "--dask", address

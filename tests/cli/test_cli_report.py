@@ -8,7 +8,7 @@ import pytest
 import yaml
 
 from ganger.cli.text.report import render_report, report_csv
-from ganger.report.report import report_of
+from ganger.report.report import build_report
 from ganger.report.rows import JobRow, Projection
 from ganger.store.engine import schema_versions
 from support.api_servers.scripted_api_server import ScriptedApiServer, small_cluster, write_kubeconfig
@@ -71,7 +71,7 @@ def test_the_tables_of_an_older_release_are_not_upgraded(ganger, folder):
 
 @pytest.mark.parametrize("name", ["=1+1", "+1", "-1", "@SUM(A1)", "\t=1", "\r=1", '=",\n\x1b[2J'])
 def test_a_name_stays_text(name):
-    report = report_of(Projection(0, 1, [JobRow("id", name, name, name, name, 1, 0)], []), by="job")
+    report = build_report(Projection(0, 1, [JobRow("id", name, name, name, name, 1, 0)], []), by="job")
     (row,) = csv.DictReader(report_csv(report, "job").split("\n"))
     assert [row[each][0] for each in ("name", "namespace", "kind", "queue")] == ["'"] * 4
     assert not {"\r", "\n", "\x1b"} & set(
@@ -94,5 +94,5 @@ def test_a_report_by_model_has_the_allocatable_gpu_hours(ganger):
 
 def test_csv_escapes_a_formula_in_the_value_of_a_label():
     job = JobRow("1", "Job", "a", "x", "", 0, 0, labels={"team": "=1+1"})
-    report = report_of(Projection(0, 1, [job], []), by="label=team")
+    report = build_report(Projection(0, 1, [job], []), by="label=team")
     assert report_csv(report, "label=team").splitlines()[1].startswith("'=1+1,")

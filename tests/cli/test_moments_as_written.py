@@ -8,7 +8,7 @@ import click
 import pytest
 
 from ganger.cli.moments import MomentParam
-from ganger.history.times.written_times import local_time
+from ganger.history.times.written_times import parse_human_time
 from support.commands.cli_world import Ganger, MemoryCluster
 
 NOW = datetime(2026, 12, 17, 13, 20, tzinfo=UTC)
@@ -55,14 +55,14 @@ def zone(request: pytest.FixtureRequest, monkeypatch: pytest.MonkeyPatch) -> Ite
     indirect=["zone"],
 )
 def test_what_a_text_means(zone: None, text: str, meant: str) -> None:
-    found = local_time(text, NOW)
+    found = parse_human_time(text, NOW)
     assert found is not None
     assert found.astimezone(UTC).isoformat() == meant
 
 
 @pytest.mark.parametrize("text", ["120", "-2h", "2026-12-17T02:00:00Z", "soon", "", "tomorrow", "2 pm"])
 def test_other_forms(text: str) -> None:
-    assert local_time(text, NOW) is None
+    assert parse_human_time(text, NOW) is None
 
 
 @pytest.mark.parametrize(

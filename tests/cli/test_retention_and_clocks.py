@@ -5,7 +5,7 @@ import threading
 import pytest
 
 from ganger.domain.kube.times import SECOND
-from ganger.replay.exporting.retention import retaining
+from ganger.replay.exporting.retention import prune_in_background
 from ganger.worker.clocks import SystemClock, wall_us
 from ganger.worker.cluster import Cluster
 from support.objects.build import node
@@ -33,7 +33,7 @@ def test_retention_removes_only_what_is_really_old(jumped, has_restarted):
     cluster = Cluster.open(jumped.log.store, "default", clock=SystemClock()) if has_restarted else jumped
     cut, pruned = threading.Event(), cluster.log.position_at
     cluster.log.position_at = lambda at: cut.set() or pruned(at)
-    with retaining(cluster, 30 * DAY, print):
+    with prune_in_background(cluster, 30 * DAY, print):
         assert cut.wait(30)
     assert cluster.log.begins_after() == 2
 

@@ -6,7 +6,7 @@ import pytest
 
 from ganger.domain.describing.difference import StateDifference
 from ganger.domain.kube.times import SECOND
-from ganger.history.diff import compare
+from ganger.history.diff import compare_moments
 from ganger.history.times.moments import Moment
 from ganger.store.engine import Store
 from support.objects.build import VIRTUAL_START_US, composite, group, node, pod
@@ -28,7 +28,7 @@ def _since(live: Live, change: Callable[[Live], object]) -> StateDifference:
     then = Moment(live.position, live.clock.now())
     change(live)
     live.settle()
-    return compare(live.cluster, then)
+    return compare_moments(live.cluster, then)
 
 
 def _objects(found: StateDifference) -> dict[str, tuple[str, Fields]]:
@@ -146,7 +146,7 @@ def test_lanes(live: Live) -> None:
 
 def test_time_alone_moves_between_lanes(live: Live) -> None:
     at = live.position
-    (moved,) = compare(
+    (moved,) = compare_moments(
         live.cluster, Moment(at, VIRTUAL_START_US + SECOND // 2), Moment(at, VIRTUAL_START_US + 60 * SECOND)
     ).lanes
 

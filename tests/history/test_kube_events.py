@@ -7,7 +7,7 @@ import pytest
 from ganger.domain.describing.kube_events import HOUR, KubeEvent
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.log import events as ev
-from ganger.history.kube_events import as_core, as_events_k8s_io, events_about, recent_events
+from ganger.history.kube_events import as_core_v1_event, as_events_k8s_io, events_about_pod, recent_events
 from ganger.store.engine import Store
 from support.objects.build import VIRTUAL_START_US, Manifest, group, node, pod
 from support.objects.strategies import priority_class
@@ -27,7 +27,7 @@ def recent(live: Live, *, until: int | None = None) -> list[KubeEvent]:
 
 def of_each(live: Live, *names: str) -> list[KubeEvent]:
     """The Events of some Pods, each read by itself, by their first occurrence."""
-    found = [event for name in names for event in events_about(live.cluster, f"default/{name}")]
+    found = [event for name in names for event in events_about_pod(live.cluster, f"default/{name}")]
     return sorted(found, key=lambda event: event.first.position)
 
 
@@ -80,16 +80,16 @@ def _order(event: KubeEvent) -> tuple[int, str]:
 def test_a_victim_of_a_group_as_it_was_recorded(live: Live) -> None:
     _busy(live, *_preempting_group())
     uid = live.cluster.state.groups["default/g"].uid
-    (_, event) = events_about(live.cluster, "default/low-0")
+    (_, event) = events_about_pod(live.cluster, "default/low-0")
     before = event.first.regarding
     attempt = live.cluster.state.queue.entities["PodGroup/default/g"].last_attempt
-    assert as_core(event) == {
+    assert as_core_v1_event(event) == {
         "kind": "Event",
         "apiVersion": "v1",
         "metadata": {
             "name": f"low-0.{event.first.position:016x}",
             "namespace": "default",
-            "uid": as_core(event)["metadata"]["uid"],
+            "uid": as_core_v1_event(event)["metadata"]["uid"],
             "resourceVersion": str(event.first.position),
             "creationTimestamp": "2026-01-01T00:00:10Z",
         },
@@ -123,9 +123,9 @@ def _retried(live: Live, seconds: int) -> None:
 
 def test_repeats_in_both_apis(live: Live) -> None:
     _retried(live, 20)
-    once, again = events_about(live.cluster, "default/a")
+    once, again = events_about_pod(live.cluster, "default/a")
     assert (once.count, again.count) == (1, 4)
-    core, newer = as_core(again), as_events_k8s_io(again)
+    core, newer = as_core_v1_event(again), as_events_k8s_io(again)
     assert (
         core["series"]
         == newer["series"]
@@ -134,7 +134,7 @@ def test_repeats_in_both_apis(live: Live) -> None:
             "lastObservedTime": rfc3339_micro(again.last_at),
         }
     )
-    assert "series" not in as_core(once)
+    assert "series" not in as_core_v1_event(once)
     assert core["metadata"] == newer["metadata"]
     assert core["metadata"]["resourceVersion"] == str(again.last)
     assert newer["regarding"] == core["involvedObject"]
@@ -150,7 +150,7 @@ def test_repeats_in_both_apis(live: Live) -> None:
 @pytest.mark.slow
 def test_the_cluster_shows_an_hour_and_a_pod_all(live: Live) -> None:
     _retried(live, 2 * 3600 + 1800)
-    whole = events_about(live.cluster, "default/a")
+    whole = events_about_pod(live.cluster, "default/a")
     assert [event.first.at // HOUR - VIRTUAL_START_US // HOUR for event in whole] == [0, 0, 1, 2]
     assert recent(live) == whole[2:]
     assert all(event.last_at > live.clock.now() - HOUR for event in recent(live))
@@ -158,22 +158,22 @@ def test_the_cluster_shows_an_hour_and_a_pod_all(live: Live) -> None:
 
 def test_as_of_a_position(live: Live) -> None:
     _retried(live, 4)
-    (first, again) = events_about(live.cluster, "default/a")
-    assert events_about(live.cluster, "default/a", until=first.last) == [first]
+    (first, again) = events_about_pod(live.cluster, "default/a")
+    assert events_about_pod(live.cluster, "default/a", until=first.last) == [first]
     assert recent(live, until=first.last) == [first]
     assert recent(live, until=0) == []
-    assert events_about(live.cluster, "default/a", until=again.last) == [first, again]
+    assert events_about_pod(live.cluster, "default/a", until=again.last) == [first, again]
 
 
 def test_who_was_deleted_keeps_its_events(live: Live) -> None:
     live.apply(pod("a")).wait(0).delete("Pod/default/a").apply(pod("a")).wait(0)
-    uids = [event.first.regarding.uid for event in events_about(live.cluster, "default/a")]
+    uids = [event.first.regarding.uid for event in events_about_pod(live.cluster, "default/a")]
     assert len(set(uids)) == len(uids) == 2
-    assert recent(live) == events_about(live.cluster, "default/a")
+    assert recent(live) == events_about_pod(live.cluster, "default/a")
 
 
 def test_nobody_knows_such_a_pod(live: Live) -> None:
-    assert events_about(live.cluster, "default/a") == recent(live) == []
+    assert events_about_pod(live.cluster, "default/a") == recent(live) == []
 
 
 def test_what_a_pods_events_cost_does_not_grow_with_the_log(live: Live) -> None:
@@ -187,8 +187,8 @@ def test_what_a_pods_events_cost_does_not_grow_with_the_log(live: Live) -> None:
         return log_read(positions)
 
     cluster.log.read_positions = counting
-    before = events_about(cluster, "default/a")
+    before = events_about_pod(cluster, "default/a")
     live.apply(*(pod(f"other-{number}", cpu="1") for number in range(50))).wait(1)
-    assert events_about(cluster, "default/a") == before
+    assert events_about_pod(cluster, "default/a") == before
     assert len(read) < 20
     assert live.clock.now() == VIRTUAL_START_US + SECOND

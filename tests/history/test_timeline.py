@@ -8,7 +8,7 @@ from ganger.domain.errors import BadRequest, NotFound
 from ganger.domain.kube.kinds import POD_GROUP, kind_named
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339_micro
 from ganger.domain.state.totals import MAX_NOT_OFFERED, Totals, totals_of
-from ganger.history.timeline import Timeline, TimelineMoment, timeline
+from ganger.history.timeline import Timeline, TimelineMoment, build_timeline
 from ganger.history.times.moments import Moment
 from ganger.store.engine import Store
 from ganger.worker.past_totals import MIN_EVENTS_PER_SAMPLE, SAMPLE_INTERVAL_US
@@ -50,7 +50,7 @@ def told(moment: TimelineMoment) -> tuple[int, int, int]:
 def test_resources_gangs_and_pods_over_time(live: Live) -> None:
     live.wait(10).delete("Pod/default/early", grace=0).settle().wait(10)
 
-    found = timeline(live.cluster, points=8)
+    found = build_timeline(live.cluster, points=8)
 
     assert found.step_seconds == 5
     assert [(each.time, told(each)) for each in found.moments] == [
@@ -74,9 +74,12 @@ def test_a_resource_is_shown_only_if_the_cluster_offers_it_at_some_moment(sqlite
     greedy["spec"]["containers"][0]["resources"] = {"limits": invented}
     live = Live(sqlite_store).apply(node("n1"), greedy, *gang("big", 1)).settle().wait(10)
     assert len(totals_of(live.cluster.state).not_offered) == MAX_NOT_OFFERED
-    assert {name for each in timeline(live.cluster).moments for name in each.resources} == {"cpu", "memory"}
+    assert {name for each in build_timeline(live.cluster).moments for name in each.resources} == {
+        "cpu",
+        "memory",
+    }
 
-    moments = timeline(live.apply(node("n2", gpu=8)).settle().cluster).moments
+    moments = build_timeline(live.apply(node("n2", gpu=8)).settle().cluster).moments
 
     assert {name for each in moments for name in each.resources} == {"cpu", "memory", GPU}
     assert (told(moments[0]), told(moments[-1])) == ((0, 0, 8), (8, 8, 0))
@@ -85,7 +88,7 @@ def test_a_resource_is_shown_only_if_the_cluster_offers_it_at_some_moment(sqlite
 def test_a_device_class_offers_a_resource(sqlite_store: Store) -> None:
     serving = {"apiVersion": "resource.k8s.io/v1", "kind": "DeviceClass", "metadata": {"name": "gpu"}}
     live = Live(sqlite_store).apply({**serving, "spec": {"extendedResourceName": GPU}}, pod("a", gpu=1))
-    assert told(timeline(live.cluster).moments[-1]) == (0, 0, 1)
+    assert told(build_timeline(live.cluster).moments[-1]) == (0, 0, 1)
 
 
 # The samples are those of folding every moment
@@ -134,19 +137,21 @@ def test_each_moment_is_as_if_the_log_were_folded_for_it(
         begin, end = sorted(random.randint(VIRTUAL_START_US, last) for _ in "ab")
         span = [Moment(live.cluster.log.position_at(time), time) for time in (begin, end)]
 
-        found = timeline(live.cluster, *span, points=random.choice([2, 5, 40]))
+        found = build_timeline(live.cluster, *span, points=random.choice([2, 5, 40]))
 
         for moment in found.moments:
             assert moment.position == live.cluster.log.position_at(parse_rfc3339(moment.time))
             assert totals_in(moment) == shown(folded(live, moment))
-        assert timeline(live.cluster, *span, points=40) == timeline(live.cluster, *span, points=40)
+        assert build_timeline(live.cluster, *span, points=40) == build_timeline(
+            live.cluster, *span, points=40
+        )
 
 
 def test_gaps_are_folded_once_and_then_kept(live: Live) -> None:
     live.wait(3 * 3600).apply(pod("late", gpu=1))
     assert live.cluster.past_totals.kept(1, live.position, every=SAMPLE_INTERVAL_US) == []
 
-    timeline(live.cluster)
+    build_timeline(live.cluster)
 
     *_, kept = live.cluster.past_totals.kept(1, live.position, every=SAMPLE_INTERVAL_US)
     assert (kept.at, kept.next_at) == (
@@ -176,16 +181,16 @@ def test_a_log_that_is_opened_for_the_first_time(
 
 def test_a_sample_of_another_log_is_not_used(live: Live) -> None:
     live.wait(3600).apply(pod("late", gpu=1)).wait(10)
-    before = timeline(live.cluster)
+    before = build_timeline(live.cluster)
     *_, kept = live.cluster.past_totals.kept(1, live.position, every=SAMPLE_INTERVAL_US)
     wrong = kept._replace(totals=Totals({}, 9, 9, 9, 9))
     live.cluster.past_totals.save_samples([wrong])
-    assert timeline(live.cluster) != before  # it is believed as long as it belongs to this log
+    assert build_timeline(live.cluster) != before  # it is believed as long as it belongs to this log
 
     with live.cluster.log.store.writing() as connection:
         connection.exec_driver_sql("UPDATE samples SET digest = x'00'")
 
-    assert timeline(live.cluster) == before
+    assert build_timeline(live.cluster) == before
 
 
 def test_samples_follow_the_events(live: Live) -> None:
@@ -213,13 +218,13 @@ def ends(found: Timeline) -> tuple[str, str]:
     ],
 )
 def test_the_usual_time_is_the_last_day(live: Live, idle: int, begin: int, end: int) -> None:
-    assert ends(timeline(live.wait(idle).cluster)) == (at(begin), at(end))
+    assert ends(build_timeline(live.wait(idle).cluster)) == (at(begin), at(end))
 
 
 def test_a_day_of_a_longer_log(live: Live) -> None:
     live.wait(3 * 86_400).apply(pod("late"))
 
-    found = timeline(live.cluster, points=13)
+    found = build_timeline(live.cluster, points=13)
 
     assert found.step_seconds == 7200
     assert ends(found) == (at(2 * 86_400 + 7200), at(3 * 86_400 + 10))
@@ -228,21 +233,20 @@ def test_a_day_of_a_longer_log(live: Live) -> None:
 def test_the_last_hours_of_a_log_that_ended_long_ago(live: Live) -> None:
     live.wait(86_400 * 30)
 
-    found = timeline(live.cluster, until(live, 86_400 * 30 - 3600))
+    found = build_timeline(live.cluster, until(live, 86_400 * 30 - 3600))
 
     assert ends(found) == (at(86_400 * 30 - 3600), at(86_400 * 30 + 10))
 
 
 def test_before_the_log_there_is_nothing(live: Live) -> None:
-    assert ends(timeline(live.cluster, Moment(0, VIRTUAL_START_US - 86_400 * SECOND), until(live, 5))) == (
-        at(0),
-        at(5),
-    )
+    assert ends(
+        build_timeline(live.cluster, Moment(0, VIRTUAL_START_US - 86_400 * SECOND), until(live, 5))
+    ) == (at(0), at(5))
 
 
 def test_the_end_is_not_before_the_start(live: Live) -> None:
     with pytest.raises(BadRequest, match=r"00:00:02.* is before the start, .*00:00:05"):
-        timeline(live.cluster, until(live, 5), until(live, 2))
+        build_timeline(live.cluster, until(live, 5), until(live, 2))
 
 
 # A gang
@@ -250,7 +254,7 @@ def test_the_end_is_not_before_the_start(live: Live) -> None:
 
 def story(live: Live, subject: str, since: Moment | None = None, end: Moment | None = None) -> Timeline:
     kind, _, key = subject.partition("/")
-    return timeline(live.cluster, since, end, about=(kind_named(kind), key))
+    return build_timeline(live.cluster, since, end, about=(kind_named(kind), key))
 
 
 def held(found: Timeline) -> list[tuple[str, str, str, str | None]]:
@@ -302,4 +306,4 @@ def test_an_object_that_never_waited_for_room(live: Live) -> None:
 
 def test_an_object_that_never_was(live: Live) -> None:
     with pytest.raises(NotFound, match='"none" not found'):
-        timeline(live.cluster, about=(POD_GROUP, "default/none"))
+        build_timeline(live.cluster, about=(POD_GROUP, "default/none"))

@@ -147,12 +147,12 @@ def test_overtakers_came_later_and_took_what_it_lacks(live: Live) -> None:
 
 def test_a_long_list_is_cut_off(live: Live, monkeypatch: pytest.MonkeyPatch) -> None:
     live.apply(*(pod(f"p{number}", gpu=1) for number in range(5))).settle()
-    monkeypatch.setattr(wait, "MOST_LISTED", 2)
+    monkeypatch.setattr(wait, "MAX_LISTED_JOBS", 2)
     told = live.why(BIG)
     assert (len(told.overtaken_by), told.more_overtakers, told.overtakers_cut_off) == (2, 3, False)
     assert (len(told.holders), told.more_holders) == (2, 4)
     live.delete(*(f"Pod/default/p{number}" for number in range(5)), grace=0)
-    monkeypatch.setattr(wait, "MOST_STARTS", 3)
+    monkeypatch.setattr(wait, "MAX_STARTS", 3)
     told = live.why(BIG)
     assert (len(told.overtaken_by) + told.more_overtakers, told.overtakers_cut_off) == (3, True)
 

@@ -7,8 +7,8 @@ from msgspec.structs import replace
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import PodTimes, PodUpdated
-from ganger.plan.load import without_misfits
-from ganger.plan.node_pool import nodes_at_most, pool_like, what_nodes_counts
+from ganger.plan.load import drop_jobs_fitting_no_node
+from ganger.plan.node_pool import default_node_pool, describe_nodes_column, pool_of_nodes_like
 from ganger.plan.withdrawals import Withdrawn
 from ganger.testing.manifests import node, pod, priority_class
 from ganger.worker.clocks import VIRTUAL_START_US
@@ -33,7 +33,7 @@ def test_a_node_comes_at_its_time_but_a_number_of_nodes_holds_for_the_whole_run(
     load = Story(sqlite_store, first, *two_jobs()).then(40, second).then(500).load()
     assert (run(load).wait_seconds.max, run(load).gpu_use) == (40, round(200 / 240, 3))
     assert [run(load, count=count).wait_seconds.max for count in (1, 2, 3)] == [100, 0, 0]
-    assert "whole run" in what_nodes_counts(load, pool_like(load, None))
+    assert "whole run" in describe_nodes_column(load, pool_of_nodes_like(load, None))
 
 
 @pytest.mark.parametrize("spec", [{"unschedulable": True}, LEAVING], ids=["cordoned", "tainted"])
@@ -42,20 +42,20 @@ def test_a_node_is_out_of_service_only_for_its_time_and_keeps_its_kind(sqlite_st
     story = Story(sqlite_store, first, second).then(10, second | {"spec": spec}).then(10, *two_jobs())
     load = story.then(30, second).then(500, second | {"spec": spec}).then(5000, node("other")).load()
     assert run(load).wait_seconds.max == 30
-    assert len(pool_like(load, "n1")) == 2
+    assert len(pool_of_nodes_like(load, "n1")) == 2
     assert run(load, count=2, like="n1").wait_seconds.max == 0
 
 
 def test_nodes_that_replace_others_do_not_add_up(sqlite_store):
     old, new = nodes(2)
     load = remove(Story(sqlite_store, old).then(10), "n0").then(10, new, *two_jobs()).then(500).load()
-    assert (len(pool_like(load, "n1")), len(nodes_at_most(load))) == (1, 1)
+    assert (len(pool_of_nodes_like(load, "n1")), len(default_node_pool(load))) == (1, 1)
     assert [each.wait_seconds.max for each in (run(load), run(load, count=1))] == [100, 100]
 
 
 def test_nodes_of_another_kind_come_as_recorded_whatever_the_number(sqlite_store):
     story = Story(sqlite_store, node("small", cpu="1"), *two_jobs()).then(40, *nodes(2)).then(500)
-    load = without_misfits(story.load())
+    load = drop_jobs_fitting_no_node(story.load())
     assert (run(load, count=5, like="small").jobs, run(load, count=5, like="small").wait_seconds.max) == (
         2,
         40,
@@ -75,7 +75,7 @@ def test_the_idle_node_goes_wherever_the_run_has_put_the_jobs(sqlite_store, busy
 
 def test_a_node_goes_when_its_pods_have_ended_and_returns_for_jobs_that_are_left(sqlite_store):
     story = Story(sqlite_store, *nodes(1), *job("a", 8, runs=100)).then(200, *job("b", 8, runs=10)).then(20)
-    ran = run(remove(story, "n0").load().sped_up(10))
+    ran = run(remove(story, "n0").load().with_speedup(10))
     assert (ran.never_started, ran.wait_seconds.max) == (0, 80)
 
 
@@ -98,7 +98,7 @@ def test_a_job_that_was_deleted_while_it_waited_is_deleted_then(sqlite_store, po
     assert (ran.jobs, ran.never_started, ran.wait_seconds.max) == (3, 1, 0)
     assert ran.withdrawn == Withdrawn(jobs=1, max=20)
     assert run(load, policy, count=2).withdrawn == Withdrawn()
-    assert run(load.sped_up(10), policy).withdrawn == Withdrawn(jobs=1, max=20)
+    assert run(load.with_speedup(10), policy).withdrawn == Withdrawn(jobs=1, max=20)
 
 
 def test_a_pod_that_ended_in_a_gap_of_the_record_ran_until_it_finished(sqlite_store):

@@ -6,9 +6,9 @@ import pytest
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.plan.file_load import load_of_file
-from ganger.plan.load import Workload
-from ganger.plan.node_pool import pool_like, what_nodes_counts, with_nodes_like
+from ganger.plan.file_load import read_load_from_file
+from ganger.plan.load import LoadWorkload
+from ganger.plan.node_pool import describe_nodes_column, pool_of_nodes_like, with_generated_nodes
 from ganger.plan.run import run_load
 from ganger.simulate.simulate import simulate
 from ganger.simulate.traces import GPU, read_trace
@@ -21,7 +21,7 @@ JOBS = "job,submit_s,duration_s,gpu"
 def load_of(folder, jobs, nodes="name,gpu\nn,8"):
     (folder / "jobs.csv").write_text(jobs)
     (folder / "nodes.csv").write_text(nodes)
-    return load_of_file(folder)
+    return read_load_from_file(folder)
 
 
 @pytest.mark.parametrize(
@@ -62,16 +62,16 @@ def test_what_is_left_out_is_named(tmp_path):
 
 def test_one_file_gets_nodes_for_its_busiest_time(tmp_path):
     load_of(tmp_path, f"{JOBS},queue,priority,wait_s\na,0,20,8,red,5,3\nb,13,5,2,,,0\nc,26,5,8,,,0")
-    load, _ = load_of_file(tmp_path / "jobs.csv")
+    load, _ = read_load_from_file(tmp_path / "jobs.csv")
     first = load.jobs[0]
-    assert (first.queue, first.workload, first.waited_us) == ("red", Workload(priority=5), 3 * SECOND)
-    assert (load.is_recorded, load.nodes, len(with_nodes_like(load, {GPU: "8"}).nodes)) == (True, (), 2)
-    assert [len(with_nodes_like(load, {GPU: "8"}, most).nodes) for most in (0, 1, 3)] == [1, 1, 2]
+    assert (first.queue, first.workload, first.waited_us) == ("red", LoadWorkload(priority=5), 3 * SECOND)
+    assert (load.is_recorded, load.nodes, len(with_generated_nodes(load, {GPU: "8"}).nodes)) == (True, (), 2)
+    assert [len(with_generated_nodes(load, {GPU: "8"}, most).nodes) for most in (0, 1, 3)] == [1, 1, 2]
     for factor, seconds in (("1.3", 20), ("0.5", 52)):
-        assert load.sped_up(Fraction(factor)).jobs[2].submitted_us == load.begin_us + seconds * SECOND
+        assert load.with_speedup(Fraction(factor)).jobs[2].submitted_us == load.begin_us + seconds * SECOND
 
 
 def test_another_gpu_model_is_another_kind_of_node(tmp_path):
     load, _ = load_of(tmp_path, f"{JOBS}\na,0,5,8", "name,gpu,gpu_model\na,8,A100\nh,8,H100")
-    said = what_nodes_counts(load, pool_like(load, "h"))
+    said = describe_nodes_column(load, pool_of_nodes_like(load, "h"))
     assert said == "NODES counts the nodes like h (H100). Each run also has 1 other node."

@@ -10,13 +10,13 @@ from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical_json
 from ganger.domain.quota.objects import KueuePodSet
-from ganger.plan.load import Delays, Node, QueueChange, Workload, load_of_trace
+from ganger.plan.load import KueueChange, KueueDelays, LoadNode, LoadWorkload, load_of_trace
 from ganger.plan.queues.jobs import QueuedJobs
 from ganger.plan.queues.kueue import SimulatedKueue
-from ganger.plan.queues.limits import never_admitted, not_modelled
+from ganger.plan.queues.limits import inadmissible_job_reasons, unmodelled_queue_features
 from ganger.plan.run import run_load
-from ganger.plan.waits import wait_seconds
-from ganger.simulate.traces import GPU, Job, Trace
+from ganger.plan.waits import summarize_waits
+from ganger.simulate.traces import GPU, Trace, TraceJob
 from ganger.testing.manifests import node
 from ganger.worker.clocks import VIRTUAL_START_US
 from support.suite.rounds import rounds
@@ -28,7 +28,7 @@ SPOT = {"key": "spot", "effect": "NoSchedule"}
 
 def change(kind, name, at=0, **spec):
     manifest = canonical_json({"metadata": {"name": name, "namespace": "default"}, "spec": spec})
-    return QueueChange(
+    return KueueChange(
         VIRTUAL_START_US + at * SECOND, kind, f"default/{name}" if kind == "LocalQueue" else name, manifest
     )
 
@@ -41,7 +41,11 @@ def queue(name, gpus, cohort="all", *, flavors=("any",), limits=None, **spec):
 
 
 def job(queue, gpus, at=0, runs=100, *, pods=1, priority=0):
-    return queue, Workload(priority=priority), Job("j", at, runs, pods, pods, {GPU: str(gpus)}, (), None)
+    return (
+        queue,
+        LoadWorkload(priority=priority),
+        TraceJob("j", at, runs, pods, pods, {GPU: str(gpus)}, (), None),
+    )
 
 
 def load_of(queues, jobs, nodes=4, **fields):
@@ -57,9 +61,11 @@ def run(load, policy="kube-scheduler"):
 
 def assert_waits(load, waits, preemptions=0):
     """None: it never starts."""
-    started = [(s * SECOND, gpus) for s, gpus in zip(waits, load.gpus(), strict=True) if s is not None]
+    started = [
+        (s * SECOND, gpus) for s, gpus in zip(waits, load.gpus_per_job(), strict=True) if s is not None
+    ]
     for ran in run(load), run(load, "gpu"):
-        assert (ran.wait_seconds, ran.preemptions) == (wait_seconds(started), preemptions)
+        assert (ran.wait_seconds, ran.preemptions) == (summarize_waits(started), preemptions)
         assert ran.never_started == waits.count(None)
 
 
@@ -123,7 +129,7 @@ def test_with_fair_sharing_borrowers_get_equal_shares():
 def test_pods_get_the_labels_and_tolerations_of_their_flavor():
     flavors = [change("ResourceFlavor", "spot", nodeLabels={"pool": "spot"}, tolerations=[SPOT])]
     load = load_of([*flavors, queue("a", 16, flavors=["spot", "any"])], [*TWO, job("a", 8, 20)], nodes=2)
-    spot = Node(
+    spot = LoadNode(
         "spot", canonical_json({**node("spot", gpu=8, labels={"pool": "spot"}), "spec": {"taints": [SPOT]}})
     )
     assert_waits(replace(load, nodes=(*load.nodes, spot)), [0, 90, 0])
@@ -148,19 +154,19 @@ def test_a_victim_loses_its_later_pods():
 
 def test_each_delay_counts():
     jobs = [job("a", 8), job("a", 8, 50, priority=1), job("a", 8, 60, priority=1)]
-    delays = Delays(*(seconds * SECOND for seconds in (1, 2, 4, 8)))
+    delays = KueueDelays(*(seconds * SECOND for seconds in (1, 2, 4, 8)))
     assert_waits(load_of([queue("a", 8, preemption=BY_PRIORITY)], jobs, delays=delays), [3, 11, 107], 1)
 
 
 def test_workloads_that_were_put_aside_are_tried_again_later_but_not_a_strict_head():
-    delays = Delays(requeue_us=SECOND)
+    delays = KueueDelays(requeue_us=SECOND)
     assert_waits(load_of([queue("a", 8)], TWO, delays=delays), [0, 91])
     assert_waits(load_of([queue("a", 8, queueingStrategy="StrictFIFO")], TWO, delays=delays), [0, 90])
 
 
 def test_a_job_has_its_own_delays_where_they_are_known():
-    load = load_of([queue("a", 8)], TWO, delays=Delays(create_us=SECOND, release_us=SECOND))
-    slow = replace(load.jobs[0], workload=Workload(create_us=2 * SECOND, release_us=4 * SECOND))
+    load = load_of([queue("a", 8)], TWO, delays=KueueDelays(create_us=SECOND, release_us=SECOND))
+    slow = replace(load.jobs[0], workload=LoadWorkload(create_us=2 * SECOND, release_us=4 * SECOND))
     assert_waits(replace(load, jobs=(slow, load.jobs[1])), [2, 97])
 
 
@@ -183,7 +189,9 @@ def test_pods_that_have_ended_return_their_quota(reclaims, children, later, wait
         templates.append(replace(templates[pods[number].template], labels=labels))
         pods[number] = replace(pods[number], template=len(templates) - 1)
     more = (replace(pods[0], count=later, run_us=10 * SECOND, after_us=21 * SECOND),) if later else ()
-    workload = Workload(pod_sets=(KueuePodSet(name="main", count=4, requests={GPU: 2}),), reclaims=reclaims)
+    workload = LoadWorkload(
+        pod_sets=(KueuePodSet(name="main", count=4, requests={GPU: 2}),), reclaims=reclaims
+    )
     first = replace(first, pods=tuple(pods), later=more, groups=(), workload=workload)
     assert_waits(replace(load, jobs=(first, second), templates=tuple(templates)), [0, wait])
 
@@ -213,11 +221,11 @@ def test_what_is_not_modelled_and_who_is_never_admitted():
     queues = [first, queue("b", 1, stopPolicy="Hold"), queue("late", 1, at=50)]
     jobs = [job("a", 8), job("a", 8, pods=2), job("b", 1), job("c", 1), job("late", 1), job("a", 1)]
     load = load_of([*queues, change("LocalQueue", "main", clusterQueue="a")], jobs)
-    load = replace(load, jobs=(*load.jobs[:-1], replace(load.jobs[-1], workload=Workload("main"))))
-    (always,) = not_modelled(load_of([queue("a", 8)], jobs))
+    load = replace(load, jobs=(*load.jobs[:-1], replace(load.jobs[-1], workload=LoadWorkload("main"))))
+    (always,) = unmodelled_queue_features(load_of([queue("a", 8)], jobs))
     assert "waitForPodsReady" in always
-    assert not_modelled(load) == ["admission checks (they pass at once)", always]
-    assert never_admitted(load) == {
+    assert unmodelled_queue_features(load) == ["admission checks (they pass at once)", always]
+    assert inadmissible_job_reasons(load) == {
         1: "ClusterQueue a can give a job at most 10 nvidia.com/gpu of flavor any",
         2: "ClusterQueue b has stopPolicy Hold",
         3: "ClusterQueue c does not exist",
@@ -262,16 +270,16 @@ def test_no_admission_exceeds_quota_and_what_may_be_borrowed(jobs, data, is_fair
         for name, (kept, lent, borrowed) in quotas.items()
     ]
     load = load_of(queues, jobs, fair_sharing=is_fair)
-    queued, gpus, ends = QueuedJobs(load), [each // CARD for each in load.gpus()], {}
-    kueue = SimulatedKueue(queued.versions, Delays(evict_us=evict_s * SECOND))
+    queued, gpus, ends = QueuedJobs(load), [each // CARD for each in load.gpus_per_job()], {}
+    kueue = SimulatedKueue(queued.versions, KueueDelays(evict_us=evict_s * SECOND))
     for number, each in enumerate(load.jobs):
-        kueue.submit(queued.workload(each, number))
+        kueue.submit(queued.workload_of(each, number))
     left = set(range(len(jobs)))
     while dues := [due for due in (kueue.next_due(), *ends.values()) if due is not None]:
         for number in [number for number, end in ends.items() if end == min(dues)]:
-            kueue.finish(f"/{number}", ends.pop(number))
+            kueue.finish_workload(f"/{number}", ends.pop(number))
             left.remove(number)
-        for key, flavors in kueue.act(min(dues)):
+        for key, flavors in kueue.advance_to(min(dues)):
             number = int(key[1:])
             ends[number] = min(dues) + load.jobs[number].pods[0].run_us
             if flavors is None:
@@ -281,4 +289,4 @@ def test_no_admission_exceeds_quota_and_what_may_be_borrowed(jobs, data, is_fair
             assert sum(max(used[name], quotas[name][0]) for name in quotas) <= sum(
                 kept + lent for kept, lent, _ in quotas.values()
             )
-    assert left == never_admitted(load).keys(), "every other job has run"
+    assert left == inadmissible_job_reasons(load).keys(), "every other job has run"

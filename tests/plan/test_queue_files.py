@@ -4,11 +4,11 @@ import json
 
 import pytest
 
-from ganger.plan.file_load import load_of_file
+from ganger.plan.file_load import read_load_from_file
 from ganger.plan.load import CannotPlan
-from ganger.plan.node_pool import with_nodes_like
-from ganger.plan.queues.files import queue_sets
+from ganger.plan.node_pool import with_generated_nodes
 from ganger.plan.queues.jobs import QueuedJobs
+from ganger.plan.queues.queue_files import loads_by_queue_set
 
 GPU = "nvidia.com/gpu"
 JOBS = "job,queue,submit_s,duration_s,gpu,cpu_milli\na,birch,0,600,4,1500\n"
@@ -43,9 +43,9 @@ def planned(folder, *objects, lists_nodes=False):
     (folder / "jobs.csv").write_text(JOBS)
     if lists_nodes:
         (folder / "nodes.csv").write_text("name,gpu\nn,8\n")
-    load, notes = load_of_file(folder)[0], []
-    load = load if lists_nodes else with_nodes_like(load, {GPU: "8"})
-    return queue_sets(load, [str(folder / "queues")], notes.append)["queues"], "\n".join(notes)
+    load, notes = read_load_from_file(folder)[0], []
+    load = load if lists_nodes else with_generated_nodes(load, {GPU: "8"})
+    return loads_by_queue_set(load, [str(folder / "queues")], notes.append)["queues"], "\n".join(notes)
 
 
 def test_a_folder_is_one_set(tmp_path):
@@ -122,7 +122,7 @@ def test_bad_objects_are_refused(tmp_path, objects, error):
 )
 def test_the_configuration_says_what_counts_against_quota(tmp_path, resources, counted):
     load, _ = planned(tmp_path, FLAVOR, queue(*counted), configuration(resources=resources))
-    assert QueuedJobs(load).workload(load.jobs[0], 0).pod_sets[0].requests == counted
+    assert QueuedJobs(load).workload_of(load.jobs[0], 0).pod_sets[0].requests == counted
 
 
 def test_each_field_of_the_configuration_is_applied_or_named(tmp_path):

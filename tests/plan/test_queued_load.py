@@ -13,9 +13,9 @@ from ganger.domain.log.events import ObjectObserved, SchedulerConfigured
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_kinds.kueue import CLUSTER_QUEUE, RESOURCE_FLAVOR
 from ganger.plan.load import CannotPlan
-from ganger.plan.recorded_load import LoadReading, load_of_store
+from ganger.plan.recorded_load import LoadBuilder, read_load_from_store
 from ganger.plan.run import run_load
-from ganger.plan.saved_load import load_of_saved
+from ganger.plan.saved_load import read_load_from_dump
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.listed_cluster import ListedCluster
 from support.running.observed import FOREIGN, observed, read_changes
@@ -30,7 +30,7 @@ def run(load, nodes=None):
 def load():
     clock = VirtualClock(0)
     cluster = ListedCluster(None, "day", clock=clock)
-    reading = LoadReading(cluster, State(), None)
+    reading = LoadBuilder(cluster, State(), None)
     # The piece lacks these objects. They are older than the record, and are seen last.
     late = []
     for kind, name, spec in (
@@ -43,8 +43,8 @@ def load():
         late.append((day()[-1].at, ObjectObserved(kind=kind.name, key=name, uid=name, object=Raw(body))))
     for at, payload in [*((each.at, each.payload) for each in day()), *late]:
         clock.advance_to(at)
-        reading.see(*cluster.append_observed([payload]))
-    return reading.load(day()[0].at)
+        reading.apply_event(*cluster.append_observed([payload]))
+    return reading.build_load(day()[0].at)
 
 
 def test_jobs_wait_from_their_creation_and_run_once_as_long_as_the_kubelets_noted(load):
@@ -55,7 +55,7 @@ def test_jobs_wait_from_their_creation_and_run_once_as_long_as_the_kubelets_note
         )
         times = [each.run_us / SECOND for each in (*job.pods, *job.later) for _ in range(each.count)]
         assert times == pytest.approx([int(real["runs"])] * int(real["pods"]), abs=0.3)
-    assert {shape.node_selector for shape in load.shapes().values()} == {()}, "the flavor's pool is gone"
+    assert {shape.node_selector for shape in load.pod_shapes().values()} == {()}, "the flavor's pool is gone"
     assert {each.at_us for each in load.queues} == {load.begin_us}
     assert load.delays.release_us == pytest.approx(1.1 * SECOND, abs=0.1 * SECOND)
 
@@ -64,7 +64,7 @@ def test_a_job_that_was_never_admitted_has_the_pods_of_its_workload(tmp_path):
     changes = read_changes(FOREIGN / "kueue" / "not-admitted-quota.jsonl")
     waiting = takewhile(lambda each: "07:05:08" not in json.dumps(each), changes)
     with observed(tmp_path, waiting) as cluster:
-        load = load_of_store(cluster, None, None)
+        load = read_load_from_store(cluster, None, None)
     (job,) = (each for each in load.jobs if each.waited_us is None)
     assert [each.count for each in job.pods] == [each.count for each in job.workload.pod_sets]
     assert (load.left_out, job.needs, run(load).jobs) == ({}, 3, 1)
@@ -86,7 +86,7 @@ def saved(path, *ends):
         }
         items.append(job | {"status": {"startTime": start, "completionTime": f"2026-03-01T{end}:00Z"}})
     path.write_text(json.dumps({"apiVersion": "v1", "kind": "List", "items": items}))
-    return load_of_saved(path)
+    return read_load_from_dump(path)
 
 
 def test_saved_jobs_without_pods_run_from_their_start_to_their_completion(tmp_path):

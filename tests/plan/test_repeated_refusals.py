@@ -14,7 +14,7 @@ from ganger.domain.state.stored_manifests import RUN_SECONDS
 from ganger.plan import repeated_refusals as equal_entities
 from ganger.plan.repeated_refusals import SkippingWorker, UnloggedCluster
 from ganger.testing.actions import Apply, perform
-from ganger.testing.manifests import leaf, node, pod, priority_class, within
+from ganger.testing.manifests import group_with_pods, node, pod, priority_class, topology_constraint
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cycle_worker import Limits, Worker
 from support.objects.claiming import ZONE, random_changes
@@ -88,7 +88,11 @@ def sweeps(played, random):
     for number in range(24):
         spec = {"annotations": {RUN_SECONDS: random.choice(["0", "15", "40", "40", "70"])}}
         cpus, name = sizes[number // 12], f"j{number}"
-        equal = leaf(name, 2, cpus, pods=spec) if len(cpus) > 1 else [pod(name, cpu=1000 * cpus[0], **spec)]
+        equal = (
+            group_with_pods(name, 2, cpus, pods=spec)
+            if len(cpus) > 1
+            else [pod(name, cpu=1000 * cpus[0], **spec)]
+        )
         played.apply(plain_job(random, name) if random.random() < 0.1 else equal)
         played.wait(random.choice([0, 0, SECOND]) + offset)
     for number in range(8):
@@ -105,8 +109,8 @@ def plain_job(random, name):
     cpus = random.choices([1, 2, 4], k=random.randint(1, 4))
     if len(cpus) == 1:
         return [pod(name, cpu=1000 * cpus[0], **spec)]
-    where = random.choice([{}, within(ZONE)])
-    return leaf(name, random.randint(1, len(cpus)), cpus, pods=spec, **rank, **where)
+    where = random.choice([{}, topology_constraint(ZONE)])
+    return group_with_pods(name, random.randint(1, len(cpus)), cpus, pods=spec, **rank, **where)
 
 
 def blocked_sweep(played, random):
@@ -131,7 +135,7 @@ def blocked_sweep(played, random):
 @given(st.integers(0, 2**32), st.sampled_from([Limits(3), Limits(events=4), Limits()]))
 def test_skipping_changes_no_event_but_the_attempts(play, seed, limits):
     plain, fast = Played(Worker, play, seed, limits), Played(SkippingWorker, play, seed, limits)
-    fast.worker.equal.return_all()
+    fast.worker.equal.requeue_all()
     assert fast.events == plain.events
     assert fast.queue() == plain.queue()
     assert fast.attempts + fast.worker.skipped == plain.attempts

@@ -9,14 +9,14 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.stored_manifests import RUN_SECONDS, read_template
 from ganger.history.times.moments import Moment
-from ganger.plan.goal import Goal, enough, next_to_try
-from ganger.plan.load import CannotPlan, load_of_trace, without_misfits
-from ganger.plan.node_pool import nodes_of, pool_like
-from ganger.plan.plan import Planner
-from ganger.plan.recorded_load import load_of_store
+from ganger.plan.goal import WaitGoal, fewest_sufficient_nodes, next_node_counts
+from ganger.plan.load import CannotPlan, drop_jobs_fitting_no_node, load_of_trace
+from ganger.plan.node_pool import nodes_for_run, pool_of_nodes_like
+from ganger.plan.plan import CapacityPlanner
+from ganger.plan.recorded_load import read_load_from_store
 from ganger.plan.run import run_load
-from ganger.plan.waits import wait_seconds
-from ganger.report.projection import projection_of
+from ganger.plan.waits import summarize_waits
+from ganger.report.projection import build_projection
 from ganger.simulate.simulate import simulate
 from ganger.simulate.traces import read_trace
 from ganger.testing.manifests import node, pod, priority_class
@@ -33,14 +33,14 @@ POLICIES = {name: default_policy_config(name) for name in ("gpu", "kube-schedule
 
 
 def run(load, policy="gpu", count=None, like=None):
-    chosen = load.nodes if count is None else nodes_of(load, pool_like(load, like), count)
+    chosen = load.nodes if count is None else nodes_for_run(load, pool_of_nodes_like(load, like), count)
     return run_load(load, chosen, POLICIES[policy], policy=policy, count=len(chosen))
 
 
 @pytest.mark.parametrize("seed", range(rounds(1, ci=3)))
 def test_the_engine_has_the_waits_of_the_model(tmp_path, seed):
     trace = made_up_trace(tmp_path, jobs=600, nodes=12, seed=seed)
-    ran, expected = run(load_of_trace(trace)), wait_seconds([(s * SECOND, n) for s, n in waits_of(trace)])
+    ran, expected = run(load_of_trace(trace)), summarize_waits([(s * SECOND, n) for s, n in waits_of(trace)])
     assert expected.max > 12 * 3600, "some gang holds nodes"
     assert ran.wait_seconds.max <= 1.3 * expected.max
     assert ran.wait_seconds.gpu_weighted <= 1.3 * expected.gpu_weighted
@@ -53,14 +53,14 @@ def test_a_simulated_store_and_its_trace_have_exactly_the_recorded_waits(tmp_pat
     trace, clock = made_up_trace(tmp_path / "trace", jobs=100, nodes=4), VirtualClock(0)
     cluster = Cluster.open(sqlite_store, "default", clock=clock)
     simulate(cluster, clock, trace, speedup=3, config=POLICIES[policy])
-    load = load_of_store(cluster, None, None)
+    load = read_load_from_store(cluster, None, None)
     with ThreadPoolExecutor(1) as executor:
-        was = Planner(load, (), POLICIES, executor).plan().recorded
+        was = CapacityPlanner(load, (), POLICIES, executor).build_plan().recorded
     assert (was.jobs, was.never_started) == (100, 0)
     assert was.wait_seconds.p95 > 0
     assert_has_the_jobs_of_the_report(load, cluster)
     assert run(load, policy).wait_seconds == was.wait_seconds
-    assert run(load_of_trace(trace).sped_up(3), policy).wait_seconds == was.wait_seconds
+    assert run(load_of_trace(trace).with_speedup(3), policy).wait_seconds == was.wait_seconds
 
 
 @pytest.mark.parametrize(
@@ -73,7 +73,7 @@ def test_a_simulated_store_and_its_trace_have_exactly_the_recorded_waits(tmp_pat
 )
 def test_a_real_record_has_the_jobs_of_its_report(tmp_path, name, jobs):
     with observed(tmp_path, recorded(name)) as cluster:
-        load = load_of_store(cluster, None, None)
+        load = read_load_from_store(cluster, None, None)
         assert_has_the_jobs_of_the_report(load, cluster)
     assert [(each.name, each.queue, each.needs) for each in load.jobs] == jobs
 
@@ -87,7 +87,7 @@ def assert_has_the_jobs_of_the_report(load, cluster):
             row.created,
             row.bound - (row.created if load.queues else row.admitted),
         )
-        for row in projection_of(cluster).jobs
+        for row in build_projection(cluster).jobs
     )
 
 
@@ -101,7 +101,7 @@ def test_simulate_and_both_plans_have_the_limits_and_namespaces_of_a_trace(tmp_p
     cluster = Cluster.open(sqlite_store, "default", clock=clock)
     summary = simulate(cluster, clock, trace, config=POLICIES["gpu"])
     assert (summary.span_us, summary.gpu_permille) == (200 * SECOND, 1000)
-    for load in load_of_trace(trace), load_of_store(cluster, None, None):
+    for load in load_of_trace(trace), read_load_from_store(cluster, None, None):
         assert limits_of(load) == [("red", 100), ("blue", None), ("default", None)]
         assert run(load).wait_seconds.max == 130
 
@@ -133,7 +133,7 @@ class Story:
         return Moment(self.cluster.position, self.clock.now())
 
     def load(self, since=None, until=None):
-        return load_of_store(self.cluster, since, until)
+        return read_load_from_store(self.cluster, since, until)
 
 
 def run_times(load):
@@ -161,7 +161,7 @@ def test_jobs_that_ran_when_the_window_began_are_in_place(sqlite_store):
     since = story.now()
     until = story.then(10, *job("b", 8, runs=5)).now()
     load = story.then(100, *job("after", 1, runs=5)).load(since, until)
-    assert [each.is_in_place for each in load.jobs] == [True, False]
+    assert [each.is_already_running for each in load.jobs] == [True, False]
     assert (run(load).jobs, run(load).wait_seconds.max) == (1, 50)
     assert run(load, count=3).wait_seconds.max == 0
 
@@ -196,7 +196,7 @@ def test_a_job_waits_for_all_its_pods_and_later_ones_only_take_room(sqlite_store
     load = story.then(10, *job("next", 8, runs=1)).then(500).load()
     assert_has_the_jobs_of_the_report(load, story.cluster)
     assert [each.waited_us / SECOND for each in load.jobs] == [0, 100, 30]
-    assert run(load).wait_seconds == wait_seconds([(0, 8), (100 * SECOND, 16), (30 * SECOND, 8)])
+    assert run(load).wait_seconds == summarize_waits([(0, 8), (100 * SECOND, 16), (30 * SECOND, 8)])
     assert (run(load, count=3).jobs, run(load, count=3).wait_seconds.max) == (3, 0)
 
 
@@ -233,15 +233,18 @@ def test_added_nodes_get_the_pods_of_daemon_sets(sqlite_store):
 def test_only_nodes_of_one_kind_vary(sqlite_store):
     load = Story(sqlite_store, *nodes(2, per_rack=1), node("plain"), *job("a", 8, 3, runs=1)).load()
     with pytest.raises(CannotPlan, match=r"2 kinds of node: say with --like .* n0 \(2 like it\), plain"):
-        pool_like(load, None)
+        pool_of_nodes_like(load, None)
     assert [run(load, count=count, like="n1").never_started for count in (2, 3)] == [1, 0]
 
 
 def test_a_job_that_fits_no_node_is_left_out(sqlite_store):
     story = Story(sqlite_store, *nodes(1), *job("huge", 9))
     with pytest.raises(CannotPlan, match=r"no job to plan with .*; 1 fit no node, such as Pod/default/huge"):
-        without_misfits(story.load())
-    assert len(without_misfits(story.then(0, pod("fine", annotations={RUN_SECONDS: "1"})).load()).jobs) == 1
+        drop_jobs_fitting_no_node(story.load())
+    assert (
+        len(drop_jobs_fitting_no_node(story.then(0, pod("fine", annotations={RUN_SECONDS: "1"})).load()).jobs)
+        == 1
+    )
 
 
 @pytest.mark.parametrize("first", [1, 17, 40, 300])
@@ -251,14 +254,18 @@ def test_the_search_ends_with_a_number_that_is_enough_and_one_fewer_that_is_not(
     wanted = [first]
     while wanted:
         met |= {nodes: nodes >= 40 and nodes not in missed for nodes in wanted}
-        wanted = next_to_try(met, most=500)
+        wanted = next_node_counts(met, most=500)
     if len(missed) == 1000:
-        assert (enough(met), max(met)) == (None, 500)
+        assert (fewest_sufficient_nodes(met), max(met)) == (None, 500)
     else:
-        assert (met[enough(met)], met[enough(met) - 1], enough(met) + 1 in met) == (True, False, True)
+        assert (
+            met[fewest_sufficient_nodes(met)],
+            met[fewest_sufficient_nodes(met) - 1],
+            fewest_sufficient_nodes(met) + 1 in met,
+        ) == (True, False, True)
     assert len(met) < 45
 
 
 def test_a_goal_is_not_met_while_a_job_never_starts(sqlite_store):
     load = Story(sqlite_store, *nodes(1), *job("a", 8, 2, runs=1), *job("b", 1, runs=1)).load()
-    assert [Goal("max", 60).is_met_by(run(load, count=count)) for count in (1, 3)] == [False, True]
+    assert [WaitGoal("max", 60).is_met_by(run(load, count=count)) for count in (1, 3)] == [False, True]

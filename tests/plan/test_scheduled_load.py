@@ -2,7 +2,7 @@
 
 from ganger.domain.kube.policy import GpuPolicy
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.plan.recorded_load import load_of_store
+from ganger.plan.recorded_load import read_load_from_store
 from ganger.plan.run import run_load
 from support.objects.leaders import job_of_set
 from tests.schedule.test_followers import Racks
@@ -18,7 +18,7 @@ def test_a_gang_that_is_deleted_while_it_waits_keeps_its_pods(sqlite_store):
     for each in pods:
         world.see({**each, "metadata": each["metadata"] | DELETED})
     world.see(*pods, change="DELETED")
-    (job,) = load_of_store(stored(world, sqlite_store), None, None).jobs
+    (job,) = read_load_from_store(stored(world, sqlite_store), None, None).jobs
     assert [(each.count, each.group) for each in job.pods] == [(4, 0)]
 
 
@@ -28,9 +28,9 @@ def test_leaders_go_to_the_racks_of_their_followers(sqlite_store):
     world.see(too_large.job, too_large.leader, *(each.job for each in units))
     assert world.bind(*(each.leader for each in units)) == ["b1", "c1"]
     world.bind(*units[0].followers("b"), *units[1].followers("c"))
-    load = load_of_store(stored(world, sqlite_store), None, None)
+    load = read_load_from_store(stored(world, sqlite_store), None, None)
     racks = {
-        job.name: [value for each in job.pods for _, value in load.shapes()[each.template].node_selector]
+        job.name: [value for each in job.pods for _, value in load.pod_shapes()[each.template].node_selector]
         for job in load.jobs
     }
     assert racks == {"Job/default/train-w-0": ["b"] * 3, "Job/default/train-w-1": ["c"] * 3}

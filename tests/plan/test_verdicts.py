@@ -5,10 +5,10 @@ from msgspec.structs import replace
 
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.envelope import canonical_json
-from ganger.plan.goal import Goal, replayed, why_far
-from ganger.plan.job_sets import job_sets
-from ganger.plan.load import QueueChange, Workload
-from ganger.plan.node_pool import pool_like
+from ganger.plan.goal import WaitGoal, compare_with_record, describe_model_mismatch
+from ganger.plan.job_sets import split_jobs_for_goal
+from ganger.plan.load import KueueChange, LoadWorkload
+from ganger.plan.node_pool import pool_of_nodes_like
 from ganger.simulate.trace_jobs import GPU_MODEL
 from ganger.testing.manifests import node, pod
 from support.objects.gpu_cluster import job, nodes
@@ -29,13 +29,13 @@ MIXED = [TraceJob(model="H100"), TraceJob(model="A100"), TraceJob(), TraceJob(gp
 )
 def test_the_sets_of_jobs(jobs, like, expected):
     load = load_of(jobs)
-    assert job_sets(load, pool_like(load, like))[:3] == expected
+    assert split_jobs_for_goal(load, pool_of_nodes_like(load, like))[:3] == expected
 
 
 def test_a_job_whose_queue_has_no_flavor_of_the_nodes_is_elsewhere():
     def change(kind, name, spec):
         manifest = {"apiVersion": "kueue.x-k8s.io/v1beta2", "kind": kind, "metadata": {"name": name}}
-        return QueueChange(0, kind, name, canonical_json({**manifest, "spec": spec}))
+        return KueueChange(0, kind, name, canonical_json({**manifest, "spec": spec}))
 
     queues, jobs, load = [], [], load_of([TraceJob()] * 2)
     for each, name in zip(load.jobs, ("a100", "h100"), strict=True):
@@ -43,9 +43,9 @@ def test_a_job_whose_queue_has_no_flavor_of_the_nodes_is_elsewhere():
         group = {"coveredResources": ["nvidia.com/gpu"], "flavors": [flavor]}
         queues.append(change("ResourceFlavor", name, {"nodeLabels": {GPU_MODEL: name.upper()}}))
         queues.append(change("ClusterQueue", name, {"namespaceSelector": {}, "resourceGroups": [group]}))
-        jobs.append(replace(each, queue=name, workload=Workload()))
+        jobs.append(replace(each, queue=name, workload=LoadWorkload()))
     load = replace(load, jobs=tuple(jobs), queues=tuple(queues))
-    assert job_sets(load, pool_like(load, "h100"))[:2] == ((1,), (0,))
+    assert split_jobs_for_goal(load, pool_of_nodes_like(load, "h100"))[:2] == ((1,), (0,))
 
 
 @pytest.mark.parametrize(
@@ -69,15 +69,15 @@ def test_a_job_whose_queue_has_no_flavor_of_the_nodes_is_elsewhere():
 def test_far_from_the_record(real, ran, limit, is_far):
     load = load_of([TraceJob(wait_s=real)])
     load = replace(load, end_us=load.begin_us + 1000 * SECOND)
-    compared = replayed(load, [0], {} if ran is None else {0: ran * SECOND}, "queue")
-    assert (why_far(Goal("p95", limit), compared) is not None) == is_far
+    compared = compare_with_record(load, [0], {} if ran is None else {0: ran * SECOND}, "queue")
+    assert (describe_model_mismatch(WaitGoal("p95", limit), compared) is not None) == is_far
 
 
 @pytest.mark.parametrize(("deleted_after_s", "needed"), [(10, 1), (90, 2)])
 def test_a_job_that_was_deleted_while_it_waited_counts_if_it_waited_too_long(deleted_after_s, needed):
     load = load_of([TraceJob(model="H100")] * 2)
     second = replace(load.jobs[1], deleted_after_us=deleted_after_s * SECOND)
-    assert answer(replace(load, jobs=(load.jobs[0], second)), Goal("p95", 60)).nodes == needed
+    assert answer(replace(load, jobs=(load.jobs[0], second)), WaitGoal("p95", 60)).nodes == needed
 
 
 @pytest.mark.parametrize(
@@ -94,7 +94,7 @@ def test_a_job_that_was_deleted_while_it_waited_counts_if_it_waited_too_long(del
 )
 def test_what_a_run_lacks_of_a_store(sqlite_store, other, reason):
     load = Story(sqlite_store, *nodes(1), *job("a", 1, runs=5), other).then(10).load()
-    found = answer(load, Goal("p95", 60), like="n0")
+    found = answer(load, WaitGoal("p95", 60), like="n0")
     assert [reason in each.message for each in found.doubts] == ([True] if reason else [])
     assert found.nodes == (None if reason else 1)
 
@@ -102,17 +102,17 @@ def test_what_a_run_lacks_of_a_store(sqlite_store, other, reason):
 def test_the_record_is_compared_with_a_run_whose_nodes_come_when_they_came(sqlite_store):
     story = Story(sqlite_store, *nodes(1), *job("a", 8, runs=900), *job("b", 8, runs=900))
     load = story.then(600, nodes(2)[1]).then(2000).load()
-    found = answer(load, Goal("p95", 60), like="n0")
+    found = answer(load, WaitGoal("p95", 60), like="n0")
     assert (found.nodes, found.doubts) == (2, ())
 
 
 @pytest.mark.parametrize(
     ("goal", "others", "is_unknown"),
     [
-        pytest.param(Goal("max", 60), 0, True, id="the longest wait"),
-        pytest.param(Goal("p95", 60), 0, True, id="one of two jobs"),
-        pytest.param(Goal("p95", 60), 30, False, id="one of many jobs"),
-        pytest.param(Goal("max", 10), 0, False, id="starts on a further node"),
+        pytest.param(WaitGoal("max", 60), 0, True, id="the longest wait"),
+        pytest.param(WaitGoal("p95", 60), 0, True, id="one of two jobs"),
+        pytest.param(WaitGoal("p95", 60), 30, False, id="one of many jobs"),
+        pytest.param(WaitGoal("max", 10), 0, False, id="starts on a further node"),
     ],
 )
 def test_a_wait_that_outlasts_the_record_is_not_known(sqlite_store, goal, others, is_unknown):
@@ -131,10 +131,10 @@ def test_a_job_that_selects_one_of_the_nodes_by_name_is_counted(sqlite_store):
     second["metadata"]["labels"]["kubernetes.io/hostname"] = "n1"
     pinned = pod("p", gpu=1, nodeSelector={"kubernetes.io/hostname": "n1"})
     load = Story(sqlite_store, first, second, node("other"), pinned).then(10).load()
-    assert job_sets(load, pool_like(load, "n1")).counted == (0,)
+    assert split_jobs_for_goal(load, pool_of_nodes_like(load, "n1")).counted == (0,)
 
 
 def test_a_record_that_missed_the_goal_by_a_few_seconds_is_named():
-    found = answer(load_of([TraceJob(model="H100", wait_s=8)]), Goal("max", 5))
+    found = answer(load_of([TraceJob(model="H100", wait_s=8)]), WaitGoal("max", 5))
     assert found.nodes == 1
     assert "0s in the run, but it was 8s, which misses the goal" in found.notes[0]

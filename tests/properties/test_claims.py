@@ -42,7 +42,7 @@ def test_every_decision_is_whole_and_takes_nothing_twice(seed: int, policy: str)
         restored = decode_state(encode_state(cluster.state))
         assert perform(action, cluster) or not isinstance(action, Apply) or len(action.manifests) == 1
         cluster.wait(random.choice(PAUSES))
-        while decision := decide(cluster.let_nodes_act().state, cluster.now):
+        while decision := decide(cluster.run_kubelet_and_controllers().state, cluster.now):
             assert decide_without_kept_answers(copy_state(cluster.state), cluster.now) == decision
             cluster.append(*decision.payloads)
             check_whole(cluster.state, decision)

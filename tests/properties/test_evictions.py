@@ -142,7 +142,7 @@ def _check(before: State, decision: Decision, after: State, now: int) -> None:
 
 
 def _decide_all(book: MemoryCluster) -> None:
-    book.let_nodes_act()
+    book.run_kubelet_and_controllers()
     while True:
         before = copy_state(book.state)
         decision = book.cycle()

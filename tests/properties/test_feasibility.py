@@ -19,7 +19,7 @@ from ganger.domain.state.objects import POD_GROUP, Pod
 from ganger.domain.state.state import State
 from ganger.why.explaining.proofs.feasibility import INFEASIBLE, check_feasibility
 from support.objects.build import Manifest, MemoryLog, composite, group, node, pod
-from support.objects.trees import leaf, within
+from support.objects.trees import group_with_pods, topology_constraint
 
 APART = {
     "podAntiAffinity": {
@@ -46,7 +46,7 @@ def _nodes(draw: st.DrawFn) -> list[Manifest]:
 def gangs(draw: st.DrawFn) -> list[Manifest]:
     """One gang, with a constraint or with Pods that have rules."""
     size = draw(st.integers(1, 4))
-    constraint = draw(st.sampled_from([{}, within("rack")]))
+    constraint = draw(st.sampled_from([{}, topology_constraint("rack")]))
     rules: list[Mapping[str, Any]] = [{}] if constraint else [{}, {"affinity": APART}, {"affinity": NEAR}]
     pods = []
     for number in range(size):
@@ -61,11 +61,13 @@ def gangs(draw: st.DrawFn) -> list[Manifest]:
 @st.composite
 def forests(draw: st.DrawFn) -> list[Manifest]:
     """A composite with two PodGroups, each with or without a constraint."""
-    constraints = st.sampled_from([{}, within("rack")])
+    constraints = st.sampled_from([{}, topology_constraint("rack")])
     made = [*_nodes(draw), composite("top", draw(st.integers(1, 2)), **draw(constraints))]
     for name in ("a", "b"):
         cpus = draw(st.lists(st.sampled_from([1, 2]), min_size=1, max_size=2))
-        made += leaf(name, draw(st.integers(1, len(cpus))), cpus, parent="top", **draw(constraints))
+        made += group_with_pods(
+            name, draw(st.integers(1, len(cpus))), cpus, parent="top", **draw(constraints)
+        )
     return made
 
 

@@ -12,13 +12,13 @@ from hypothesis import strategies as st
 
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.state.snapshots.codec import encode_state
-from ganger.history.times.moments import moment_of
-from ganger.replay.exporting.log_window import end_of_batch
+from ganger.history.times.moments import resolve_moment
+from ganger.replay.exporting.log_window import batch_boundary_after
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import open_store
 from ganger.testing.actions import Action, Wait, perform
 from ganger.testing.strategies import CLASSES, actions, node_manifests, waits
-from ganger.whatif.forking.forks import advance_together, forks_of
+from ganger.whatif.forking.forks import advance_together, create_forks
 from ganger.whatif.whatif import whatif
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.object_views import as_admission_object, record_of
@@ -91,7 +91,7 @@ def test_without_a_change_nothing_differs(
     before = live.cluster.log.head()
     position = data.draw(st.integers(0, before.position))
 
-    found = whatif(live.cluster, lambda _: [], at=moment_of(live.cluster, str(position)))
+    found = whatif(live.cluster, lambda _: [], at=resolve_moment(live.cluster, str(position)))
 
     assert found.same
     assert found.complete
@@ -106,8 +106,8 @@ def test_a_fork_has_a_log_that_replays(
     live = new_live()
     _run(live, nodes, steps)
     head = live.cluster.log.head().position
-    position = end_of_batch(live.cluster.log, data.draw(st.integers(0, head)))
-    (fork,) = forks_of(live.cluster, moment_of(live.cluster, str(position)), 1, head=head)
+    position = batch_boundary_after(live.cluster.log, data.draw(st.integers(0, head)))
+    (fork,) = create_forks(live.cluster, resolve_moment(live.cluster, str(position)), 1, head=head)
 
     advance_together([fork])
 

@@ -3,11 +3,11 @@
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from ganger.plan.goal import FIGURES, Goal
+from ganger.plan.goal import GOAL_FIGURES, WaitGoal
 from support.questions.goals import TraceJob, answer, load_of, run_with
 from support.suite.rounds import rounds
 
-GOALS = st.builds(Goal, st.sampled_from(FIGURES), st.sampled_from([0, 30, 150]))
+GOALS = st.builds(WaitGoal, st.sampled_from(GOAL_FIGURES), st.sampled_from([0, 30, 150]))
 WAITING = st.builds(
     TraceJob,
     cpus=st.just(1),

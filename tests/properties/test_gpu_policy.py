@@ -23,7 +23,7 @@ from ganger.replay.replay import StoredLog
 from ganger.testing.actions import ChangeField
 from ganger.testing.determinism import assert_decides_alike
 from ganger.testing.machine import ClusterMachine
-from ganger.testing.manifests import pod, within
+from ganger.testing.manifests import pod, topology_constraint
 from ganger.testing.profiles import gpu_policies
 from support.objects.gpu_cluster import HIGH, job, nodes
 from support.suite.rounds import rounds
@@ -35,7 +35,7 @@ JOBS = st.fixed_dictionaries(
         "runs": st.sampled_from([1, 5, 40]),
         "activeDeadlineSeconds": st.sampled_from([1, 2, 5, 30]),
         "minimum": st.integers(1, 2),
-        "of_group": st.just(within("rack")),
+        "of_group": st.just(topology_constraint("rack")),
         "restartPolicy": st.just("Always"),
         "priorityClassName": st.just(HIGH["priorityClassName"]),
     },

@@ -17,9 +17,9 @@ from ganger.domain.log.events import GroupAttempted, PodBound
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.redaction.pseudonyms import PieceCollector, Pseudonyms, assign_pseudonyms
 from ganger.domain.state.snapshots.codec import encode_state
-from ganger.replay.exporting.log_window import beginning_at, carried_positions, start_of_batch
+from ganger.replay.exporting.log_window import batch_boundary_before, carried_positions, window_beginning_at
 from ganger.replay.exporting.redact import redact_log
-from ganger.replay.exporting.validate_log import validate
+from ganger.replay.exporting.validate_log import validate_log
 from ganger.replay.replay import ArchivedLog, StoredLog, replay
 from ganger.store.chain import LogHead
 from ganger.store.files.archive import export_log, format_event_line, format_header_line, read_archive
@@ -65,7 +65,7 @@ def imported(log: EventLog, file: bytes) -> EventLog:
     with NamedTemporaryFile() as kept:
         kept.write(file)
         kept.flush()
-        validate(ArchivedLog(Path(kept.name)))
+        validate_log(ArchivedLog(Path(kept.name)))
     import_log(log.store, log.stream, io.BytesIO(file))
     return log
 
@@ -80,8 +80,8 @@ def test_a_window_is_as_the_whole_log_from_there_on(
     head = whole.log.head()
     asked = data.draw(st.integers(1, head.position))
     out = io.BytesIO()
-    export_log(whole.log, out, beginning=beginning_at(whole, asked))
-    begin = start_of_batch(whole.log, asked)
+    export_log(whole.log, out, beginning=window_beginning_at(whole, asked))
+    begin = batch_boundary_before(whole.log, asked)
     log = imported(new_log(), out.getvalue())
     window = opened(log, book.now)
 
@@ -105,7 +105,7 @@ def test_a_redacted_log_decides_the_same_and_tells_no_name(
     new_log: NewLog, book: MemoryCluster, data: st.DataObject
 ) -> None:
     whole = cluster_of(book, new_log())
-    begin = start_of_batch(whole.log, data.draw(st.sampled_from([0, whole.state.position // 2])))
+    begin = batch_boundary_before(whole.log, data.draw(st.sampled_from([0, whole.state.position // 2])))
     file = redacted(whole, begin)
     log = imported(new_log(), file)
     verify_log(log, deep=True)

@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 from ganger.domain.log.events import PodBound, SchedulerConfigured
 from ganger.domain.scheduling.cycle import decide
 from support.objects.build import Manifest, MemoryLog, composite, node
-from support.objects.trees import inner, leaf
+from support.objects.trees import child_composite, group_with_pods
 
 _CASES = settings().max_examples * 4
 
@@ -45,11 +45,11 @@ class Group:
 
     def manifests(self, parent: str | None = None) -> list[Manifest]:
         if not self.below:
-            return leaf(self.name, self.minimum, [1] * self.pods, parent=parent)
+            return group_with_pods(self.name, self.minimum, [1] * self.pods, parent=parent)
         made = [
             composite(self.name, self.minimum)
             if parent is None
-            else inner(self.name, self.minimum, parent=parent)
+            else child_composite(self.name, self.minimum, parent=parent)
         ]
         for child in self.below:
             made += child.manifests(self.name)

@@ -50,7 +50,7 @@ def test_what_is_stated_holds(stated: dict[str, Any], waits: list[int]) -> None:
     assert first is not None
     for seconds in [0, *waits]:
         book.now += seconds * SECOND
-        found = book.let_nodes_act().stored("Pod", "default/a")
+        found = book.run_kubelet_and_controllers().stored("Pod", "default/a")
         if found is None:
             assert parse_rfc3339(first["metadata"]["deletionTimestamp"]) <= book.now
             assert "finalizers" not in stated

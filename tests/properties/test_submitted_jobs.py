@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from ganger.domain.workloads.jobs.registry import READERS
 from ganger.testing.manifests import node, pod
-from ganger.whatif.applying import apply_any
+from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.whatif import whatif
 from support.objects.busy_clusters import BusyCluster, busy_clusters
 from support.objects.sample_jobs import OWN_KIND, SAMPLES
@@ -28,7 +28,7 @@ def as_written(manifest):
 
 def submitted(objects, written):
     with TemporaryDirectory() as folder, observed(Path(folder), added(*objects), listed=True) as saved:
-        (job,) = whatif(saved, lambda fork: apply_any(fork, written)).submitted
+        (job,) = whatif(saved, lambda fork: apply_to_fork(fork, written)).submitted
     return job
 
 

@@ -21,7 +21,7 @@ from ganger.why.explaining.levels import node_overview
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
 from ganger.why.explaining.repeated_attempt import RepeatedAttempt, lean_could_help
 from support.objects.build import VIRTUAL_START_US, Manifest, MemoryLog, composite, node, pod
-from support.objects.trees import inner, leaf, within
+from support.objects.trees import child_composite, group_with_pods, topology_constraint
 
 KEYS = ("zone", "rack")
 HOST_PORT = [{"containerPort": 80, "hostPort": 80}]
@@ -79,14 +79,14 @@ def worlds(draw: st.DrawFn) -> list[Manifest]:
     ]
 
     def spec() -> Manifest:
-        return within(draw(st.sampled_from(KEYS))) if not draw(st.integers(0, 2)) else {}
+        return topology_constraint(draw(st.sampled_from(KEYS))) if not draw(st.integers(0, 2)) else {}
 
     def minimum() -> int | None:
         return draw(st.sampled_from([None, 1, 1, 2, 3]))
 
     def a_leaf(name: str, parent: str | None) -> list[Manifest]:
         return [
-            *leaf(name, minimum(), [], parent=parent, **spec()),
+            *group_with_pods(name, minimum(), [], parent=parent, **spec()),
             *draw(members(name, hosts, alike)),
         ]
 
@@ -99,7 +99,7 @@ def worlds(draw: st.DrawFn) -> list[Manifest]:
         if draw(st.booleans()):
             objects += a_leaf(name, "root")
             continue
-        objects.append(inner(name, minimum(), parent="root", **spec()))
+        objects.append(child_composite(name, minimum(), parent="root", **spec()))
         for below in range(draw(st.integers(0, 2))):
             objects += a_leaf(f"{name}-{below}", name)
     return objects

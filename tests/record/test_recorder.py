@@ -25,7 +25,7 @@ from ganger.domain.state.snapshots.codec import copy_state, decode_state
 from ganger.domain.workloads.read_kinds.objects import is_kind_read, object_of
 from ganger.domain.workloads.read_kinds.policies import LIMIT_RANGE, RESOURCE_QUOTA
 from ganger.history.gaps import gaps_between
-from ganger.history.history import history
+from ganger.history.history import object_history
 from ganger.record.arrivals import Scope
 from ganger.record.recorder import OtherNamespaces, Recorder
 from ganger.record.restarting_recorder import RestartingRecorder
@@ -162,10 +162,15 @@ def test_why_and_history_name_a_gap_in_which_changes_were_lost(recording: Record
     assert not why(cluster, POD, "default/a", position=position, now=before).not_watched
     with pytest.raises(NotFound, match=said):
         why(cluster, POD, "default/b", position=position, now=night)
-    assert [each.type for each in history(cluster, POD, "default/a")][-2:] == ["NotWatched", "PodDeleted"]
-    assert [each.summary for each in history(cluster, POD, "default/a", since=night, until=night)] == [said]
-    assert next(history(cluster, POD, "default/b")).summary == said
-    assert list(history(cluster, POD, "default/never")) == []
+    assert [each.type for each in object_history(cluster, POD, "default/a")][-2:] == [
+        "NotWatched",
+        "PodDeleted",
+    ]
+    assert [each.summary for each in object_history(cluster, POD, "default/a", since=night, until=night)] == [
+        said
+    ]
+    assert next(object_history(cluster, POD, "default/b")).summary == said
+    assert list(object_history(cluster, POD, "default/never")) == []
     assert recorder.progress.figures().kinds["pods"].expired == 1
 
 

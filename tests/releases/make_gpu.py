@@ -16,7 +16,7 @@ from states import described, states
 
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.store.engine import open_store
-from ganger.testing.manifests import within
+from ganger.testing.manifests import topology_constraint
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
@@ -26,7 +26,9 @@ def simulated() -> GpuCluster:
     """Racks, a hold, a preemption, kept room and a release, in this order."""
     settings = {"holdAfter": "1m", "holdFactor": 0, "holdForLostMember": "10s", "releaseShortGangAfter": "1m"}
     cluster = GpuCluster(*nodes(4, per_rack=2), **settings)
-    cluster.submit(job("rack", 8, 2, runs=100, of_group=within("rack")), job("small", 1, runs=90)).run(5)
+    cluster.submit(
+        job("rack", 8, 2, runs=100, of_group=topology_constraint("rack")), job("small", 1, runs=90)
+    ).run(5)
     assert cluster.nodes_of("rack") in (["n0", "n1"], ["n2", "n3"])
     cluster.submit(job("big", 8, 4, foreign=True)).run(70).submit(job("late", 1, runs=5))
     assert list(cluster.held()) == ["big"]

@@ -17,7 +17,7 @@ from ganger.cli.main import ganger as command_line
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.observing.journal import Journal
 from ganger.domain.observing.observer import Observer
-from ganger.report.projection import projection_of
+from ganger.report.projection import build_projection
 from ganger.report.tracker import FORMAT
 from ganger.store.engine import open_store
 from ganger.store.errors import StoreError
@@ -260,7 +260,7 @@ def test_a_store_gets_the_same_projection_before_and_after_its_upgrade(ganger, r
         with closing(open_store("ganger.db", create=False, read_only=True)) as store:
             opened = [Cluster.open(store, name, clock=VirtualClock(0)) for name in clusters(release)]
             caches = [ReportCache(each.log, begins=each.log.begins_after(), format=FORMAT) for each in opened]
-            return [projection_of(each) for each in opened], {each.load() is not None for each in caches}
+            return [build_projection(each) for each in opened], {each.load() is not None for each in caches}
 
     unpack(release)
     folded, is_kept = projections()

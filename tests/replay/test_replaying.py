@@ -29,7 +29,7 @@ from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Worker
 from support.objects.books import Lines, MemoryCluster, lines_of
-from support.objects.build import VIRTUAL_START_US, fact, group, node, pod
+from support.objects.build import VIRTUAL_START_US, event_for_manifest, group, node, pod
 from support.objects.claim_users import delayed_class, disk_user, gpu_user
 from support.objects.strategies import Action, actions, books, perform
 
@@ -265,8 +265,8 @@ def committed_late(payload: ev.Payload) -> tuple[MemoryCluster, int]:
 @pytest.mark.parametrize(
     "payload",
     [
-        pytest.param(fact(node("n", cpu="1"), "Updated"), id="its node shrinks"),
-        pytest.param(fact(pod("x", cpu="3", node="n")), id="somebody takes its room"),
+        pytest.param(event_for_manifest(node("n", cpu="1"), "Updated"), id="its node shrinks"),
+        pytest.param(event_for_manifest(pod("x", cpu="3", node="n")), id="somebody takes its room"),
         pytest.param(ev.SchedulerConfigured(), id="the scheduler is configured"),
     ],
 )
@@ -279,7 +279,7 @@ def test_a_decision_that_was_too_late_to_commit_is_found(payload: ev.Payload) ->
 
 
 def test_a_decision_that_survives_what_came_in_between_is_the_same() -> None:
-    book, _ = committed_late(fact(node("m", cpu="8"), "Updated"))
+    book, _ = committed_late(event_for_manifest(node("m", cpu="8"), "Updated"))
     assert replay(Lines(lines_of(book))).same
 
 

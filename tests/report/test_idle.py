@@ -7,8 +7,8 @@ from hypothesis import strategies as st
 
 from ganger.domain.gpus.cards import GpuNeed
 from ganger.domain.kube.taints import Taint, Toleration
-from ganger.report.idle import idle_time
-from ganger.report.rows import Capacity, Health, JobRow, Period
+from ganger.report.idle_gpus import idle_gpu_time
+from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, NodeHealth
 
 END = 6
 NODES = "abc"
@@ -18,7 +18,9 @@ TAINT = Taint("reserved", "", "NoSchedule")
 @st.composite
 def periods(draw, nodes=("",)):
     begin, end = sorted(draw(st.sets(st.integers(0, END), min_size=2, max_size=2)))
-    return Period(begin, None if end == END else end, draw(st.integers(1, 3)), draw(st.sampled_from(nodes)))
+    return GpuPeriod(
+        begin, None if end == END else end, draw(st.integers(1, 3)), draw(st.sampled_from(nodes))
+    )
 
 
 def _row(**fields):
@@ -37,7 +39,7 @@ def _has(period, at):
 )
 def test_idle_gpus_are_the_most_that_waiting_jobs_could_have_taken(steps, allocated, waiting):
     capacity = [
-        Capacity(at, gpus, node, health=Health(health % 3 * (health < 3)), labels=(("name", node),))
+        CapacityStep(at, gpus, node, health=NodeHealth(health % 3 * (health < 3)), labels=(("name", node),))
         for at, node, gpus, health in sorted(steps, key=lambda each: each[0])
     ]
     asking = [
@@ -52,7 +54,7 @@ def test_idle_gpus_are_the_most_that_waiting_jobs_could_have_taken(steps, alloca
         free = [
             node
             for node, step in latest.items()
-            if step.health is Health.SCHEDULABLE
+            if step.health is NodeHealth.SCHEDULABLE
             for _ in range(
                 step.gpus - sum(each.gpus for each in allocated if each.node == node and _has(each, at))
             )
@@ -62,20 +64,21 @@ def test_idle_gpus_are_the_most_that_waiting_jobs_could_have_taken(steps, alloca
         ways = set(map(tuple, (sorted(filter(lambda n: n is not None, way)) for way in product(*takers))))
         return max(sum(min(way.count(n), gpus) for n, (gpus, _) in enumerate(wanting)) for way in ways)
 
-    assert idle_time(capacity, [_row(allocated=tuple(allocated))], asking, (0, END)) == sum(
+    assert idle_gpu_time(capacity, [_row(allocated=tuple(allocated))], asking, (0, END)) == sum(
         map(most, range(END))
     )
 
 
 def test_a_job_cannot_use_nodes_that_are_too_small_tainted_or_divided_otherwise():
     def idle(step, **need):
-        asking = _row(waiting=(Period(0, None, 8),), asks=(GpuNeed((("gpu", 2),), **need),))
-        return idle_time([step], [], [asking], (0, 1))
+        asking = _row(waiting=(GpuPeriod(0, None, 8),), asks=(GpuNeed((("gpu", 2),), **need),))
+        return idle_gpu_time([step], [], [asking], (0, 1))
 
-    tainted = Capacity(0, 4, "n", offers=(("gpu", 4),), taints=(TAINT,))
-    assert idle(Capacity(0, 1, "n", offers=(("gpu", 1),))) == 0
+    tainted = CapacityStep(0, 4, "n", offers=(("gpu", 4),), taints=(TAINT,))
+    assert idle(CapacityStep(0, 1, "n", offers=(("gpu", 1),))) == 0
     assert (
-        idle(Capacity(0, 3, "n", offers=(("gpu", 2), ("mig", 7)), by_resource=(("gpu", 2), ("mig", 1)))) == 2
+        idle(CapacityStep(0, 3, "n", offers=(("gpu", 2), ("mig", 7)), by_resource=(("gpu", 2), ("mig", 1))))
+        == 2
     )
     assert [idle(tainted, tolerations=each) for each in ((), (Toleration("", "Exists", "", ""),), None)] == [
         0,

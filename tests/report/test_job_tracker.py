@@ -55,8 +55,8 @@ def followed(events, cuts=()):
     tracker, rows, capacity = JobTracker(None, State()), [], []
     for begin, end in zip((0, *cuts), (*cuts, len(events)), strict=True):
         tracker = JobTracker(None, tracker.state, tracker.save())
-        tracker.follow(events[begin:end])
-        closed, steps = tracker.take_closed()
+        tracker.fold_events(events[begin:end])
+        closed, steps = tracker.pop_closed_rows()
         rows, capacity, still_open = rows + closed, capacity + steps, tracker.open_rows()
     return sorted(rows + still_open, key=lambda row: (row.created, row.name)), capacity
 
@@ -140,8 +140,8 @@ def test_saving_at_any_event_changes_nothing(data):
 
 def test_nothing_is_kept_of_jobs_that_have_ended():
     tracker = JobTracker(None, State())
-    tracker.follow(day())
-    assert (len(tracker.take_closed()[0]), tracker.open_rows()) == (5, [])
+    tracker.fold_events(day())
+    assert (len(tracker.pop_closed_rows()[0]), tracker.open_rows()) == (5, [])
     assert b"team" not in tracker.save()
 
 
@@ -203,7 +203,7 @@ def test_in_the_stores_of_releases_the_gpus_in_use_are_those_of_the_state(tmp_pa
         events = events_of(Cluster.open(store, "default", clock=VirtualClock(0)))
     tracker = JobTracker(None, State())
     for event in events:
-        tracker.follow([event])
+        tracker.fold_events([event])
         held = sum(each.gpus for row in tracker.open_rows() for each in row.allocated if each.end is None)
         assert held / CARD == sum(tracker.state.gpu.in_use.values())
 

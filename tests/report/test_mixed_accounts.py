@@ -8,9 +8,9 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
-from ganger.report.projection import projection_of
-from ganger.report.report import report_of
-from ganger.report.summary import summary_of
+from ganger.report.projection import build_projection
+from ganger.report.report import build_report
+from ganger.report.summary import summary_sentences
 from ganger.store.engine import open_store
 from support.objects.job_objects import batch_job, made, owned
 from support.objects.mixed_gpus import GPU, WAYS, job_with, supply
@@ -53,7 +53,7 @@ class Record(Advising):
         self.put(
             thing("Namespace", f"at-{self.clock.now()}", namespace="")
         )  # a record ends with its last event
-        return report_of(projection_of(self.cluster), by=by)
+        return build_report(build_projection(self.cluster), by=by)
 
 
 def _node(way="whole", ready=None, labels=(), **spec):
@@ -136,7 +136,7 @@ def test_gpus_of_nodes_that_are_down_are_not_idle(sqlite_store):
     report = record.report()
     hours = report.gpu_hours
     assert (hours.idle_while_jobs_waited, hours.on_cordoned_nodes, hours.on_nodes_not_ready) == (2, 16, 32)
-    assert summary_of(report)[-1] == (
+    assert summary_sentences(report)[-1] == (
         "Of the cluster's GPU-hours, 32.0 were on nodes that were not ready, "
         "and 16.0 were on nodes that were cordoned."
     )
@@ -148,7 +148,7 @@ def test_a_listed_node_was_ready_until_its_condition_changed(tmp_path):
     late["metadata"]["creationTimestamp"] = at[1]
     node = _node(ready={"status": "False", "lastTransitionTime": at[0]})
     with observed(tmp_path, added(*job_with("whole", "a", 1, "Unbound"), late, node), listed=True) as cluster:
-        hours = report_of(projection_of(cluster)).gpu_hours
+        hours = build_report(build_projection(cluster)).gpu_hours
     assert (hours.idle_while_jobs_waited, hours.on_nodes_not_ready) == pytest.approx((2, 16), abs=0.01)
 
 
@@ -203,7 +203,7 @@ def test_a_listed_job_whose_pods_are_gone_is_named_in_a_note(tmp_path):
         "conditions": [complete],
     }
     with observed(tmp_path, added(_node(), job)) as cluster:
-        assert "The GPU-hours of 1 job are missing" in report_of(projection_of(cluster)).notes[-1]
+        assert "The GPU-hours of 1 job are missing" in build_report(build_projection(cluster)).notes[-1]
 
 
 def test_a_listed_service_waits_from_its_oldest_pod(sqlite_store):

@@ -16,11 +16,11 @@ from ganger.cli.settings import ObservedCluster
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import NotWatched, SchedulerConfigured
 from ganger.domain.log.upcasters import EVENT_READER, draft_event
-from ganger.history.timeline import DAY, timeline
+from ganger.history.timeline import DAY, build_timeline
 from ganger.replay.exporting.retention import prune
 from ganger.report import projection
-from ganger.report.projection import projection_of
-from ganger.report.report import report_of
+from ganger.report.projection import build_projection
+from ganger.report.report import build_report
 from ganger.report.tracker import JobTracker
 from ganger.store.append import EventBatch
 from ganger.store.engine import open_store
@@ -49,7 +49,7 @@ def batches(tmp_path_factory):
 
 @pytest.fixture(autouse=True)
 def many_checkpoints(monkeypatch):
-    monkeypatch.setattr(projection, "STEP", 90)
+    monkeypatch.setattr(projection, "CHECKPOINT_EVENTS", 90)
 
 
 def events_of(log):
@@ -68,9 +68,9 @@ def filled(store, batches):
 
 def assert_as_folded(cluster):
     tracker = JobTracker(cluster, first_state(cluster.log))
-    tracker.follow(events_of(cluster.log))
-    closed, capacity = tracker.take_closed()
-    found = projection_of(cluster)
+    tracker.fold_events(events_of(cluster.log))
+    closed, capacity = tracker.pop_closed_rows()
+    found = build_projection(cluster)
     assert found.jobs == sorted(closed + tracker.open_rows(), key=lambda job: (job.created, job.id))
     assert found.capacity == capacity
     return found
@@ -97,21 +97,21 @@ def test_a_projection_that_is_kept_equals_one_that_is_folded(new_log, batches, d
         whole = assert_as_folded(cluster)
         assert kept(log).position == cluster.position
         since = data.draw(st.sampled_from(batches[:cut])).at
-        part = projection_of(cluster, since)._replace(notes=whole.notes)
-        assert report_of(part, since=since, by="job") == report_of(whole, since=since, by="job")
+        part = build_projection(cluster, since)._replace(notes=whole.notes)
+        assert build_report(part, since=since, by="job") == build_report(whole, since=since, by="job")
 
 
 def test_only_new_events_are_folded_and_old_jobs_are_not_read(sqlite_store, batches, monkeypatch):
     log = filled(sqlite_store, batches[:-1])
-    projection_of(opened(log))
+    build_projection(opened(log))
     log.append_all(batches[-1:])
     monkeypatch.setattr(projection, "first_state", None)
-    assert len(projection_of(opened(log), batches[-1].at).jobs) < len(assert_as_folded(opened(log)).jobs)
+    assert len(build_projection(opened(log), batches[-1].at).jobs) < len(assert_as_folded(opened(log)).jobs)
 
 
 def test_a_cache_that_is_not_valid_is_built_again(store, batches):
     cluster = opened(filled(store, batches[: len(batches) // 2]))
-    expected = projection_of(cluster)
+    expected = build_projection(cluster)
     for damage in (
         "UPDATE report_jobs SET body = (SELECT body FROM report_jobs WHERE number = 1)",
         "UPDATE report_jobs SET last_us = 0 WHERE number = 2",
@@ -123,7 +123,7 @@ def test_a_cache_that_is_not_valid_is_built_again(store, batches):
     ):
         assert run(store, damage)
         assert kept(cluster.log) is None, damage
-        assert projection_of(cluster) == expected
+        assert build_projection(cluster) == expected
         assert kept(cluster.log).position == cluster.position
 
 
@@ -135,7 +135,7 @@ def test_a_cache_that_cannot_be_decoded_is_built_again(sqlite_store, batches):
 
 
 def test_the_cache_of_another_log_is_not_used(sqlite_store, batches):
-    projection_of(opened(filled(sqlite_store, batches)))
+    build_projection(opened(filled(sqlite_store, batches)))
     other = EventLog(sqlite_store, "other")
     other.append_all([replace(each, at=each.at + SECOND) for each in batches])
     for table in ("report_jobs", "report_checkpoints"):
@@ -172,7 +172,7 @@ def test_a_build_that_is_killed_goes_on_from_its_checkpoint(location, store, bat
 
 
 @pytest.mark.parametrize(
-    "other", [projection_of, lambda cluster: prune(cluster, 300)], ids=["report", "prune"]
+    "other", [build_projection, lambda cluster: prune(cluster, 300)], ids=["report", "prune"]
 )
 def test_another_process_gets_in_between_two_checkpoints(store, batches, monkeypatch, other):
     log, save = filled(store, batches), ReportCache.save
@@ -184,13 +184,13 @@ def test_another_process_gets_in_between_two_checkpoints(store, batches, monkeyp
         return save(cache, position, *rest)
 
     monkeypatch.setattr(ReportCache, "save", overtaken)
-    assert projection_of(opened(log)) == assert_as_folded(opened(log))
+    assert build_projection(opened(log)) == assert_as_folded(opened(log))
     assert kept(log).position == log.head().position
 
 
 def test_a_role_that_cannot_write_folds_what_the_cache_lacks(postgres_url, postgres_store, batches):
     log = filled(postgres_store, batches[:40])
-    projection_of(opened(log))
+    build_projection(opened(log))
     before = kept(log)
     log.append_all(batches[40:])
     standby = f"{postgres_url}&options=-c%20default_transaction_read_only%3Don"
@@ -203,10 +203,10 @@ def test_a_role_that_cannot_write_folds_what_the_cache_lacks(postgres_url, postg
 def test_an_imported_record_ends_with_its_last_event_and_tells_what_it_lacks(sqlite_store, batches):
     log = filled(sqlite_store, batches)
     cluster = opened(log, now=log.head().at + 9_999 * SECOND)
-    projection_of(cluster)
+    build_projection(cluster)
     prune(cluster, 300)
     assert run(sqlite_store, "DELETE FROM report_jobs") == 0
-    found = projection_of(cluster)
+    found = build_projection(cluster)
     assert (found.begin, found.end) == (log.head_before_start().at, log.head().at)
     assert found.notes == (
         "The events before 2026-12-26T17:57:09Z were pruned or not exported, so that time is missing.",
@@ -216,7 +216,7 @@ def test_an_imported_record_ends_with_its_last_event_and_tells_what_it_lacks(sql
             "their changes were recorded late."
         ),
     )
-    assert projection_of(cluster, found.begin, found.begin + SECOND).notes == ()
+    assert build_projection(cluster, found.begin, found.begin + SECOND).notes == ()
 
 
 @pytest.mark.parametrize(("silent_s", "lasts_s", "notes"), [(29, 34, 0), (30, 5, 1)])
@@ -225,7 +225,7 @@ def test_a_record_ends_with_the_last_heartbeat_of_a_recorder_that_is_gone(
 ):
     log, last = filled(sqlite_store, batches), batches[-1].at
     run(sqlite_store, f"INSERT INTO recorder_pages VALUES (1, 1, 1, {last + 5 * SECOND}, x'')")
-    found = projection_of(opened(log, now=last + (5 + silent_s) * SECOND), last)
+    found = build_projection(opened(log, now=last + (5 + silent_s) * SECOND), last)
     assert (found.end, len(found.notes)) == (last + lasts_s * SECOND, notes)
 
 
@@ -234,22 +234,22 @@ def test_a_gap_that_begins_where_the_report_ends_is_no_news(sqlite_store, batche
     end = batches[-1].at + 5 * SECOND
     stopped = draft_event(NotWatched(cause="stopped", kinds=("pods",), since=end - early_us), actor="a")
     log = filled(sqlite_store, [*batches, EventBatch(drafts=[stopped], at=end)])
-    found = projection_of(opened(log, now=end + 99 * SECOND), batches[-1].at)
+    found = build_projection(opened(log, now=end + 99 * SECOND), batches[-1].at)
     assert (found.end, len(found.notes)) == (end, notes)
 
 
 def test_a_timeline_names_the_gaps_of_its_record(sqlite_store, batches):
     cluster = opened(filled(sqlite_store, batches), now=batches[-1].at)
-    *gaps, effect = timeline(cluster).notes
-    assert gaps == [each for each in projection_of(cluster).notes if "gap" in each]
+    *gaps, effect = build_timeline(cluster).notes
+    assert gaps == [each for each in build_projection(cluster).notes if "gap" in each]
     assert "only from its end on" in effect
 
 
 def test_a_saved_cluster_begins_with_its_oldest_job():
     with open_observed(ObservedCluster(files=(REPO / "examples/clusters/native.json",))) as cluster:
-        found = projection_of(cluster)
+        found = build_projection(cluster)
     assert found.begin == found.jobs[0].created < found.end == cluster.state.at
-    assert found.notes == (projection.DELETED,)
+    assert found.notes == (projection.DELETED_JOBS_NOTE,)
 
 
 @pytest.mark.parametrize(("silent_us", "lasts_us"), [(DAY, DAY), (DAY + 1, 0)])
@@ -258,4 +258,4 @@ def test_a_simulation_that_is_over_ends_with_its_last_event(sqlite_store, silent
         sqlite_store, [EventBatch(drafts=[draft_event(SchedulerConfigured(), actor="a")], at=SECOND)]
     )
     last = log.head().at
-    assert projection_of(opened(log, now=last + silent_us)).end == last + lasts_us
+    assert build_projection(opened(log, now=last + silent_us)).end == last + lasts_us

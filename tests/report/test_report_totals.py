@@ -10,11 +10,11 @@ from msgspec.structs import astuple
 from ganger.domain.errors import BadRequest
 from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.times import SECOND
-from ganger.plan.waits import wait_seconds
-from ganger.report.report import report_of
-from ganger.report.rows import Capacity, JobRow, Period, Projection
-from ganger.report.summary import summary_of
-from ganger.report.totals import GROUPINGS, size_of
+from ganger.plan.waits import summarize_waits
+from ganger.report.report import build_report
+from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, Projection
+from ganger.report.summary import summary_sentences
+from ganger.report.totals import GROUPINGS, size_bucket
 from support.suite.rounds import rounds
 
 H = 3600 * SECOND
@@ -24,8 +24,8 @@ def _job(name, namespace, gpus, *hours, queue="", preempted=False):
     """`hours` are those of its creation, admission, binding, start and end, as far as it came."""
     times = [None if each is None else each * H for each in (*hours, *[None] * (5 - len(hours)))]
     (created, _, bound, _, ended), gpus = times, gpus * CARD
-    allocated = () if bound is None else (Period(bound, ended, gpus),)
-    waiting = (Period(created, ended if bound is None else bound, gpus),)
+    allocated = () if bound is None else (GpuPeriod(bound, ended, gpus),)
+    waiting = (GpuPeriod(created, ended if bound is None else bound, gpus),)
     lost = allocated if preempted else ()
     return JobRow(
         name, "Job", namespace, name, queue, gpus, *times, (created,) * preempted, allocated, lost, waiting
@@ -41,12 +41,12 @@ DAY = Projection(
         _job("gave-up", "a", 1, 5, None, None, None, 7),
         _job("waits", "a", 2, 7, 8),
     ],
-    capacity=[Capacity(0, 8 * CARD), Capacity(9 * H, 16 * CARD)],
+    capacity=[CapacityStep(0, 8 * CARD), CapacityStep(9 * H, 16 * CARD)],
 )
 
 
 def test_a_day_by_hand():
-    report = report_of(DAY)
+    report = build_report(DAY)
     # `second` waits for 3 hours beside 2 free GPUs, and `waits` for 1 hour with its 2 beside 8.
     assert astuple(report.gpu_hours) == (9 * 8 + 16, 24 + 48, 6 + 2, 6 + 8, 24, 0, 0)
     groups = [(*astuple(each)[:5], *astuple(each.wait_hours)) for each in (*report.groups, report.total)]
@@ -55,7 +55,7 @@ def test_a_day_by_hand():
         ("a", 3, 2, 1, 24, 3, 2, 1),
         ("total", 4, 2, 1, 72, 5, 3, 2),
     ]
-    assert summary_of(report) == [
+    assert summary_sentences(report) == [
         (
             "From 1970-01-01T00:00:00Z to 1970-01-01T10:00:00Z, "
             "jobs had 72.0 of the cluster's 88.0 GPU-hours (82%)."
@@ -70,7 +70,7 @@ def test_a_day_by_hand():
 
 
 def test_a_window_has_the_whole_waits_of_its_jobs_and_a_part_of_older_gpu_hours():
-    groups = report_of(DAY, since=H, until=2 * H, by="job").groups
+    groups = build_report(DAY, since=H, until=2 * H, by="job").groups
     found = [(each.name, each.jobs, each.gpu_hours, each.wait_seconds.max, each.queue) for each in groups]
     assert found == [("first", 0, 6, 0, None), ("second", 1, 0, 4 * 3600, "q")]
 
@@ -78,14 +78,14 @@ def test_a_window_has_the_whole_waits_of_its_jobs_and_a_part_of_older_gpu_hours(
 def test_percentiles_of_the_waits_of_1_to_100_seconds():
     waits = [(each * 37 % 100 + 1) * SECOND for each in range(100)]
     jobs = [JobRow(str(wait), "Job", "a", "x", "", 1, 0, wait, wait, wait) for wait in waits]
-    assert astuple(report_of(Projection(0, H, jobs, [])).total.wait_seconds) == (50.5, 50, 95, 100)
-    assert astuple(wait_seconds([(wait, 1) for wait in waits])) == (50.5, 95, 100, 50.5)
-    assert wait_seconds([(each * SECOND, 1) for each in range(1, 11)]).p95 == 10
+    assert astuple(build_report(Projection(0, H, jobs, [])).total.wait_seconds) == (50.5, 50, 95, 100)
+    assert astuple(summarize_waits([(wait, 1) for wait in waits])) == (50.5, 95, 100, 50.5)
+    assert summarize_waits([(each * SECOND, 1) for each in range(1, 11)]).p95 == 10
 
 
 def test_the_edges_of_sizes():
     assert [
-        size_of(int(each * CARD)) for each in (0, 0.5, 1, 2, 4, 5, 8, 9, 32, 33)
+        size_bucket(int(each * CARD)) for each in (0, 0.5, 1, 2, 4, 5, 8, 9, 32, 33)
     ] == "0 1 1 2-4 2-4 5-8 5-8 9-32 9-32 33+".split()
 
 
@@ -100,15 +100,15 @@ def test_the_edges_of_sizes():
     ],
 )
 def test_a_window_that_the_source_lacks(since, until, allocated, ending):
-    report = report_of(DAY, since=since and since * H, until=until and until * H)
+    report = build_report(DAY, since=since and since * H, until=until and until * H)
     (note,) = report.notes
     assert (report.gpu_hours.allocated, note[-len(ending) :]) == (allocated, ending)
-    assert len(summary_of(report)) >= 3
+    assert len(summary_sentences(report)) >= 3
 
 
 def test_a_window_cannot_end_before_it_begins():
     with pytest.raises(BadRequest, match=r"since: .*T02:00:00Z: must not be after until, .*T01:00:00Z"):
-        report_of(DAY, since=2 * H, until=H)
+        build_report(DAY, since=2 * H, until=H)
 
 
 @st.composite
@@ -122,7 +122,7 @@ def _projections(draw):
         namespace, queue = draw(st.sampled_from("ab")), draw(st.sampled_from(["", "q", "r"]))
         jobs.append(_job(str(number), namespace, gpus, *hours, queue=queue, preempted=number % 2 == 1))
     steps = draw(st.dictionaries(st.integers(0, 20), st.integers(0, 64), max_size=3))
-    return Projection(2 * H, 20 * H, jobs, [Capacity(at * H, steps[at] * CARD) for at in sorted(steps)])
+    return Projection(2 * H, 20 * H, jobs, [CapacityStep(at * H, steps[at] * CARD) for at in sorted(steps)])
 
 
 def _sums(group):
@@ -132,7 +132,9 @@ def _sums(group):
 @settings(max_examples=rounds(60, ci=100))
 @given(_projections(), st.sampled_from(GROUPINGS), st.integers(0, 22))
 def test_groups_and_adjacent_windows_add_up(projection, by, cut):
-    reports = [report_of(projection, by=by, **edge) for edge in ({}, {"until": cut * H}, {"since": cut * H})]
+    reports = [
+        build_report(projection, by=by, **edge) for edge in ({}, {"until": cut * H}, {"since": cut * H})
+    ]
     for report in reports:
         assert tuple(map(sum, zip([0] * 7, *map(_sums, report.groups), strict=True))) == _sums(report.total)
     whole, *halves = ((*_sums(each.total), *astuple(each.gpu_hours)) for each in reports)
@@ -161,6 +163,6 @@ def test_gpu_hours_are_those_counted_hour_by_hour(projection, shown):
         )
 
     counted = map(sum, zip(*map(figures, range(projection.begin, projection.end, H)), strict=True))
-    assert astuple(report_of(projection, is_shown=lambda each: each in shown).gpu_hours)[:5] == tuple(
+    assert astuple(build_report(projection, is_shown=lambda each: each in shown).gpu_hours)[:5] == tuple(
         each / CARD for each in counted
     )

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.state.deadlines import deadline_of, latest_end, limits_revision
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
-from ganger.plan.recorded_load import load_of_store
+from ganger.plan.recorded_load import read_load_from_store
 from ganger.replay.exporting.redact import redact_log
 from ganger.store.files.importing import import_log
 from ganger.worker.clocks import VirtualClock
@@ -92,7 +92,7 @@ def test_a_gang_has_the_deadline_of_its_last_pod(limits, last):
 def test_a_plan_gives_a_pod_the_deadline_of_its_job(sqlite_store):
     world = Scheduled()
     world.see(admitted(900), member(500, started=30), batch_job(100))
-    assert limits_of(load_of_store(stored(world, sqlite_store), None, None)) == [("default", 100)]
+    assert limits_of(read_load_from_store(stored(world, sqlite_store), None, None)) == [("default", 100)]
 
 
 LIMITS = st.sampled_from([None, 100, 200])

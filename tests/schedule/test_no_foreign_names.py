@@ -6,7 +6,7 @@ import pytest
 
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
-from ganger.testing.manifests import group, node, pod, priority_class, within
+from ganger.testing.manifests import group, node, pod, priority_class, topology_constraint
 from ganger.why.checks.runner import headline_text_for
 from ganger.why.question import why_job
 from ganger.worker.clocks import VirtualClock
@@ -60,7 +60,7 @@ SITUATIONS = {
     "affinity of theirs": ([theirs(**apart_from("web", "zzapp"))], ours()),
     "affinity of ours": ([theirs()], ours(**apart_from("db"))),
     "ports": ([theirs(**PORT)], ours(**PORT)),
-    "topology": ([theirs(gpu=1)], ours(within(HOST), gpu=2)),
+    "topology": ([theirs(gpu=1)], ours(topology_constraint(HOST), gpu=2)),
     "volumes on one disk": ([theirs(**DISK)], ours(**DISK)),
     "volumes claimed": (
         [volumes.local_class(), THEIR_VOLUME],

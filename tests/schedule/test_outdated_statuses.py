@@ -96,7 +96,7 @@ def take(cluster, what, value, name):
             cluster.append(NodeRefused(group=pod.group, node=node, pod=pod.key, reason=what, uid=pod.uid))
         if pod.node:
             cluster.end(pod.name)
-    cluster.let_nodes_act().decide()
+    cluster.run_kubelet_and_controllers().decide()
 
 
 @settings(suppress_health_check=list(HealthCheck))

@@ -18,7 +18,7 @@ from ganger.domain.state.gating import GANG_MINIMUM, GANG_NAME
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.history.lookup.named_like import named_like
+from ganger.history.lookup.named_like import find_by_partial_name
 from ganger.history.times.moments import Moment
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.replay import StoredLog, replay
@@ -353,7 +353,7 @@ def test_a_gang_with_an_unreadable_minimum_is_found_by_its_name_and_needs_no_pod
     world = Scheduled()
     world.see(member("odd-0", "two"), member("odd-1", "two"))
     cluster = stored(world, sqlite_store)
-    (found,) = named_like(cluster, cluster.state, "odd", "default")
+    (found,) = find_by_partial_name(cluster, cluster.state, "odd", "default")
     told = why(cluster, found.kind, found.key, level=2, budget=SearchBudget(None))
     assert 'Invalid value: "two"' in told.summary
     assert [each.kind for each in told.would_help] == ["fixMinimum"]

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.simulate.sacct import COMMAND
+from ganger.simulate.sacct import SACCT_COMMAND
 from ganger.simulate.traces import GPU, BadTrace, read_trace
 from support.paths import REPO
 
@@ -73,9 +73,9 @@ def test_other_columns_stand_in(tmp_path, memory):
     "header", ["JobID|JobName|Partition|State", "JobID    JobName  Partition", "1|train"]
 )
 def test_a_log_without_the_columns_gets_the_command_of_the_manual(tmp_path, header):
-    with pytest.raises(BadTrace, match=f"log, line 1: .*`{COMMAND}`"):
+    with pytest.raises(BadTrace, match=f"log, line 1: .*`{SACCT_COMMAND}`"):
         read(tmp_path, header)
-    assert COMMAND in (REPO / "docs" / "traces.md").read_text()
+    assert SACCT_COMMAND in (REPO / "docs" / "traces.md").read_text()
 
 
 TRES = "cpu=8,gres/gpu=4,mem=64G,node=1"

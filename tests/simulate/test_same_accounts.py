@@ -10,12 +10,12 @@ from hypothesis import strategies as st
 from ganger.cli.policies import default_policy_config
 from ganger.domain.gpus.cards import CARD
 from ganger.plan.load import load_of_trace
-from ganger.plan.recorded_load import load_of_store
+from ganger.plan.recorded_load import read_load_from_store
 from ganger.plan.run import run_load
-from ganger.report.projection import projection_of
+from ganger.report.projection import build_projection
 from ganger.report.totals import percentile
-from ganger.simulate.simulate import Waits, simulate
-from ganger.simulate.trace_jobs import GPU, Job
+from ganger.simulate.simulate import WaitPercentiles, simulate
+from ganger.simulate.trace_jobs import GPU, TraceJob
 from ganger.simulate.traces import Trace
 from ganger.store.engine import open_store
 from ganger.testing.manifests import node
@@ -38,7 +38,9 @@ JOBS = st.lists(
 
 def trace_of(jobs, nodes):
     made = (
-        Job(f"j{n * 7 % 13}", at, runs, pods, pods, {"cpu": "1", GPU: str(gpus)}, (), None, priority=priority)
+        TraceJob(
+            f"j{n * 7 % 13}", at, runs, pods, pods, {"cpu": "1", GPU: str(gpus)}, (), None, priority=priority
+        )
         for n, (at, runs, pods, gpus, priority) in enumerate(sorted(jobs))
     )
     return Trace("made-up", tuple(node(f"n{n}", cpu="64", gpu=8) for n in range(nodes)), tuple(made))
@@ -49,7 +51,10 @@ def planned(load, config):
     waits = {}
     run = run_load(load, load.nodes, config, policy="", count=0, on_end=lambda found, _: waits.update(found))
     names = (job.name.rpartition("/")[2] for job in load.jobs)
-    jobs = {name: (gpus, waits.get(n)) for n, (name, gpus) in enumerate(zip(names, load.gpus(), strict=True))}
+    jobs = {
+        name: (gpus, waits.get(n))
+        for n, (name, gpus) in enumerate(zip(names, load.gpus_per_job(), strict=True))
+    }
     return jobs, run.gpu_use
 
 
@@ -67,7 +72,7 @@ def test_all_commands_agree_on_a_trace(jobs, nodes, policy):
         cluster = Cluster.open(store, "default", clock=clock)
         summary = simulate(cluster, clock, trace, config=config)
         clock.advance_to(clock.now() + 10**12)  # a report ends with the last event of an old simulation
-        report, recorded = projection_of(cluster), load_of_store(cluster, None, None)
+        report, recorded = build_projection(cluster), read_load_from_store(cluster, None, None)
 
     rows = {row.name: (row.gpus, row.started and row.started - row.created) for row in report.jobs}
     assert len(rows) == len(report.jobs)
@@ -79,7 +84,9 @@ def test_all_commands_agree_on_a_trace(jobs, nodes, policy):
     offered = nodes * 8 * CARD * (report.end - report.begin)
 
     waits = sorted(wait for job in trace.jobs if job.is_gang and (wait := rows[job.name][1]) is not None)
-    assert summary.waits == (Waits(*(percentile(waits, p) for p in (50, 95, 100))) if waits else None)
+    assert summary.waits == (
+        WaitPercentiles(*(percentile(waits, p) for p in (50, 95, 100))) if waits else None
+    )
     assert summary.gpu_permille == (used * 1000 // offered if offered else None)
     for load in load_of_trace(trace), recorded:
         assert planned(load, config) == (rows, round(used / offered, 3) if offered else None)

@@ -12,7 +12,7 @@ from ganger.testing.manifests import priority_class
 from support.objects.build import composite, group, node, pod
 from support.objects.claim_users import GPU_NODE, TEMPLATE, delayed_class, disk_claim, disk_user, gpu_user
 from support.objects.devices import claim
-from support.objects.trees import leaf
+from support.objects.trees import group_with_pods
 
 BIG = pod("big", cpu="9")
 JOB = {"workloadName": "job", "templateName": "g"}
@@ -111,7 +111,7 @@ def apply(*manifests: dict[str, Any]) -> dict[str, Any]:
         ),
         pytest.param(
             [
-                apply(*FREED, composite("c", 1), *leaf("g", 1, [9], parent="c")),
+                apply(*FREED, composite("c", 1), *group_with_pods("g", 1, [9], parent="c")),
                 {
                     "expect": {
                         "explain": [

@@ -8,8 +8,8 @@ from ganger.domain.errors import GangerError
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
 from ganger.replay.replay import StoredLog, replay
-from ganger.simulate.simulate import SimulationSummary, Waits, simulate
-from ganger.simulate.traces import Job, Trace
+from ganger.simulate.simulate import SimulationSummary, WaitPercentiles, simulate
+from ganger.simulate.traces import Trace, TraceJob
 from ganger.store.engine import Store
 from ganger.worker.clocks import VIRTUAL_START_US, VirtualClock
 from ganger.worker.cluster import Cluster
@@ -18,11 +18,13 @@ from support.objects.build import node
 GPU = "nvidia.com/gpu"
 
 
-def job(name: str, submit: int, duration: int | None, pods: int, gpus: int, least: int | None = None) -> Job:
-    return Job(name, submit, duration, pods, least or pods, {"cpu": "1", GPU: str(gpus)}, (), None)
+def job(
+    name: str, submit: int, duration: int | None, pods: int, gpus: int, least: int | None = None
+) -> TraceJob:
+    return TraceJob(name, submit, duration, pods, least or pods, {"cpu": "1", GPU: str(gpus)}, (), None)
 
 
-def trace(*jobs: Job, nodes: int = 2) -> Trace:
+def trace(*jobs: TraceJob, nodes: int = 2) -> Trace:
     """Nodes with four GPUs each."""
     return Trace("made-up", tuple(node(f"n{number}", gpu=4, cpu="64") for number in range(nodes)), jobs)
 
@@ -48,7 +50,7 @@ def test_gangs_that_fit_start_at_once(run: Callable) -> None:
         pods_bound=4,
         attempts=2,
         rejected=0,
-        waits=Waits(0, 0, 0),
+        waits=WaitPercentiles(0, 0, 0),
         longest="PodGroup/default/b",
         first_rejection=None,
         gpu_permille=(2 * 2 * 100 + 2 * 2 * 50) * 1000 // (8 * 110),
@@ -62,7 +64,7 @@ def test_a_gang_that_has_to_wait_is_counted_from_its_arrival(run: Callable) -> N
     """`b` needs all GPUs of the two nodes and comes while `a` has half of them, until 100 s."""
     summary, cluster = run(trace(job("a", 0, 100, 2, 2), job("b", 10, 30, 4, 2)))
     assert (summary.gangs_started, summary.rejected, summary.longest) == (2, 1, "PodGroup/default/b")
-    assert summary.waits == Waits(0, 90 * SECOND, 90 * SECOND)
+    assert summary.waits == WaitPercentiles(0, 90 * SECOND, 90 * SECOND)
     assert summary.span_us == 130 * SECOND
     assert summary.first_rejection is not None
     rejected = cluster.event(summary.first_rejection).payload
@@ -89,7 +91,7 @@ def test_members_beyond_the_minimum_may_start_later(run: Callable) -> None:
     summary, _ = run(trace(job("a", 0, 20, 2, 2), job("b", 1, 20, 4, 2, least=2)))
     assert summary.gangs_started == 2
     assert summary.pods_bound == 6
-    assert summary.waits == Waits(0, 0, 0)
+    assert summary.waits == WaitPercentiles(0, 0, 0)
 
 
 def test_fewer_nodes_and_faster_arrivals(run: Callable) -> None:
@@ -102,7 +104,7 @@ def test_fewer_nodes_and_faster_arrivals(run: Callable) -> None:
 
 
 def test_without_gpus_there_is_no_use_of_them(run: Callable) -> None:
-    made = Trace("plain", (node("n"),), (Job("a", 0, 5, 2, 2, {"cpu": "1"}, (), None),))
+    made = Trace("plain", (node("n"),), (TraceJob("a", 0, 5, 2, 2, {"cpu": "1"}, (), None),))
     assert run(made)[0].gpu_permille is None
 
 

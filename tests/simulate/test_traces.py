@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from ganger.domain.errors import GangerError
-from ganger.simulate.traces import BadTrace, Job, read_trace
+from ganger.simulate.traces import BadTrace, TraceJob, read_trace
 from support.objects.books import MemoryCluster
 from support.paths import REPO
 
@@ -85,7 +85,7 @@ def test_a_job_of_several_pods_is_a_gang(tmp_path: Path) -> None:
 
 def test_a_job_of_one_is_a_pod_by_itself(tmp_path: Path) -> None:
     (job,) = read_trace(folder(tmp_path, job="one,0,,1,1,,,,,")).jobs
-    assert job == Job("one", 0, None, 1, 1, {}, (), None)
+    assert job == TraceJob("one", 0, None, 1, 1, {}, (), None)
     (only,) = job.manifests()
     assert only["metadata"] == {"name": "one", "namespace": "default"}
     assert only["spec"] == {"containers": [{"name": "main", "image": "job", "resources": {"requests": {}}}]}

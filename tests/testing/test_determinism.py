@@ -47,6 +47,6 @@ def test_a_log_with_much_to_choose_from(processes: Processes) -> None:
 
 
 def test_different_logs_give_different_answers(processes: Processes) -> None:
-    one, other = (processes.answers(log_of(MemoryCluster(node(name)))) for name in "ab")
+    one, other = (processes.result_hashes(log_of(MemoryCluster(node(name)))) for name in "ab")
     assert len(set(one)) == len(set(other)) == 1
     assert one != other

@@ -9,7 +9,7 @@ from hypothesis import HealthCheck, settings
 from hypothesis.stateful import rule, run_state_machine_as_test
 
 from ganger.domain.log import events as ev
-from ganger.history.kube_events import TTL_US, events_about, recent_events
+from ganger.history.kube_events import EVENT_TTL_US, events_about_pod, recent_events
 from ganger.store.engine import Store
 from ganger.testing.machine import ClusterMachine
 from support.comparing.beside import Beside, WatchedBook
@@ -50,8 +50,10 @@ class BesideTheModel(ClusterMachine):
             self.cluster.event(each.position).payload for each in self.cluster.log.events_of_type("PodAdded")
         )
         keys = {payload.key for payload in added if isinstance(payload, ev.PodAdded)}
-        told = [event for key in sorted(keys) for event in events_about(self.cluster, key)]
-        assert times_told(told) == times_told(recent_events(self.cluster, now=VIRTUAL_START_US + TTL_US - 1))
+        told = [event for key in sorted(keys) for event in events_about_pod(self.cluster, key)]
+        assert times_told(told) == times_told(
+            recent_events(self.cluster, now=VIRTUAL_START_US + EVENT_TTL_US - 1)
+        )
 
 
 def run(machine: type[ClusterMachine], store: Store) -> None:

@@ -35,7 +35,7 @@ from ganger.testing.determinism import (
 )
 from ganger.testing.differences import MISSING
 from ganger.testing.failures import FOLDER_VARIABLE, DifferenceFound
-from ganger.testing.lines import Lines, lines_of, log_of
+from ganger.testing.lines import Lines, lines_of, log_from_events
 from ganger.testing.machine import ClusterMachine
 from ganger.testing.manifests import configuration, node, pod, priority_class
 from ganger.testing.memory_cluster import MemoryCluster
@@ -211,7 +211,10 @@ def test_processes_find_hash_order_in_the_reducer_where_it_begins(everywhere):
         failure = failure_of(both.assert_agree, scheduled())
         position, field = place_of(failure)
         assert field == "nodes (the order of its keys)"
-        assert len(set(both.answers(Lines([each.line for each in scheduled().stored[: position - 1]])))) == 1
+        assert (
+            len(set(both.result_hashes(Lines([each.line for each in scheduled().stored[: position - 1]]))))
+            == 1
+        )
 
 
 @pytest.mark.parametrize(
@@ -232,7 +235,7 @@ def test_a_field_that_forks_share_is_found(shared, place, monkeypatch, everywher
 
 def test_a_shared_field_is_found_at_its_event_in_a_long_log(monkeypatch):
     log = scheduled()
-    monkeypatch.setattr(folds, "_MOST_FORKS", 2)
+    monkeypatch.setattr(folds, "_MAX_FORKS", 2)
     faults.shared_by_forks(monkeypatch.setattr, "bound_priorities")
     assert place_of(failure_of(assert_folds_alike, log)) == (11, "bound_priorities[0]")
 
@@ -308,7 +311,7 @@ def test_an_eviction_against_the_policy_is_explained():
     cluster.apply([pod("urgent", cpu="1", priorityClassName="high")])
     events = list(cluster.decide().events)
     assert_policy_holds(events)
-    assert_replays(log_of(events))
+    assert_replays(log_from_events(events))
     lowered = bytes(events[4].payload.object).replace(b'"priority":5', b'"priority":0')
     events[4] = replace(
         events[4], payload=replace(events[4].payload, object=type(events[4].payload.object)(lowered))
@@ -362,7 +365,7 @@ def test_a_gang_that_waits_in_vain_is_explained(tmp_path, monkeypatch):
         machine.settle()
         monkeypatch.setattr(type(machine.state.queue), "awake", lambda *_: False)
         machine.apply([node("large")])
-        failure = failure_of(machine.nobody_sleeps_who_could_start)
+        failure = failure_of(machine.no_retry_is_missed)
     assert failure.difference.unequal[1:] == ("waits for a change", "Pod default/a bound to large")
     assert "Pod default/a" in shown_by(failure)
 

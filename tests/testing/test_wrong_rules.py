@@ -12,7 +12,7 @@ from ganger.domain.log import events as ev
 from ganger.testing.__main__ import main
 from ganger.testing.failures import FOLDER_VARIABLE, DifferenceFound
 from ganger.testing.machine import ClusterMachine
-from ganger.testing.manifests import leaf, node
+from ganger.testing.manifests import group_with_pods, node
 from ganger.testing.strategies import actions
 from support.objects import wrong_rules as faults
 
@@ -50,7 +50,7 @@ def test_the_machine_finds_a_wrong_rule(sqlite_store, monkeypatch, fault, report
 
 def test_the_command_of_a_broken_rule_shows_it_without_the_fault(sqlite_store, monkeypatch, capsys):
     machine = ClusterMachine(sqlite_store)
-    machine.apply([node("n", cpu="1"), *leaf("g", 2, [1, 1])])
+    machine.apply([node("n", cpu="1"), *group_with_pods("g", 2, [1, 1])])
     with monkeypatch.context() as patch:
         faults.gang_bound_below_its_minimum(patch)
         with pytest.raises(DifferenceFound) as raised:
@@ -89,7 +89,7 @@ def test_a_run_decides_gangs_and_composites_both_ways_and_commits_late(sqlite_st
 
     class Counting(ClusterMachine):
         def teardown(self):
-            self.the_rules_hold()
+            self.the_scheduling_rules_pass()
             for event in map(self.cluster.event, range(1, self.state.position + 1)):
                 seen[type(event.payload).__name__] += 1
                 if isinstance(attempt := event.payload, ev.GroupAttempted):

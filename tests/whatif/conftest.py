@@ -2,7 +2,7 @@ import pytest
 
 from ganger.domain.kube.kinds import NODE, VOLUME_KINDS
 from ganger.domain.log.events import KindListed
-from ganger.whatif.applying import apply_any
+from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.whatif import whatif
 from support.running.observed import added, observed
 
@@ -14,6 +14,6 @@ def submit(tmp_path):
             cluster.append_observed(
                 [KindListed(kind=kind.name) for kind in (NODE, *VOLUME_KINDS)]
             )  # as in a dump of ganger
-            return whatif(cluster, lambda fork: apply_any(fork, manifests)).submitted
+            return whatif(cluster, lambda fork: apply_to_fork(fork, manifests)).submitted
 
     return submitted

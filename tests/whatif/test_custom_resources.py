@@ -6,7 +6,7 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.validation.manifest_faults import describe_possible_mistakes
 from ganger.testing.manifests import GPU
-from ganger.whatif.manifest_checks import check_manifest
+from ganger.whatif.manifest_checks import validate_submitted_manifest
 from support.objects.job_objects import made
 from support.objects.sample_jobs import job_spec, ray_spec, runtime, step, template_of
 from support.objects.submitted_jobs import QUEUE, cluster_of, kueue, volcano_queues
@@ -96,14 +96,14 @@ def test_a_workload_has_at_most_18_pod_sets(submit, jobs):
 )
 def test_an_invalid_part_is_refused(manifest, named):
     with pytest.raises(BadRequest, match=named):
-        check_manifest(manifest)
+        validate_submitted_manifest(manifest)
 
 
 def test_a_runtime_may_lack_what_its_job_gives():
     node = step("node", "trainer")
     node["template"]["spec"]["parallelism"] = 2
     del node["template"]["spec"]["template"]["spec"]["containers"][0]["image"]
-    check_manifest(runtime(jobs=[node]))
+    validate_submitted_manifest(runtime(jobs=[node]))
 
 
 @pytest.mark.parametrize("is_submitted", [False, True])
@@ -135,16 +135,16 @@ def test_a_field_that_the_crd_preserves_gets_a_warning(submit):
     ],
 )
 def test_an_accepted_unknown_field_is_doubted_only_if_it_is_about_resources(fields, is_doubted):
-    check_manifest(job := pytorch_job(**fields), is_accepted=True)
+    validate_submitted_manifest(job := pytorch_job(**fields), is_accepted=True)
     assert ["misplaced" in each for each in describe_possible_mistakes(job, READER_OF)] == [True] * is_doubted
 
 
 def test_an_accepted_unknown_field_is_no_refusal_and_hides_no_fault():
     with pytest.raises(BadRequest, match="colour: "):
-        check_manifest(pytorch_job(colour="red"))
-    check_manifest(pytorch_job(colour="red"), is_accepted=True)
+        validate_submitted_manifest(pytorch_job(colour="red"))
+    validate_submitted_manifest(pytorch_job(colour="red"), is_accepted=True)
     with pytest.raises(BadRequest, match="imagePullPolicy: "):
-        check_manifest(pytorch_job(colour="red", imagePullPolicy="Seldom"), is_accepted=True)
+        validate_submitted_manifest(pytorch_job(colour="red", imagePullPolicy="Seldom"), is_accepted=True)
 
 
 @pytest.mark.parametrize(

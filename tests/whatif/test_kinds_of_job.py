@@ -7,7 +7,7 @@ import pytest
 
 from ganger.replay.exporting.redact import redact_log
 from ganger.testing.manifests import GPU, node, pod
-from ganger.whatif.applying import apply_any
+from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.whatif import whatif
 from support.objects.job_objects import made
 from support.objects.sample_jobs import SAMPLES, job_spec, runtime, step, template_of
@@ -24,7 +24,7 @@ CLAIM = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage":
 def submit(tmp_path):
     def submitted(*manifests, objects=()):
         with observed(tmp_path, added(*NODES, PROBE, *objects), listed=True) as cluster:
-            return whatif(cluster, lambda fork: apply_any(fork, manifests))
+            return whatif(cluster, lambda fork: apply_to_fork(fork, manifests))
 
     return submitted
 

@@ -3,7 +3,7 @@
 import pytest
 
 from ganger.domain.errors import BadRequest
-from ganger.testing.manifests import GPU, group, within
+from ganger.testing.manifests import GPU, group, topology_constraint
 from support.objects.job_objects import owned
 from support.objects.submitted_jobs import (
     KUEUE,
@@ -32,7 +32,7 @@ IN_RACK = {
 @pytest.mark.parametrize(("gpus", "expected"), [(4, (True, None)), (8, (False, "scheduling.topology"))])
 @pytest.mark.parametrize("where", ["submitted", "in the cluster", "spec.scheduling"])
 def test_a_gang_stays_in_its_rack(submit, where, gpus, expected):
-    gang = group("gang", 2, namespace="default", **within("rack"))
+    gang = group("gang", 2, namespace="default", **topology_constraint("rack"))
     named = job(2, gpus, schedulingGroup={"podGroupName": "gang"})
     objects, manifests = {
         "submitted": ([], [gang, named]),

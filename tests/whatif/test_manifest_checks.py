@@ -9,8 +9,8 @@ from ganger.domain.errors import BadRequest
 from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fields
 from ganger.domain.workloads.validation.manifest_faults import describe_possible_mistakes, manifest_faults
-from ganger.whatif.applying import validate_update
-from ganger.whatif.manifest_checks import check_manifest
+from ganger.whatif.apply_manifests import validate_update
+from ganger.whatif.manifest_checks import validate_submitted_manifest
 from ganger.why.trial.editing import read_kind_for
 from support.commands.cli_world import Ganger
 from support.objects.submitted_manifests import (
@@ -53,10 +53,10 @@ def starts(told):
 @pytest.mark.parametrize(("kind", "changes", "field"), NEW)
 def test_a_new_object(kind, changes, field):
     if field is None:
-        check_manifest(manifest(kind, changes))
+        validate_submitted_manifest(manifest(kind, changes))
     else:
         with pytest.raises(BadRequest, match=f"{re.escape(field)}: "):
-            check_manifest(manifest(kind, changes))
+            validate_submitted_manifest(manifest(kind, changes))
 
 
 def custom(api, kind, spec):
@@ -103,9 +103,9 @@ def test_the_template_of_any_kind_has_the_faults_that_it_has_in_a_job(holding):
 def test_the_jobs_of_a_job_set_get_its_defaults_and_its_claims():
     policies = [{"templates": [{"metadata": {"name": "data"}, "spec": CLAIM}]}]
     valid = {f"{POD}.restartPolicy": None, "spec.backoffLimitPerIndex": 1, **MOUNT}
-    check_manifest(job_set(manifest("Job", valid), volumeClaimPolicies=policies))
+    validate_submitted_manifest(job_set(manifest("Job", valid), volumeClaimPolicies=policies))
     with pytest.raises(BadRequest, match=r"replicatedJobs\[0\].template.spec.paralelism: "):
-        check_manifest(job_set(manifest("Job", {"spec.paralelism": 2})))
+        validate_submitted_manifest(job_set(manifest("Job", {"spec.paralelism": 2})))
 
 
 @pytest.mark.parametrize("changes", [{f"{MAIN}.image": None}, MOUNT])
@@ -114,14 +114,14 @@ def test_what_an_operator_may_fill_in_gives_no_yes_and_no_no(whatif, changes):
 
 
 def test_a_wrapped_job_may_have_a_generated_name():
-    check_manifest(wrapped(manifest("Job", {"metadata": {"generateName": "a-"}})))
+    validate_submitted_manifest(wrapped(manifest("Job", {"metadata": {"generateName": "a-"}})))
 
 
 def test_a_quantity_outside_of_templates_is_checked():
     job = ray_job(manifest("Job"))
     job["spec"]["rayClusterSpec"]["autoscalerOptions"] = {"resources": {"limits": {"memory": "1GB"}}}
     with pytest.raises(BadRequest, match=r"autoscalerOptions.resources.limits.memory: "):
-        check_manifest(job)
+        validate_submitted_manifest(job)
 
 
 @pytest.mark.parametrize(("kind", "before", "changes", "field"), EDITS)
@@ -138,12 +138,12 @@ def test_fields_of_newer_versions_are_taken():
     gang = {"schedulingPolicy": {"gang": {}}, "schedulingConstraints": {"topology": [{"key": "rack"}]}}
     newer = manifest("Job", {"spec.scheduling": gang, **volume(emptyDir={"mode": 511})})
     newer["spec"]["template"]["spec"]["containers"][0]["volumeMounts"][0]["bindMountOptions"] = ["noexec"]
-    check_manifest(newer)
+    validate_submitted_manifest(newer)
 
 
 def test_a_gang_larger_than_its_job_is_refused():
     with pytest.raises(BadRequest, match="minCount: Invalid value: 2: must not be greater than parallelism"):
-        check_manifest(manifest("Job", {"spec.scheduling.schedulingPolicy.gang.minCount": 2}))
+        validate_submitted_manifest(manifest("Job", {"spec.scheduling.schedulingPolicy.gang.minCount": 2}))
 
 
 def test_the_resources_of_a_suspended_job_can_change_since_1_36():
@@ -169,7 +169,7 @@ def test_what_kueue_wrote_into_a_job_stays():
 )
 def test_a_placeholder_is_named(path, text):
     with pytest.raises(BadRequest, match="must not be a placeholder") as refusal:
-        check_manifest(manifest("Job", {path: text}))
+        validate_submitted_manifest(manifest("Job", {path: text}))
     assert [each.field for each in refusal.value.causes] == [path.replace(".0", "[0]")]
 
 
@@ -178,7 +178,7 @@ def test_argo_fills_in_its_own_placeholders():
         "entrypoint": "a",
         "templates": [{"name": "a", "container": {"image": "{{inputs.parameters.i}}"}}],
     }
-    check_manifest(
+    validate_submitted_manifest(
         {"apiVersion": "argoproj.io/v1alpha1", "kind": "Workflow", "metadata": {"name": "a"}, "spec": spec}
     )
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from ganger.whatif.applying import apply_any
-from ganger.whatif.deleted_jobs import delete_any, kind_to_delete
+from ganger.whatif.apply_manifests import apply_to_fork
+from ganger.whatif.deleted_jobs import delete_from_fork, parse_kind_to_delete
 from ganger.whatif.whatif import whatif
 from support.objects.submitted_jobs import OVER, cluster_of, job, quota, thing, verdict
 from support.running.observed import added, observed
@@ -27,10 +27,10 @@ def cron_job(name):
 
 def answers(folder, objects, manifests, deleted=()):
     """Return the submitted jobs in a cluster from a file, which does not say what was listed."""
-    targets = [(kind_to_delete("job"), f"default/{name}") for name in deleted]
+    targets = [(parse_kind_to_delete("job"), f"default/{name}") for name in deleted]
     with observed(folder, added(*cluster_of(*objects))) as cluster:
         return whatif(
-            cluster, lambda fork: [*delete_any(fork, targets), *apply_any(fork, manifests)]
+            cluster, lambda fork: [*delete_from_fork(fork, targets), *apply_to_fork(fork, manifests)]
         ).submitted
 
 

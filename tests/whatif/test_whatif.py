@@ -10,8 +10,8 @@ from ganger.domain.errors import CorruptLog, Expired, Invalid, NotFound
 from ganger.domain.kube.kinds import POD, kind_named
 from ganger.domain.kube.times import SECOND, rfc3339_micro
 from ganger.domain.log.events import PodBound
-from ganger.history.history import history
-from ganger.history.times.moments import Moment, moment_of
+from ganger.history.history import object_history
+from ganger.history.times.moments import Moment, resolve_moment
 from ganger.replay.replay import StoredLog, replay
 from ganger.store.engine import Store
 from ganger.store.errors import StreamNotEmpty
@@ -50,7 +50,7 @@ def _ask(
     return whatif(
         live.cluster,
         lambda fork: [outcome for change in changes for outcome in change(fork)],
-        at=None if at is None else moment_of(live.cluster, at),
+        at=None if at is None else resolve_moment(live.cluster, at),
     )
 
 
@@ -369,14 +369,14 @@ def test_the_log_stays_as_it_is(live: Live) -> None:
 @pytest.mark.parametrize("at", ["0", "5", None], ids=["the beginning", "the past", "now"])
 def test_a_fork_that_is_kept_is_a_cluster(live: Live, at: str | None) -> None:
     before = live.cluster.log.head()
-    moment = None if at is None else moment_of(live.cluster, at)
+    moment = None if at is None else resolve_moment(live.cluster, at)
 
     whatif(live.cluster, lambda fork: fork.apply([node("n2", cpu="3")]), at=moment, save="kept")
 
     kept = Cluster.open(live.cluster.log.store, "kept", clock=live.clock, verify=True)
     assert why(kept, kind_named("podgroup"), "default/g").placed
     assert replay(StoredLog(kept.log)).same
-    assert next(each.type for each in history(kept, NODE, "n2")) == "NodeAdded"
+    assert next(each.type for each in object_history(kept, NODE, "n2")) == "NodeAdded"
     assert live.cluster.log.head() == before
     verify_log(kept.log, deep=True)
     assert kept.apply([pod("more")])[0].change == "created"

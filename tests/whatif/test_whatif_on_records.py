@@ -9,8 +9,8 @@ from ganger.domain.kube.kinds import NODE, POD
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.history.times.moments import Moment
 from ganger.store.engine import Store
-from ganger.whatif.forking.forks import advance_together, forks_of
-from ganger.whatif.tried_help import HelpTrials
+from ganger.whatif.forking.forks import advance_together, create_forks
+from ganger.whatif.remedy_simulation import RemedySimulator
 from ganger.whatif.whatif import Change, whatif
 from ganger.why.help_cache import HelpCache, HelpQuestion
 from ganger.worker.batch import RequestOutcome
@@ -71,7 +71,7 @@ class Night(Advising):
 
     def fork(self, change: Change, second: int) -> dict[str, str]:
         """The phase of each Pod in a fork at that time, and its groups."""
-        (fork,) = forks_of(self.cluster, self.begin, 1, head=self.cluster.position)
+        (fork,) = create_forks(self.cluster, self.begin, 1, head=self.cluster.position)
         change(fork.cluster)
         advance_together([fork], until=VIRTUAL_START_US + second * SECOND)
         groups = (*fork.state.groups.values(), *fork.state.groups_of("CompositePodGroup").values())
@@ -246,7 +246,9 @@ def test_tried_help_schedules_in_both_forks_and_keeps_the_run_time(sqlite_store:
     night.run(train, 100, 120)
     night.at(500, node("n2"))
     question = HelpQuestion(POD, "default/train", night.begin)
-    tried = HelpTrials(HelpCache(night.cluster)).tried(question, "raisePriority", lambda: False)
+    tried = RemedySimulator(HelpCache(night.cluster)).simulate_remedy(
+        question, "raisePriority", lambda: False
+    )
     courses = tried.own.without, tried.own.changed
     assert [each.waited_us for each in courses] == [100 * SECOND, 30 * SECOND]
     assert all(each.periods[-1].end for each in courses)

@@ -11,12 +11,20 @@ from ganger.store.engine import Store
 from ganger.testing.manifests import configuration, priority_class
 from ganger.why.answer.explanation import Explanation
 from support.objects.build import Manifest, composite, group, node, pod
-from support.objects.trees import leaf, rack
+from support.objects.trees import group_with_pods, rack
 from support.running.live_cluster import Live
 
 TREE = "CompositePodGroup/default/t"
-GREEDY = [composite("t", 2), *leaf("a", 1, [1, 1, 1, 1], parent="t"), *leaf("b", 2, [1, 1], parent="t")]
-EXACT = [composite("t", 2), *leaf("a", 4, [1, 1, 1, 1], parent="t"), *leaf("b", 2, [1, 1], parent="t")]
+GREEDY = [
+    composite("t", 2),
+    *group_with_pods("a", 1, [1, 1, 1, 1], parent="t"),
+    *group_with_pods("b", 2, [1, 1], parent="t"),
+]
+EXACT = [
+    composite("t", 2),
+    *group_with_pods("a", 4, [1, 1, 1, 1], parent="t"),
+    *group_with_pods("b", 2, [1, 1], parent="t"),
+]
 
 
 @pytest.fixture
@@ -78,8 +86,8 @@ def test_level_1_decides_nothing_again_where_nothing_can_come_of_it(
 
 ENOUGH = [
     composite("t", 2),
-    *leaf("a", 1, [1], parent="t"),
-    *leaf("b", 1, [1, 2, 3], parent="t", **rack()),
+    *group_with_pods("a", 1, [1], parent="t"),
+    *group_with_pods("b", 1, [1, 2, 3], parent="t", **rack()),
 ]
 
 
@@ -113,7 +121,7 @@ def test_a_level_adds_and_changes_nothing_else(live: Live) -> None:
 
 @pytest.mark.parametrize("level", [2, 3])
 def test_the_past_stays_as_it_was_at_every_level(live: Live, level: int) -> None:
-    objects = [node("n", cpu="1", labels={"rack": "r"}), *leaf("g", 2, [1, 1], **rack())]
+    objects = [node("n", cpu="1", labels={"rack": "r"}), *group_with_pods("g", 2, [1, 1], **rack())]
     position = live.apply(*objects).settle().position
     before = live.why("PodGroup/default/g", at=position, level=level)
     assert before.looks[0].where == "r"

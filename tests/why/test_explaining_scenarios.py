@@ -9,7 +9,7 @@ from ganger.cli.text.history import render_history
 from ganger.cli.text.why import render_why
 from ganger.domain.describing.figures import NodeOverview, VerdictKind
 from ganger.domain.kube.kinds import KINDS, Kind
-from ganger.history.history import history
+from ganger.history.history import object_history
 from ganger.simulate.scenarios import read_scenario, run_scenario
 from ganger.store.engine import Store, open_store
 from ganger.why.answer.explanation import Explanation
@@ -88,6 +88,6 @@ def test_everything_in_a_scenario_is_explained(store: Store, path: Path) -> None
         deep = why(cluster, kind, key, now=cluster.state.at, level=3)
         assert [look for look in deep.looks if not is_true(look)] == []
         assert all(render_why(deep, level=level).plain for level in (2, 3))
-        entries = list(history(cluster, kind, key))
+        entries = list(object_history(cluster, kind, key))
         assert all(entry.summary for entry in entries)
         assert render_history(entries).plain

@@ -21,7 +21,7 @@ OF_A_WORKLOAD = {"workloadRef": {"workloadName": "w", "templateName": "t"}}
 
 
 def test_a_class_counts_for_the_pods_after_it() -> None:
-    batch = MemoryCluster()._batch()
+    batch = MemoryCluster()._new_batch()
     with pytest.raises(Refused):
         batch.apply(pod("a", priorityClassName="high"), namespace=None)
     batch.apply(priority_class("high", 9), namespace=None)
@@ -35,14 +35,14 @@ def test_a_class_counts_for_the_pods_after_it() -> None:
 
 def test_an_object_that_says_nothing_new_leaves_no_trace() -> None:
     book = MemoryCluster(node("n"), pod("a"), group("g", 2))
-    batch = book._batch()
+    batch = book._new_batch()
     outcomes = [batch.apply(manifest, namespace=None) for manifest in (node("n"), pod("a"), group("g", 2))]
     assert [outcome.change for outcome in outcomes] == ["unchanged"] * 3
     assert batch.payloads == []
 
 
 def test_twice_in_one_batch_is_created_and_then_configured() -> None:
-    batch = MemoryCluster()._batch()
+    batch = MemoryCluster()._new_batch()
     assert batch.apply(group("g", 2), namespace=None).change == "created"
     assert batch.apply(group("g", 3), namespace=None).change == "configured"
     assert batch.apply(group("g", 3), namespace=None).change == "unchanged"
@@ -50,7 +50,7 @@ def test_twice_in_one_batch_is_created_and_then_configured() -> None:
 
 
 def test_going_back_undoes_it() -> None:
-    batch = MemoryCluster()._batch()
+    batch = MemoryCluster()._new_batch()
     batch.apply(node("n"), namespace=None)
     mark = batch.savepoint()
     batch.apply(pod("a", node="n"), namespace=None)
@@ -62,7 +62,11 @@ def test_going_back_undoes_it() -> None:
 
 
 def test_the_stored_object_has_what_came_after_its_manifest() -> None:
-    book = MemoryCluster(node("n"), pod("a", terminationGracePeriodSeconds=9)).decide().let_nodes_act()
+    book = (
+        MemoryCluster(node("n"), pod("a", terminationGracePeriodSeconds=9))
+        .decide()
+        .run_kubelet_and_controllers()
+    )
     book.delete("Pod", "default/a")
     stored = book.stored("Pod", "default/a")
     assert stored is not None
@@ -76,7 +80,7 @@ def test_the_stored_object_has_what_came_after_its_manifest() -> None:
 
 def test_resource_versions_are_positions_of_what_the_batch_has_not_touched() -> None:
     book = MemoryCluster(node("n"), group("g", 2))
-    batch = book._batch()
+    batch = book._new_batch()
     assert batch.resource_version("PodGroup", "default/g") == "2"
     assert batch.resource_version("PodGroup", "default/x") is None
     batch.apply(group("g", 3), namespace=None)
@@ -119,12 +123,12 @@ def test_a_pod_event_carries_group_and_node() -> None:
 def test_a_group_goes_once_its_pods_are_done(members: list[Manifest], change: str, together: bool) -> None:
     book = MemoryCluster(group("g", 1))
     if together:
-        batch = book._batch()
+        batch = book._new_batch()
         for member in members:
             batch.apply(member, namespace=None)
     else:
         book.apply(members)
-        batch = book._batch()
+        batch = book._new_batch()
     assert batch.delete(kind_named("podgroup"), "default/g").change == change
 
 
@@ -139,7 +143,7 @@ def test_the_last_pod_takes_a_terminating_group_with_it() -> None:
 
 def test_group_and_pods_in_one_request() -> None:
     book = MemoryCluster(group("g", 2), pod("a", group="g"))
-    batch = book._batch()
+    batch = book._new_batch()
     batch.delete(kind_named("podgroup"), "default/g")
     batch.delete(kind_named("pod"), "default/a")
     assert kinds_of(batch.payloads) == ["PodGroupUpdated", "PodDeleted", "PodGroupDeleted"]

@@ -6,7 +6,7 @@ from hypothesis import strategies as st
 from ganger.domain.kube.kinds import KINDS, POD
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.state import State
-from ganger.history.changes import Changes, fold_and_compare
+from ganger.history.changes import ChangeReader, fold_and_compare
 from ganger.store.engine import Store
 from ganger.testing.strategies import memory_clusters
 from ganger.worker.clocks import VirtualClock
@@ -82,7 +82,7 @@ def test_objects_as_a_user_reads_them(store: Store) -> None:
     clock = VirtualClock(VIRTUAL_START_US)
     cluster = Cluster.open(store, "default", clock=clock)
     cluster.apply([node("n"), pod("p", cpu=1)])
-    changes = Changes(cluster, 0)
+    changes = ChangeReader(cluster, 0)
     first = changes.read(1)
     assert (changes.position, [(each.kind, each.before) for each in first]) == (1, [("Node", None)])
     cluster.delete([(POD, "default/p")])

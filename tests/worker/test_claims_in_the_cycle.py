@@ -13,7 +13,7 @@ from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.store.engine import Store
 from ganger.testing.machine import ClusterMachine
-from ganger.testing.manifests import Manifest, configuration, group, leaf, node, pod
+from ganger.testing.manifests import Manifest, configuration, group, group_with_pods, node, pod
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.whatif.whatif import whatif
 from ganger.why.explaining.proofs.feasibility import NOT_FOUND, check_feasibility
@@ -21,7 +21,7 @@ from ganger.worker.object_views import as_api_object
 from support.objects.claiming import CLASSES, OWN_GPU, SLOW_DEVICE, disk_claim, mounting, using, volume_limit
 from support.objects.devices import claim, device, gpus, holding, pool, request
 
-WAITING_GANG = (disk_claim("d", "never"), *leaf("g", 2, [4, 4], pods={"volumes": mounting("d")}))
+WAITING_GANG = (disk_claim("d", "never"), *group_with_pods("g", 2, [4, 4], pods={"volumes": mounting("d")}))
 
 
 def settled(*manifests: Manifest) -> MemoryCluster:
@@ -56,7 +56,7 @@ def test_an_assumed_pod_can_be_changed_and_deleted() -> None:
 def test_a_binding_fails_with_its_node() -> None:
     cluster = settled(*WAITING_GANG)
     cluster.delete("Node", "n1")
-    assert condition(cluster.let_nodes_act(), "g-0") == 'SchedulerError: node "n1" not found'
+    assert condition(cluster.run_kubelet_and_controllers(), "g-0") == 'SchedulerError: node "n1" not found'
 
 
 def test_a_binding_fails_after_ten_minutes_and_a_fork_does_not_wait_for_that(sqlite_store: Store) -> None:
@@ -78,7 +78,7 @@ def test_a_binding_fails_after_ten_minutes_and_a_fork_does_not_wait_for_that(sql
 def test_a_pod_whose_device_is_not_ready_in_time_gives_it_back(needs: dict[str, Any]) -> None:
     cluster = settled(pool([device("d0", **SLOW_DEVICE)]), pod("p", **needs))
     cluster.wait(600)
-    assert "device binding timeout" in condition(cluster.let_nodes_act(), "p")
+    assert "device binding timeout" in condition(cluster.run_kubelet_and_controllers(), "p")
     assert not any(each.allocation for each in cluster.state.devices.claims.values())
     assert list(cluster.settle().state.assumed) == ["default/p"]
 
@@ -112,7 +112,10 @@ def test_preemption_for_a_volume_limit_evicts_no_more_than_it_must(in_group: str
 
 def test_an_extended_resource_comes_from_the_node_or_else_from_devices() -> None:
     cluster = settled(
-        pool(gpus(1)), node("n2", gpu=1), pool(gpus(4), "n2"), *leaf("g", 2, [1, 1, 1], pods={"gpu": 1})
+        pool(gpus(1)),
+        node("n2", gpu=1),
+        pool(gpus(4), "n2"),
+        *group_with_pods("g", 2, [1, 1, 1], pods={"gpu": 1}),
     )
     assert [each.node for each in cluster.state.pods.values()] == ["n1", "n2", None]
     assert "1 Insufficient nvidia.com/gpu, 1 cannot allocate all claims" in condition(cluster, "g-2")

@@ -20,15 +20,15 @@ def phase(book: MemoryCluster, name: str = "a") -> str | None:
 
 def after(book: MemoryCluster, seconds: int) -> MemoryCluster:
     book.now += seconds * SECOND
-    return book.let_nodes_act()
+    return book.run_kubelet_and_controllers()
 
 
 def test_a_bound_pod_runs_at_once() -> None:
     book = MemoryCluster(node("n"), pod("a"), pod("b", node="n"))
-    book.let_nodes_act()
+    book.run_kubelet_and_controllers()
     assert (phase(book, "a"), phase(book, "b")) == ("Pending", "Running")
     book.now += 1_500_000
-    book.decide().let_nodes_act()
+    book.decide().run_kubelet_and_controllers()
     assert phase(book, "a") == "Running"
     # Whole seconds, as in Kubernetes.
     assert book.state.pods["default/a"].started_us == VIRTUAL_START_US + SECOND
@@ -36,7 +36,7 @@ def test_a_bound_pod_runs_at_once() -> None:
 
 
 def test_a_pod_ends_when_its_time_is_over() -> None:
-    book = MemoryCluster(node("n"), pod("a", annotations={RUN: "120"})).decide().let_nodes_act()
+    book = MemoryCluster(node("n"), pod("a", annotations={RUN: "120"})).decide().run_kubelet_and_controllers()
     assert book.kubelet.next_due(book.state) == VIRTUAL_START_US + 120 * SECOND
     assert phase(after(book, 119)) == "Running"
     assert phase(after(book, 1)) == "Succeeded"
@@ -48,12 +48,12 @@ def test_a_pod_ends_when_its_time_is_over() -> None:
 )
 def test_a_pod_ends_at_its_deadline(run: dict[str, str], ended: str) -> None:
     book = after(MemoryCluster(node("n"), pod("a", annotations=run, activeDeadlineSeconds=60)), 500)
-    assert phase(after(book.decide().let_nodes_act(), 59)) == "Running"
+    assert phase(after(book.decide().run_kubelet_and_controllers(), 59)) == "Running"
     assert phase(after(book, 1)) == ended
 
 
 def test_a_pod_without_a_run_time_runs_on() -> None:
-    book = MemoryCluster(node("n"), pod("a")).decide().let_nodes_act()
+    book = MemoryCluster(node("n"), pod("a")).decide().run_kubelet_and_controllers()
     assert phase(after(book, 10**7)) == "Running"
 
 
@@ -74,7 +74,7 @@ def _ends(book: MemoryCluster) -> tuple[int | None, str | None]:
     began, seconds = book.now, None
     while (due := book.kubelet.next_due(book.state)) is not None:
         book.now = max(book.now, due)
-        book.let_nodes_act()
+        book.run_kubelet_and_controllers()
         seconds = (book.now - began) // SECOND
     return seconds, phase(book)
 
@@ -95,7 +95,7 @@ GRACES = [
 @pytest.mark.parametrize(("own", "asked", "seconds"), GRACES)
 @pytest.mark.parametrize("status", [{}, {"phase": "Running"}], ids=["started here", "applied as running"])
 def test_what_a_user_deletes(own: int | None, asked: int | None, seconds: int, status: dict) -> None:
-    book = MemoryCluster(node("n"), _low(own, **status)).let_nodes_act()
+    book = MemoryCluster(node("n"), _low(own, **status)).run_kubelet_and_controllers()
     book.delete("Pod", "default/a", grace=asked)
     if (own, asked) == (0, None):
         assert phase(book) is None  # the API server is done with it
@@ -109,7 +109,7 @@ def test_what_a_user_deletes_and_finalizers_keep(
     own: int | None, asked: int | None, seconds: int, status: dict
 ) -> None:
     """It has ended, and uses nothing; of a forced deletion nothing is reported, so that it keeps its room."""
-    book = MemoryCluster(node("n"), _low(own, held=True, **status)).let_nodes_act()
+    book = MemoryCluster(node("n"), _low(own, held=True, **status)).run_kubelet_and_controllers()
     book.delete("Pod", "default/a", grace=asked)
     assert _ends(book) == ((None, "Running") if (own, asked) == (0, None) else (seconds, "Failed"))
 
@@ -128,7 +128,7 @@ def test_what_a_user_deletes_and_finalizers_keep(
 def test_a_victim_has_its_whole_grace_period(own: int | None, seconds: int, held: bool) -> None:
     book = MemoryCluster(
         priority_class("high", 100), node("n", cpu="1"), _low(own, held=held)
-    ).let_nodes_act()
+    ).run_kubelet_and_controllers()
     book.apply([pod("boss", cpu="1", priorityClassName="high")])
     book.decide()
     assert book.state.pods["default/a"].disruption is not None
@@ -139,7 +139,7 @@ def test_a_victim_has_its_whole_grace_period(own: int | None, seconds: int, held
 def test_a_victim_ends_early_when_its_work_is_done() -> None:
     low = _low(None)
     low["metadata"]["annotations"] = {RUN: "50"}
-    book = MemoryCluster(priority_class("high", 100), node("n", cpu="1"), low).let_nodes_act()
+    book = MemoryCluster(priority_class("high", 100), node("n", cpu="1"), low).run_kubelet_and_controllers()
     after(book, 40).apply([pod("boss", cpu="1", priorityClassName="high")])
     book.decide()
     assert _ends(book) == (10, None)
@@ -203,7 +203,7 @@ def test_a_pod_that_was_stopping_ends_when_its_node_comes_back(noticed: bool) ->
 
 def test_what_a_user_reads_and_writes_back_states_nothing_new() -> None:
     """The manifest of a Pod that is being deleted says so; somebody changes a label of it."""
-    book = MemoryCluster(node("n"), _low(5, held=True)).let_nodes_act()
+    book = MemoryCluster(node("n"), _low(5, held=True)).run_kubelet_and_controllers()
     book.now += 300_000
     book.delete("Pod", "default/a")
     found = book.stored("Pod", "default/a")
@@ -218,7 +218,11 @@ FOREVER = 2**63 - 1
 
 @pytest.mark.parametrize("asked", [None, FOREVER])
 def test_a_grace_beyond_the_end_of_time_is_no_end(asked: int | None) -> None:
-    book = MemoryCluster(node("n"), pod("a", terminationGracePeriodSeconds=FOREVER)).decide().let_nodes_act()
+    book = (
+        MemoryCluster(node("n"), pod("a", terminationGracePeriodSeconds=FOREVER))
+        .decide()
+        .run_kubelet_and_controllers()
+    )
     book.delete("Pod", "default/a", grace=asked)
     assert book.kubelet.next_due(book.state) is None
     assert encode_state(decode_state(encode_state(book.state))) == encode_state(book.state)
@@ -227,7 +231,9 @@ def test_a_grace_beyond_the_end_of_time_is_no_end(asked: int | None) -> None:
 
 @pytest.mark.parametrize("seconds", ["9" * 10, "9" * 11, "9" * 5000, "1.5", "-1", "soon", "", "٣"])
 def test_a_run_time_that_cannot_be_followed_is_without_end(seconds: str) -> None:
-    book = MemoryCluster(node("n"), pod("a", annotations={RUN: seconds})).decide().let_nodes_act()
+    book = (
+        MemoryCluster(node("n"), pod("a", annotations={RUN: seconds})).decide().run_kubelet_and_controllers()
+    )
     due = VIRTUAL_START_US + 9_999_999_999 * SECOND if seconds == "9" * 10 else None
     assert book.kubelet.next_due(book.state) == due
     assert (
@@ -236,7 +242,11 @@ def test_a_run_time_that_cannot_be_followed_is_without_end(seconds: str) -> None
 
 
 def test_a_deletion_may_be_shortened_later() -> None:
-    book = MemoryCluster(node("n"), pod("a", terminationGracePeriodSeconds=600)).decide().let_nodes_act()
+    book = (
+        MemoryCluster(node("n"), pod("a", terminationGracePeriodSeconds=600))
+        .decide()
+        .run_kubelet_and_controllers()
+    )
     book.delete("Pod", "default/a")
     book.delete("Pod", "default/a", grace=3)
     assert phase(after(book, 3)) is None
@@ -245,9 +255,9 @@ def test_a_deletion_may_be_shortened_later() -> None:
 def test_a_pod_with_finalizers_ends_and_stays() -> None:
     held = pod("a")
     held["metadata"]["finalizers"] = ["example.com/held"]
-    book = MemoryCluster(node("n"), held).decide().let_nodes_act()
+    book = MemoryCluster(node("n"), held).decide().run_kubelet_and_controllers()
     book.delete("Pod", "default/a")
-    assert phase(book.let_nodes_act()) == "Failed"
+    assert phase(book.run_kubelet_and_controllers()) == "Failed"
     assert book.kubelet.next_due(book.state) is None
     released = book.stored("Pod", "default/a")
     assert released is not None
@@ -259,7 +269,7 @@ def test_a_pod_with_finalizers_ends_and_stays() -> None:
 def test_pods_of_a_lost_node_neither_start_nor_stay_when_deleted() -> None:
     book = MemoryCluster(node("n"), pod("a", terminationGracePeriodSeconds=5)).decide()
     book.delete("Node", "n")
-    assert phase(book.let_nodes_act()) == "Pending"
+    assert phase(book.run_kubelet_and_controllers()) == "Pending"
     book.delete("Pod", "default/a")
     assert phase(after(book, 5)) is None
 
@@ -269,10 +279,10 @@ def test_a_pod_starts_when_its_node_comes_back(noticed: bool) -> None:
     book = MemoryCluster(node("n"), pod("a"), pod("b", node="m")).decide()
     book.delete("Node", "n")
     if noticed:
-        book.let_nodes_act()
+        book.run_kubelet_and_controllers()
     assert (phase(book, "a"), phase(book, "b")) == ("Pending", "Pending")
     book.apply([node("n"), node("m")])
-    book.let_nodes_act()
+    book.run_kubelet_and_controllers()
     assert (phase(book, "a"), phase(book, "b")) == ("Running", "Running")
 
 
@@ -282,14 +292,14 @@ def test_a_new_kubelet_finds_what_is_not_finished() -> None:
     ).decide()
     fresh = Kubelet(book.state)
     assert fresh.next_due(book.state) == 0
-    book.let_nodes_act()
+    book.run_kubelet_and_controllers()
     assert Kubelet(book.state).next_due(book.state) == VIRTUAL_START_US + 60 * SECOND
 
 
 def test_what_is_due_together_is_one_batch() -> None:
     book = MemoryCluster(node("n"), *[pod(f"p{number}") for number in range(5)]).decide()
     before = len(book.events)
-    book.let_nodes_act()
+    book.run_kubelet_and_controllers()
     updates = [event.payload for event in book.events[before:]]
     assert [type(update).__name__ for update in updates] == ["PodUpdated"] * 5
     assert {event.at for event in book.events[before:]} == {VIRTUAL_START_US}
@@ -297,7 +307,7 @@ def test_what_is_due_together_is_one_batch() -> None:
 
 def test_the_last_member_that_ends_lets_its_group_go() -> None:
     members = [pod(f"g-{number}", group="g", annotations={RUN: str(10 + number)}) for number in range(2)]
-    book = MemoryCluster(node("n"), group("g", 2), *members).decide().let_nodes_act()
+    book = MemoryCluster(node("n"), group("g", 2), *members).decide().run_kubelet_and_controllers()
     book.delete("PodGroup", "default/g")
     assert book.state.groups["default/g"].deletion is not None
     after(book, 10)
@@ -313,5 +323,5 @@ def test_a_binding_that_failed_is_started_once_it_is_made_again() -> None:
     book.append(ev.BindingFailed(pod="default/a", uid=uid, node="n", message="no"))
     assert book.kubelet.next_due(book.state) is None
     book.now += 2 * SECOND
-    book.decide().let_nodes_act()
+    book.decide().run_kubelet_and_controllers()
     assert phase(book) == "Running"

@@ -54,7 +54,7 @@ def test_a_gated_pods_condition_names_no_generation() -> None:
 def test_a_pod_that_runs() -> None:
     book = MemoryCluster(node("n"), pod("a"))
     book.now += 7 * SECOND
-    book.decide().let_nodes_act()
+    book.decide().run_kubelet_and_controllers()
     found = shown(book, "Pod", "default/a")
     assert found["spec"]["nodeName"] == "n"
     assert found["status"] == {

@@ -5,7 +5,7 @@ import io
 import pytest
 
 from ganger.domain.state.snapshots.codec import encode_state
-from ganger.replay.exporting.log_window import beginning_at
+from ganger.replay.exporting.log_window import window_beginning_at
 from ganger.store.engine import Store
 from ganger.store.files.archive import export_log
 from ganger.store.files.importing import import_log
@@ -137,7 +137,7 @@ def test_a_window_of_an_imported_log_still_knows(sqlite_store: Store) -> None:
     live = _imported(sqlite_store)
     live.apply(node("more")).delete("Node/listed")
     file = io.BytesIO()
-    export_log(live.cluster.log, file, beginning=beginning_at(live.cluster, live.position))
+    export_log(live.cluster.log, file, beginning=window_beginning_at(live.cluster, live.position))
     file.seek(0)
     import_log(sqlite_store, "window", file)
     clock = VirtualClock(live.clock.now())

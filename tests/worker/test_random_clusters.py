@@ -17,7 +17,13 @@ import pytest
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, NODE, POD, POD_GROUP
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import SchedulerConfigured
-from ganger.simulate.scenarios import as_ganger, loose, read_scenario, run_scenario, translated
+from ganger.simulate.scenarios import (
+    normalize_message,
+    read_scenario,
+    run_scenario,
+    strip_tree_wording,
+    to_ganger_wording,
+)
 from ganger.store.engine import Store, open_store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -101,7 +107,11 @@ def _differences(cluster: Cluster, recorded: Mapping[str, Any]) -> list[str]:
         ours, theirs = condition(groups[name], "PodGroupInitiallyScheduled"), _said(said)
         plain = is_plain(groups[name])
         ours = None if ours is None else replace(ours, message=_own(ours.message, plain=plain))
-        theirs = None if theirs is None else replace(theirs, message=translated(theirs.message, plain=plain))
+        theirs = (
+            None
+            if theirs is None
+            else replace(theirs, message=normalize_message(theirs.message, plain=plain))
+        )
         if name in chance and ours is not None and theirs is not None:
             ours, theirs = (
                 replace(each, message=COUNTS.sub("some", each.message)) for each in (ours, theirs)
@@ -118,7 +128,7 @@ def _differences(cluster: Cluster, recorded: Mapping[str, Any]) -> list[str]:
         message = "" if ours is None else ours.message
         told[group or name, _own(message, plain=plain), "nodeName" in pod["spec"]] += 1
         theirs_of_pod = recorded["pods"][name]
-        text = translated(theirs_of_pod["message"] or "", plain=plain)
+        text = normalize_message(theirs_of_pod["message"] or "", plain=plain)
         was_told[group or name, text, theirs_of_pod["node"] is not None] += 1
     return found + [f"only recorded: {each}" for each in was_told - told]
 
@@ -157,12 +167,12 @@ def _groups_of_chance(cluster: Cluster) -> set[str]:
 
 
 def _own(text: str, *, plain: bool) -> str:
-    return text if plain else loose(text)
+    return text if plain else strip_tree_wording(text)
 
 
 def _said(recorded: Mapping[str, Any]) -> Said | None:
     if recorded["status"] is None:
         return None
-    if as_ganger(recorded["message"], plain=True).startswith(RACE):
+    if to_ganger_wording(recorded["message"], plain=True).startswith(RACE):
         return Said("True", "Scheduled", "")
     return Said(recorded["status"], recorded["reason"], recorded["message"])

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from ganger.advising.scheduler_verdicts import admission_of, refusal_of
+from ganger.advising.scheduler_verdicts import find_scheduler_refusal, last_admission_verdict
 from ganger.domain.errors import CorruptLog
 from ganger.domain.kube.kinds import KINDS
 from ganger.domain.state.snapshots.codec import encode_state
@@ -38,9 +38,9 @@ def present(cluster: Cluster) -> list[object]:
         verify_log(fresh.log, deep=True),
         encode_state(state),
         [fresh.list_objects(kind) for kind in KINDS],
-        [refusal_of(fresh, state, each) for each in state.pods.values()],
+        [find_scheduler_refusal(fresh, state, each) for each in state.pods.values()],
         [
-            (refusal_of(fresh, state, each), admission_of(fresh, state, each))
+            (find_scheduler_refusal(fresh, state, each), last_admission_verdict(fresh, state, each))
             for each in state.groups.values()
         ],
     ]

@@ -13,7 +13,7 @@ from pydantic import ValidationError
 from ganger.cli.agents.tools import Tools
 from ganger.domain.errors import GangerError
 from ganger.domain.log.scheduler_version import VERSION
-from ganger.tables.unsafe_characters import visible
+from ganger.tables.unsafe_characters import replace_unsafe_characters
 
 TOOLS: Final = ("why", "pending", "history", "quota", "whatif", "report")
 
@@ -55,7 +55,7 @@ class AgentServer(MCPServer):
         except ToolError as error:
             if (text := _user_error_message(error)) is None:
                 raise
-            raise ToolError(visible(text[:_MAX_ERROR_CHARS])) from None
+            raise ToolError(replace_unsafe_characters(text[:_MAX_ERROR_CHARS])) from None
 
 
 def _user_error_message(failure: ToolError) -> str | None:

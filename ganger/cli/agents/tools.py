@@ -35,10 +35,10 @@ from ganger.cli.source.choose import Questions
 from ganger.cli.source.job_names import format_closest_names, resolve_job_name, waiting_jobs_hint
 from ganger.cli.targets import NameQuery, PeriodQuery, parse_named_targets, split_name
 from ganger.domain.errors import NotFound
-from ganger.report.summary import summary_of
+from ganger.report.summary import summary_sentences
 from ganger.report.totals import ALL_GROUPINGS, GroupBy
-from ganger.tables.unsafe_characters import escaped
-from ganger.whatif.deleted_jobs import kind_to_delete
+from ganger.tables.unsafe_characters import escape_unsafe_characters
+from ganger.whatif.deleted_jobs import parse_kind_to_delete
 from ganger.why.quota.listing import QuotaListing
 from ganger.why.quota.tree import filter_listing
 from ganger.why.waiting.overview_items import UnstartedJob
@@ -87,7 +87,7 @@ _STEPS: Final = (_InnerLimits(8, 1000, 1500), _InnerLimits(3, 400, 600), _InnerL
 
 
 def to_compact_json(value: object) -> str:
-    return escaped(json.dumps(value, ensure_ascii=False, separators=(",", ":")))
+    return escape_unsafe_characters(json.dumps(value, ensure_ascii=False, separators=(",", ":")))
 
 
 def truncate_to_fit(answer: Answer, most_bytes: int, next_page: NextPage = lambda _: "") -> Answer:
@@ -294,7 +294,7 @@ class Tools:
             changes = RequestedChanges(
                 namespace=home,
                 config=None,
-                delete=parse_named_targets(delete, home, kind_to_delete) if delete else (),
+                delete=parse_named_targets(delete, home, parse_kind_to_delete) if delete else (),
                 apply=pasted,
                 nodes=parse_node_changes(
                     [add_nodes or 0] if like else [], [like] if like else [], cordon, drain
@@ -324,7 +324,7 @@ class Tools:
             groups.sort(key=lambda job: -job.wait_seconds.max)
         fields = {
             **to_builtins(replace(found, groups=())),
-            "summary": summary_of(found),
+            "summary": summary_sentences(found),
             "items": to_builtins(groups[offset:][: max_kb * _ITEMS_PER_KB]),
         }
         return _build_tool_result(

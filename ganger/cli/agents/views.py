@@ -11,7 +11,7 @@ from ganger.cli.text.whatif import admission_lines, summary_line, warning_senten
 from ganger.domain.kube.wording import count_noun
 from ganger.domain.log import events as ev
 from ganger.whatif.affected_jobs import JobDifference
-from ganger.whatif.start_gate import about_others
+from ganger.whatif.start_gate import effects_on_other_jobs
 from ganger.whatif.whatif import WhatIf
 from ganger.why.answer.explanation import Explanation
 from ganger.why.answer.headline import (
@@ -90,7 +90,7 @@ def whatif_result_fields(found: WhatIf, about: Explanation | None) -> Fields:
     """Convert a what-if to result fields. `about` explains the job of interest without the change."""
     messages = {each.entity: "; ".join(each.said) for each in found.not_judged if each.said}
     affected = []
-    for job in about_others(found).jobs:
+    for job in effects_on_other_jobs(found).jobs:
         message = next(filter(None, map(messages.get, job.entities)), None)
         affected.append({**asdict(job), "said": message and Said(quoted=True, message=message)})
     return {

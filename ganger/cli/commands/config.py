@@ -42,9 +42,11 @@ def command() -> None:
 @pass_settings
 def show(settings: Settings, output: str | None, at: str | None, server: str | None) -> None:
     """Print the current configuration. `set` accepts the output."""
-    from ganger.tables.dumping import dump
+    from ganger.tables.object_output import format_json_or_yaml
 
-    sys.stdout.write(dump(_current_configuration(settings, at=at, server=server), output or "yaml"))
+    sys.stdout.write(
+        format_json_or_yaml(_current_configuration(settings, at=at, server=server), output or "yaml")
+    )
 
 
 @command.command("set")

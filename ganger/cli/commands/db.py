@@ -136,13 +136,13 @@ def upgrade(settings: Settings) -> None:
 def _save_report_cache(store: "Store", name: str) -> None:
     """Save the report cache for readers that cannot write. A failure only prints a note."""
     from ganger.domain.errors import GangerError
-    from ganger.report.projection import projection_of
+    from ganger.report.projection import build_projection
     from ganger.worker.clocks import SystemClock
     from ganger.worker.cluster import Cluster
 
     try:
         cluster = Cluster.open(store, name, clock=SystemClock())
-        projection_of(cluster, since=cluster.clock.now())
+        build_projection(cluster, since=cluster.clock.now())
     except GangerError as error:
         print_note(f"the cache of reports of cluster {name!r} was not saved: {error}")
         return

@@ -12,8 +12,8 @@ from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import Objects, open_objects
 from ganger.cli.source.objects import ApiObject
 from ganger.domain.kube.kinds import POD, Kind
-from ganger.tables.status_words import group_of
-from ganger.tables.unsafe_characters import visible
+from ganger.tables.status_words import pod_group_name
+from ganger.tables.unsafe_characters import replace_unsafe_characters
 
 MAX_HISTORY_ENTRIES = 10
 
@@ -44,7 +44,7 @@ def command(
             print(
                 "\n".join(
                     wrap_for_stream(line, sys.stdout, hang=4)
-                    for line in visible("\n".join(lines)).split("\n")
+                    for line in replace_unsafe_characters("\n".join(lines)).split("\n")
                 )
             )
 
@@ -52,7 +52,9 @@ def command(
 def _pods_of_group_or_node(objects: Objects, kind: Kind, shown: ApiObject) -> Sequence[ApiObject]:
     name = shown["metadata"]["name"]
     if kind.name == "PodGroup":
-        return [pod for pod in objects.all(POD, shown["metadata"]["namespace"]) if group_of(pod) == name]
+        return [
+            pod for pod in objects.all(POD, shown["metadata"]["namespace"]) if pod_group_name(pod) == name
+        ]
     if kind.name == "Node":
         return [pod for pod in objects.all(POD, None) if pod["spec"].get("nodeName") == name]
     return ()

@@ -81,14 +81,14 @@ def _diff_against_file(
     if running is None or isinstance(until, str):
         raise click.UsageError("give what to compare the file with: --to FILE or --context NAME")
     from ganger.cli.observing import open_comparison
-    from ganger.history.diff import compare
+    from ganger.history.diff import compare_moments
 
     with open_comparison(ObservedCluster((since,)), running, settings.declarations or ()) as (
         cluster,
         first,
         second,
     ):
-        return compare(cluster, first, second)
+        return compare_moments(cluster, first, second)
 
 
 def _diff_between_moments(
@@ -99,9 +99,9 @@ def _diff_between_moments(
 
         return Client(server, settings.cluster).diff(since, until)
     from ganger.cli.source.choose import open_for_reading
-    from ganger.history.diff import compare
+    from ganger.history.diff import compare_moments
 
     with open_for_reading(settings) as cluster:
         first = parse_moment_option(cluster, since, "--since/--from")
         assert first is not None
-        return compare(cluster, first, parse_moment_option(cluster, until, "--until/--to"))
+        return compare_moments(cluster, first, parse_moment_option(cluster, until, "--until/--to"))

@@ -11,7 +11,7 @@ from ganger.cli.console import align_columns, print_json, print_note, wrap_for_s
 from ganger.cli.moments import MomentParam, parse_moment_option
 from ganger.cli.settings import Settings, pass_settings
 from ganger.domain.kube.wording import count_noun
-from ganger.tables.unsafe_characters import visible
+from ganger.tables.unsafe_characters import replace_unsafe_characters
 
 if TYPE_CHECKING:
     from ganger.why.disagreements.listing import DisagreementList, SchedulerDisagreement
@@ -92,14 +92,16 @@ def _disagreement_lines(disagreement: "SchedulerDisagreement") -> list[str]:
         f"{disagreement.entity} at {disagreement.at} (position {disagreement.position})",
         *(f"  {row}" for row in align_columns(rows)),
     ]
-    return [visible(" ".join(line.splitlines())) for line in lines]
+    return [replace_unsafe_characters(" ".join(line.splitlines())) for line in lines]
 
 
 def _format_as_yaml_list(found: "SchedulerDisagreement") -> str:
-    from ganger.tables.dumping import dump
+    from ganger.tables.object_output import format_json_or_yaml
 
     comment = "".join(f"# {line}\n" for line in _disagreement_lines(found))
-    return comment + dump({"apiVersion": "v1", "kind": "List", "items": list(found.manifests)}, "yaml")
+    return comment + format_json_or_yaml(
+        {"apiVersion": "v1", "kind": "List", "items": list(found.manifests)}, "yaml"
+    )
 
 
 def _print_notes(listing: "DisagreementList", output: str | None) -> None:

@@ -111,7 +111,7 @@ def run_against_cluster(
             serve_until_shutdown,
             use_one_malloc_arena,
         )
-        from ganger.replay.exporting.retention import retaining
+        from ganger.replay.exporting.retention import prune_in_background
         from ganger.sources.api_server.client import ApiClient
         from ganger.sources.api_server.opening import find_access
 
@@ -130,7 +130,7 @@ def run_against_cluster(
                 serve_metrics(
                     cluster, recorder, metrics_host, metrics_port, names_namespaces=metrics_namespaces
                 ),
-                nullcontext() if retain is None else retaining(cluster, retain, print_note),
+                nullcontext() if retain is None else prune_in_background(cluster, retain, print_note),
                 run_recorder_thread(recorder, ending),
             ):
                 if serve is not None:

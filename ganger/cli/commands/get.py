@@ -13,7 +13,7 @@ from ganger.cli.source.objects import ApiObject, labels_of
 from ganger.cli.targets import NamedObject, parse_targets
 from ganger.domain.admission.label_selectors import LabelSelector, matches_labels
 from ganger.domain.kube.kinds import Kind, readable_kind_named
-from ganger.history.lookup.find import found_in
+from ganger.history.lookup.find import found_in_clause
 from ganger.tables.printer_columns import Header
 
 Tables = dict[tuple[Kind, tuple[Header, ...]], list[tuple[ApiObject, list[str]]]]
@@ -92,10 +92,10 @@ def _is_single_named_object(targets: Sequence[NamedObject]) -> bool:
 
 
 def _print_manifests(found: Sequence[ApiObject], output: str, *, one: bool) -> None:
-    from ganger.tables.dumping import dump
+    from ganger.tables.object_output import format_json_or_yaml
 
     body = found[0] if one else {"apiVersion": "v1", "kind": "List", "items": list(found)}
-    sys.stdout.write(dump(body, output))
+    sys.stdout.write(format_json_or_yaml(body, output))
 
 
 def _build_tables(
@@ -157,4 +157,4 @@ def _note_nothing_found(
     elsewhere = [shown for kind in kinds for shown in _select_objects(objects, kind, None, "", selector)]
     if elsewhere:
         namespaces = sorted({shown["metadata"]["namespace"] for shown in elsewhere})
-        print_note(f"{found_in(namespaces)}: use -n or -A")
+        print_note(f"{found_in_clause(namespaces)}: use -n or -A")

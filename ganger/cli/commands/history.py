@@ -14,8 +14,8 @@ from ganger.cli.settings import Settings, pass_settings
 from ganger.cli.source.choose import open_questions
 from ganger.cli.targets import NameQuery, PeriodQuery
 from ganger.domain.log.events import PAYLOADS
-from ganger.history.history import Entry
-from ganger.tables.unsafe_characters import escaped
+from ganger.history.history import HistoryEntry
+from ganger.tables.unsafe_characters import escape_unsafe_characters
 
 
 @click.command()
@@ -73,7 +73,7 @@ def command(
                 print_text(render_story(page, wide=output == "wide", screen=current_screen()))
             return
         found = _filter_by_position(questions.history(target, period), since, until)
-        asked: Iterable[Entry] = (each for each in found if not types or each.type in types)
+        asked: Iterable[HistoryEntry] = (each for each in found if not types or each.type in types)
         entries = islice(reversed(deque(asked, limit)) if order == "newest" else asked, limit)
         if output == "json":
             _print_json(entries)
@@ -81,7 +81,9 @@ def command(
             print_text(render_history(entries, wide=output == "wide", screen=current_screen()))
 
 
-def _filter_by_position(entries: Iterable[Entry], since: str | None, until: str | None) -> Iterable[Entry]:
+def _filter_by_position(
+    entries: Iterable[HistoryEntry], since: str | None, until: str | None
+) -> Iterable[HistoryEntry]:
     """Return the `entries` from `since` up to `until`, if these are positions.
 
     They are selected by time before, but several events can have the same time.
@@ -93,10 +95,10 @@ def _filter_by_position(entries: Iterable[Entry], since: str | None, until: str 
     return entries
 
 
-def _print_json(entries: Iterable[Entry]) -> None:
+def _print_json(entries: Iterable[HistoryEntry]) -> None:
     """Print `entries` as a JSON list, each when it is read."""
     separator = "["
     for entry in entries:
-        print(f"{separator}\n{escaped(msgspec.json.encode(entry).decode())}", end="")
+        print(f"{separator}\n{escape_unsafe_characters(msgspec.json.encode(entry).decode())}", end="")
         separator = ","
     print("\n]" if separator == "," else "[]")

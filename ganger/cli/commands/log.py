@@ -221,11 +221,11 @@ def _export_whole_log(settings: Settings, file: Path | None) -> LogHead:
 
 def _position_range(cluster: "Cluster", since: str | None, until: str | None) -> tuple[int, int | None]:
     """The position after which to begin, and the last position; 0 and None: no limit. Batches stay whole."""
-    from ganger.replay.exporting.log_window import whole_batches
+    from ganger.replay.exporting.log_window import align_to_batches
 
     since_when = parse_moment_option(cluster, since, "--since", may_precede=True)
     until_when = parse_moment_option(cluster, until, "--until")
-    begin, end = whole_batches(
+    begin, end = align_to_batches(
         cluster.log, since_when and since_when.position, until_when and until_when.position
     )
     if end is not None and end < begin:
@@ -239,7 +239,7 @@ def _export_range(
     """Write the events after `begin` up to `end`, with the pseudonyms of `codebook` if there is one."""
     from tempfile import TemporaryFile
 
-    from ganger.replay.exporting.log_window import beginning_at, carried_positions
+    from ganger.replay.exporting.log_window import carried_positions, window_beginning_at
     from ganger.replay.exporting.redact import redact_log
     from ganger.store.files.archive import export_log
 
@@ -249,7 +249,7 @@ def _export_range(
             bar(done, cluster.state.position)
 
         if codebook is None:
-            beginning = beginning_at(cluster, begin)
+            beginning = window_beginning_at(cluster, begin)
             return export_log(cluster.log, out, beginning=beginning, until=end, progress=show_progress)
         carried = carried_positions(cluster.log, cluster.state_at(begin)) if begin else ()
         with cluster.log.frozen_view() as log:

@@ -23,9 +23,9 @@ from ganger.domain.kube.times import UNITS_WITH_DAYS, parse_duration_nanos
 
 if TYPE_CHECKING:
     from ganger.domain.log.events import SchedulerConfigured
-    from ganger.plan.goal import Goal
+    from ganger.plan.goal import WaitGoal
     from ganger.plan.load import Load
-    from ganger.plan.plan import Plan, RunName, Unchanged
+    from ganger.plan.plan import CapacityPlan, RunName, UnchangedCluster
 
 _RESOURCES = {"gpu": "nvidia.com/gpu", "cpu": "cpu", "memory": "memory"}
 _MIN_MEMORY = 1 << 20
@@ -73,14 +73,14 @@ class FactorParam(click.ParamType):
 class _GoalParam(click.ParamType):
     name = "FIGURE=TIME"
 
-    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> "Goal":
-        from ganger.plan.goal import FIGURES, Goal
+    def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> "WaitGoal":
+        from ganger.plan.goal import GOAL_FIGURES, WaitGoal
 
         figure, _, length = value.partition("=")
         nanos = parse_duration_nanos(length, UNITS_WITH_DAYS)
-        if figure not in FIGURES or nanos is None or nanos < 0:
+        if figure not in GOAL_FIGURES or nanos is None or nanos < 0:
             self.fail(f"{value!r} must be mean, p95 or max with a duration, such as p95=1h", param, ctx)
-        return Goal(figure, nanos / 1e9)
+        return WaitGoal(figure, nanos / 1e9)
 
 
 @click.command()
@@ -152,7 +152,7 @@ def command(
     nodes: tuple[int, ...],
     node: dict[str, str] | None,
     like: str | None,
-    goal: "Goal | None",
+    goal: "WaitGoal | None",
     since: str | None,
     until: str | None,
     speedup: Fraction,
@@ -170,24 +170,29 @@ def command(
     still has. Nothing is written to the store. Ctrl-C prints the runs that have ended.
     """
     from ganger.cli.text.plan import render_plan
-    from ganger.plan.executors import dask_cluster, processes
-    from ganger.plan.load import without_misfits
-    from ganger.plan.memory import within_free_memory
-    from ganger.plan.node_pool import has_changed, nodes_at_most, pool_like, what_nodes_counts
-    from ganger.plan.plan import Planner, RunName
+    from ganger.plan.executors import dask_executor, process_pool
+    from ganger.plan.load import drop_jobs_fitting_no_node
+    from ganger.plan.memory import limit_to_free_memory
+    from ganger.plan.node_pool import (
+        default_node_pool,
+        describe_nodes_column,
+        pool_has_node_changes,
+        pool_of_nodes_like,
+    )
+    from ganger.plan.plan import CapacityPlanner, RunName
 
     settings = _settings_with_source(
         settings, trace, context, kubeconfig, {"--since": since, "--until": until}
     )
     _reject_option_conflict({"--dask": dask}, {"--workers": workers})
     _require_chart_folder(chart)
-    click.get_current_context().with_resource(within_free_memory())
+    click.get_current_context().with_resource(limit_to_free_memory())
     configs = {name: _resolve_policy_config(name) for name in named or (KUBE_SCHEDULER, GPU)}
     load, store_config = _read_load(
         settings, trace, since, until, partial(_with_default_nodes, node=node, nodes=nodes, goal=goal)
     )
-    load = (as_it_was := without_misfits(load)).sped_up(speedup)
-    pool = pool_like(load, like) if nodes or goal or like else nodes_at_most(load)
+    load = (as_it_was := drop_jobs_fitting_no_node(load)).with_speedup(speedup)
+    pool = pool_of_nodes_like(load, like) if nodes or goal or like else default_node_pool(load)
     # The run with the nodes and the policy of the store shows the error of the model.
     store_policy = (
         None
@@ -197,29 +202,33 @@ def command(
     policies = (
         configs if store_config is None or store_policy is None else {store_policy: store_config, **configs}
     )
-    counts = [(each, False) for each in nodes] or [(len(pool), has_changed(load, pool) and goal is None)]
+    counts = [(each, False) for each in nodes] or [
+        (len(pool), pool_has_node_changes(load, pool) and goal is None)
+    ]
     loads, baseline, series = _variants_to_compare(
         load,
         queues,
         list(configs),
         store_policy,
-        counts[0] if nodes and not store_policy else (len(pool), has_changed(load, pool)),
+        counts[0] if nodes and not store_policy else (len(pool), pool_has_node_changes(load, pool)),
     )
     goal = goal and goal._replace(in_each_group=by is not None)
     with (
-        processes(workers) if dask is None else dask_cluster(dask) as executor,
+        process_pool(workers) if dask is None else dask_executor(dask) as executor,
         progress_bar("planning") as bar,
     ):
-        planner = Planner(load, pool, policies, executor, bar, with_queues=loads, by=by or "queue", goal=goal)
+        planner = CapacityPlanner(
+            load, pool, policies, executor, bar, with_queues=loads, by=by or "queue", goal=goal
+        )
         is_complete = False
         with suppress(KeyboardInterrupt):
-            planner.run([baseline, *(RunName(*each, *count) for each in series for count in counts)])
+            planner.execute_runs([baseline, *(RunName(*each, *count) for each in series for count in counts)])
             if goal is not None:
-                planner.search(
+                planner.search_node_counts(
                     series, _recorded_baseline(as_it_was, store_config, has_own_nodes=node is None)
                 )
             is_complete = True
-    plan = planner.plan(complete=is_complete)
+    plan = planner.build_plan(complete=is_complete)
     if output == "json":
         print_json(plan.as_json(with_groups=by is not None))
     else:
@@ -230,7 +239,7 @@ def command(
             nodes or (len(pool),),
             by=by,
             is_as_it_was=store_policy is not None and speedup == 1,
-            last_sentence=what_nodes_counts(load, pool),
+            last_sentence=describe_nodes_column(load, pool),
             screen=current_screen(),
         )
         print_text(text)
@@ -259,16 +268,16 @@ def _settings_with_source(
 
 def _recorded_baseline(
     load: "Load", store_config: "SchedulerConfigured | None", *, has_own_nodes: bool
-) -> "Unchanged | None":
+) -> "UnchangedCluster | None":
     """Return the setup whose run can be checked against the recorded waits; None if there is none."""
-    from ganger.plan.plan import Unchanged
+    from ganger.plan.plan import UnchangedCluster
 
     if load.is_recorded and has_own_nodes:
-        return Unchanged(load, store_config or default_policy_config(KUBE_SCHEDULER))
+        return UnchangedCluster(load, store_config or default_policy_config(KUBE_SCHEDULER))
     return None
 
 
-def _write_chart(plan: "Plan", goal: "Goal | None", chart: Path) -> None:
+def _write_chart(plan: "CapacityPlan", goal: "WaitGoal | None", chart: Path) -> None:
     from ganger.api.pages.plan_chart import render_plan_chart
     from ganger.cli.atomic_write import write_atomically
 
@@ -296,10 +305,10 @@ def _variants_to_compare(
     nodes, and whether they are as recorded.
     """
     from ganger.plan.plan import RunName
-    from ganger.plan.queues.files import own_queues, queue_sets
+    from ganger.plan.queues.queue_files import loads_by_queue_set, own_queue_set_name
 
-    own = own_queues(load)
-    loads = queue_sets(load, queues or (own or "none",), print_note)
+    own = own_queue_set_name(load)
+    loads = loads_by_queue_set(load, queues or (own or "none",), print_note)
     series = [(policy, name) for policy in policies for name in loads]
     baseline = (
         RunName(store_policy or policies[0], own, *nodes)
@@ -307,7 +316,7 @@ def _variants_to_compare(
         else RunName(*series[0], *nodes)
     )
     if baseline.queues not in loads:
-        loads = queue_sets(load, (own or "none",), print_note) | loads
+        loads = loads_by_queue_set(load, (own or "none",), print_note) | loads
     return loads, baseline, series
 
 
@@ -329,9 +338,9 @@ def _policy_label(config: "SchedulerConfigured") -> str:
 
 
 def _with_default_nodes(
-    load: "Load", node: dict[str, str] | None, nodes: tuple[int, ...], goal: "Goal | None"
+    load: "Load", node: dict[str, str] | None, nodes: tuple[int, ...], goal: "WaitGoal | None"
 ) -> "Load":
-    from ganger.plan.node_pool import with_nodes_like
+    from ganger.plan.node_pool import with_generated_nodes
 
     if load.nodes and node is not None:
         raise CannotDo(
@@ -343,7 +352,7 @@ def _with_default_nodes(
         lacking = ["--node gpu=8,cpu=96,memory=1Ti"] if node is None else []
         lacking += [] if nodes or goal else ["either --nodes N or --goal p95=1h"]
         raise CannotDo(f"the trace lists no nodes: add {' and '.join(lacking)}")
-    return with_nodes_like(load, node, None if goal else max(nodes))
+    return with_generated_nodes(load, node, None if goal else max(nodes))
 
 
 def _read_load(
@@ -355,12 +364,12 @@ def _read_load(
 ) -> "tuple[Load, SchedulerConfigured | None]":
     """Return the load and, if it comes from a store, the configuration that scheduled it."""
     from ganger.cli.source.choose import open_for_reading
-    from ganger.plan.file_load import load_of_file
-    from ganger.plan.recorded_load import config_of_store, load_of_store
+    from ganger.plan.file_load import read_load_from_file
+    from ganger.plan.recorded_load import config_of_store, read_load_from_store
     from ganger.store.errors import StoreMissing
 
     if trace is not None:
-        load, notes = load_of_file(trace, settings.declarations or ())
+        load, notes = read_load_from_file(trace, settings.declarations or ())
         load = with_nodes(load)
         for each in notes:
             print_note(each)
@@ -379,19 +388,19 @@ def _read_load(
         )
         if first is not None and last is not None and last < first:
             raise CannotDo("--until must be after --since")
-        return with_nodes(load_of_store(cluster, first, last)), config_of_store(cluster.state)
+        return with_nodes(read_load_from_store(cluster, first, last)), config_of_store(cluster.state)
 
 
 def _read_live_cluster_load(observed: ObservedCluster, settings: Settings, opened: ExitStack) -> "Load":
     from ganger.cli.observing import open_sources
     from ganger.domain.workloads.read_scope import summarize_missing_rights
-    from ganger.plan.saved_load import load_of_listed
+    from ganger.plan.saved_load import read_load_from_source
     from ganger.sources.reading.files import ReadTally
 
     (source,) = open_sources(
         observed, (), opened, tally := ReadTally(declarations=settings.declarations or ())
     )
-    load = load_of_listed(source, "the cluster", tally.declarations)
+    load = read_load_from_source(source, "the cluster", tally.declarations)
     for sentence in (*tally.notes, *summarize_missing_rights(source.lacks)):
         print_note(sentence)
     return load

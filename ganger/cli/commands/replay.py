@@ -42,10 +42,10 @@ def command(settings: Settings, log: Path | None, against_current: bool, output:
     with progress_bar("replaying") as bar:
         if log is not None:
             from ganger.cli.archives import rereadable_path
-            from ganger.replay.exporting.validate_log import validate
+            from ganger.replay.exporting.validate_log import validate_log
 
             with rereadable_path(log) as file:
-                validate(ArchivedLog(file))
+                validate_log(ArchivedLog(file))
                 result = replay(ArchivedLog(file), bar, against_current=against_current)
         else:
             with open_log(settings) as stored:

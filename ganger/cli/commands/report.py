@@ -17,7 +17,7 @@ from ganger.cli.source.choose import open_questions
 from ganger.cli.targets import PeriodQuery
 from ganger.cli.text.report import render_report, report_csv
 from ganger.domain.errors import GangerError
-from ganger.report.totals import BY_LABEL, GROUPINGS, GroupBy, grouping_fault
+from ganger.report.totals import BY_LABEL, GROUPINGS, GroupBy, grouping_error_message
 
 
 class CommandSuggestingPlan(click.Command):
@@ -43,10 +43,10 @@ class CommandSuggestingPlan(click.Command):
 
 
 def _reject_trace_files(paths: Iterable[Path], context: click.Context) -> None:
-    from ganger.simulate.traces import kind_of_trace  # slow to import
+    from ganger.simulate.traces import describe_trace_format  # slow to import
 
     for path in paths:
-        if kind := kind_of_trace(path):
+        if kind := describe_trace_format(path):
             nodes = "" if (path / "nodes.csv").exists() else " --node gpu=8,cpu=96,memory=1Ti --nodes N"
             command = f"ganger plan {shlex.quote(str(path))}{nodes} --by namespace"
             raise CannotDo(
@@ -56,7 +56,7 @@ def _reject_trace_files(paths: Iterable[Path], context: click.Context) -> None:
 
 class _GroupingChoice(click.Choice[str]):
     def convert(self, value: str, param: click.Parameter | None, ctx: click.Context | None) -> str:
-        if fault := grouping_fault(value):
+        if fault := grouping_error_message(value):
             self.fail(f"{value!r} {fault}", param, ctx)
         return value
 

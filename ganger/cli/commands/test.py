@@ -9,7 +9,7 @@ import click
 
 from ganger.cli.console import progress_bar
 from ganger.cli.errors import CannotDo
-from ganger.simulate.scenarios import Report, Scenario, find_scenarios, run_scenario
+from ganger.simulate.scenarios import Scenario, ScenarioReport, find_scenarios, run_scenario
 
 KeywordMatcher = Callable[[str], bool]
 
@@ -115,7 +115,7 @@ def command(paths: tuple[Path, ...], wanted: KeywordMatcher, verbose: bool, juni
     return 1 if failed else 0
 
 
-def _run_scenarios(scenarios: Sequence[Scenario], *, verbose: bool) -> list[Report]:
+def _run_scenarios(scenarios: Sequence[Scenario], *, verbose: bool) -> list[ScenarioReport]:
     from ganger.store.engine import open_store
 
     reports = []
@@ -132,7 +132,7 @@ def _run_scenarios(scenarios: Sequence[Scenario], *, verbose: bool) -> list[Repo
     return reports
 
 
-def _print_report(report: Report, *, verbose: bool) -> None:
+def _print_report(report: ScenarioReport, *, verbose: bool) -> None:
     scenario = report.scenario
     if not report.passed:
         faults = "; ".join(" ".join(fault.split()) for fault in report.faults)
@@ -145,7 +145,7 @@ def _searchable_text(scenario: Scenario) -> str:
     return " ".join((str(scenario.path), scenario.name, *scenario.features)).lower()
 
 
-def write_junit(path: Path, reports: Sequence[Report]) -> None:
+def write_junit(path: Path, reports: Sequence[ScenarioReport]) -> None:
     """Write `reports` to `path` as one test suite of JUnit, which CI systems show."""
     from xml.etree import ElementTree
 

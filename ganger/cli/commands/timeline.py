@@ -12,7 +12,7 @@ from ganger.cli.console import current_screen, print_json, print_text
 from ganger.cli.moments import MomentParam, parse_moment_option
 from ganger.cli.settings import ObservedCluster, Settings, pass_settings
 from ganger.cli.targets import parse_target
-from ganger.history.timeline import LEAST_POINTS, MOST_POINTS, USUAL_POINTS, Timeline
+from ganger.history.timeline import DEFAULT_POINTS, MAX_POINTS, MIN_POINTS, Timeline
 
 
 @click.command()
@@ -31,8 +31,8 @@ from ganger.history.timeline import LEAST_POINTS, MOST_POINTS, USUAL_POINTS, Tim
 )
 @click.option(
     "--points",
-    type=click.IntRange(LEAST_POINTS, MOST_POINTS),
-    help=f"Print at most so many samples; default: one for each column, with -o json {USUAL_POINTS}.",
+    type=click.IntRange(MIN_POINTS, MAX_POINTS),
+    help=f"Print at most so many samples; default: one for each column, with -o json {DEFAULT_POINTS}.",
 )
 @click.option("--gpus", is_flag=True, help="Count GPU cards, even if that takes long.")
 @options.output_option("json")
@@ -58,7 +58,7 @@ def command(
     from ganger.cli.text.timeline import BLOCKS, PLAIN, chart_columns_for, render_timeline
 
     settings, start = _split_files_from_start(settings, since, server)
-    wanted = points or (USUAL_POINTS if output == "json" else chart_columns_for(current_screen()))
+    wanted = points or (DEFAULT_POINTS if output == "json" else chart_columns_for(current_screen()))
     found = _read_timeline(settings, words, namespace, start, until, points=wanted, gpus=gpus, server=server)
     if output == "json":
         print_json(found)
@@ -106,15 +106,17 @@ def _read_timeline(
         return Client(server, settings.cluster).timeline(since, until, points=points, about=about, gpus=gpus)
     from ganger.cli.named_objects import find_object
     from ganger.cli.source.choose import open_for_reading
-    from ganger.history.timeline import timeline
-    from ganger.report.gpus_in_time import with_gpus
+    from ganger.history.timeline import build_timeline
+    from ganger.report.gpu_time_series import timeline_with_gpus
 
     with open_for_reading(settings) as cluster:
         first = parse_moment_option(cluster, since, "--since/--from", may_precede=True)
         last = parse_moment_option(cluster, until, "--until/--to")
         only = options.is_option_given("namespace")
         found = find_object(cluster, words, namespace, last and last.position, only=only) if words else None
-        return with_gpus(cluster, timeline(cluster, first, last, points=points, about=found), is_asked=gpus)
+        return timeline_with_gpus(
+            cluster, build_timeline(cluster, first, last, points=points, about=found), is_asked=gpus
+        )
 
 
 def _stdout_can_encode(text: str) -> bool:

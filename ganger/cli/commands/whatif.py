@@ -16,16 +16,16 @@ from ganger.cli.source.changes import (
 )
 from ganger.cli.source.choose import open_questions
 from ganger.cli.targets import NamedObject, parse_named_targets
-from ganger.history.times.moments import span_of
-from ganger.whatif.deleted_jobs import kind_to_delete
-from ganger.whatif.start_gate import all_start, without_guesses
+from ganger.history.times.moments import parse_span_us
+from ganger.whatif.deleted_jobs import parse_kind_to_delete
+from ganger.whatif.start_gate import without_uncertain_starts, would_all_jobs_start
 from ganger.whatif.whatif import DEADLINE_S
 
 
 def _validate_span_option(context: click.Context, parameter: click.Parameter, text: str | None) -> str | None:
     if text is not None:
         try:
-            span_of(text)
+            parse_span_us(text)
         except ValueError as error:
             raise click.BadParameter(f"{text!r} {error}", context, parameter) from error
     return text
@@ -138,7 +138,7 @@ def command(
     with open_questions(settings, server, writable=save is not None) as questions:
         result = questions.whatif(WhatIfOptions(changes, at, span, deadline, save, all_waiting))
     if require_start:
-        result = without_guesses(result)
+        result = without_uncertain_starts(result)
     for sentence in staleness_notes(result.not_watched):
         print_note(sentence)
     if output == "json":
@@ -155,7 +155,7 @@ def command(
         )
         print_note(f"Saved as cluster {save}: ganger --cluster {save} {commands}")
     if require_start:
-        return {True: 0, False: 1, None: 2}[all_start(result.submitted)]
+        return {True: 0, False: 1, None: 2}[would_all_jobs_start(result.submitted)]
     return 0 if result.same else 1
 
 
@@ -178,7 +178,7 @@ def _manifests_to_apply(settings: Settings, files: tuple[str, ...], *, recursive
 def _targets_to_delete(
     words: tuple[str, ...], files: tuple[str, ...], namespace: str, *, recursive: bool
 ) -> list[NamedObject]:
-    targets = parse_named_targets(words, namespace, kind_to_delete) if words else []
+    targets = parse_named_targets(words, namespace, parse_kind_to_delete) if words else []
     if files:
         manifests = read_manifests(files, recursive=recursive)
         with errors_with_location(manifests):

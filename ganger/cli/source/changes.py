@@ -22,12 +22,12 @@ from ganger.domain.workloads.jobs.pods_of_jobs import qualified_kind
 from ganger.domain.workloads.jobs.registry import readers_with
 from ganger.domain.workloads.kubectl_apply import validate_kinds_installed
 from ganger.domain.workloads.own_kinds import as_manifest, is_job_kind_manifest
-from ganger.whatif.applying import apply_any
-from ganger.whatif.deleted_jobs import delete_any
-from ganger.whatif.node_changes import NodeChanges, NodesLike
+from ganger.whatif.apply_manifests import apply_to_fork
+from ganger.whatif.deleted_jobs import delete_from_fork
+from ganger.whatif.node_changes import NodeChanges, NodeCopies
 from ganger.whatif.submitted_jobs import NOT_ASKED, DryRun, SubmittedJob
-from ganger.whatif.unknown_kinds import is_kept_whole, unknown_jobs
-from ganger.whatif.whatif import DEADLINE_S, as_wanted
+from ganger.whatif.unknown_kinds import is_applied_unchanged, unknown_job_answers
+from ganger.whatif.whatif import DEADLINE_S, strip_version_fields
 from ganger.why.trial.editing import read_kind_for
 from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
@@ -58,7 +58,7 @@ class RequestedChanges:
             if is_job_kind_manifest(document.value):
                 return document
             try:
-                answers.append(sender.send(as_wanted([document.value])[0]))
+                answers.append(sender.send(strip_version_fields([document.value])[0]))
             except Refused as refusal:
                 raise CannotDo(f"{document.location}: {refusal}") from refusal
             return structs.replace(document, value=answers[-1].manifest)
@@ -80,19 +80,19 @@ class RequestedChanges:
     @property
     def manifests(self) -> list[dict[str, Any]]:
         """The manifests to apply. One that names no namespace gets `namespace`."""
-        manifests = as_wanted(self.apply or ())
+        manifests = strip_version_fields(self.apply or ())
         for metadata in (each.get("metadata") for each in manifests if not _is_cluster_wide(each)):
             if isinstance(metadata, dict) and not metadata.get("namespace") and self.namespace != "default":
                 metadata["namespace"] = self.namespace
         return manifests
 
     def jobs_of_unknown_kinds(self, state: State) -> list[SubmittedJob]:
-        """Return the jobs that `apply_to` leaves out. Raises CannotDo for one without a name."""
+        """Return the jobs that `is_needed` leaves out. Raises CannotDo for one without a name."""
         if self.apply is None:
             return []
         with errors_with_location(self.apply):
-            unknown_jobs(self.apply, state)  # `manifests` does not know the place of each
-        return unknown_jobs(self.manifests, state)
+            unknown_job_answers(self.apply, state)  # `manifests` does not know the place of each
+        return unknown_job_answers(self.manifests, state)
 
     def apply_to(self, cluster: Cluster) -> list[RequestOutcome]:
         """Make the changes in `cluster`. Raises NotFound, and CannotDo with the place of a refused
@@ -102,11 +102,11 @@ class RequestedChanges:
             with errors_with_location(self.config):
                 outcomes.append(cluster.configure(self.config[0]))
         require_existing(cluster, (each for each in self.delete if each.kind in KINDS))
-        outcomes += delete_any(cluster, [(each.kind, each.key) for each in self.delete])
+        outcomes += delete_from_fork(cluster, [(each.kind, each.key) for each in self.delete])
         if self.apply is not None:
             with errors_with_location(self.apply):
                 validate_kinds_installed(cluster.state, self.manifests, self.apply.skipped)
-                outcomes += apply_any(cluster, self.manifests, self.dry_run.accepted)
+                outcomes += apply_to_fork(cluster, self.manifests, self.dry_run.accepted)
         return outcomes
 
 
@@ -120,7 +120,7 @@ def read_change_manifests(
 ) -> Manifests:
     """Read the manifests of a change, preceded by their kinds' declarations, which a store may lack."""
     declarations = settings.declarations or ()
-    also = partial(is_kept_whole, readers=readers_with(declarations))
+    also = partial(is_applied_unchanged, readers=readers_with(declarations))
     found = read_manifests(
         paths, recursive=recursive, also=also, if_saved_cluster=if_saved_cluster, through=through
     )
@@ -154,6 +154,6 @@ def parse_node_changes(
     if len(numbers) != len(like):
         raise CannotDo("give --add-nodes N and --like NODE together, once for each kind of node")
     like, cordon, drain = ([name.removeprefix("node/") for name in names] for names in (like, cordon, drain))
-    changes = NodeChanges(list(map(NodesLike, numbers, like)), cordon, drain)
-    changes.check()
+    changes = NodeChanges(list(map(NodeCopies, numbers, like)), cordon, drain)
+    changes.validate()
     return changes

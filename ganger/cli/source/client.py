@@ -26,7 +26,7 @@ from ganger.domain.kube.wording import HIDDEN
 from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.events import Event
 from ganger.domain.log.upcasters import EVENT_READER
-from ganger.history.history import Entry, entries
+from ganger.history.history import HistoryEntry, to_history_entries
 from ganger.history.timeline import Timeline
 from ganger.report.totals import Report
 from ganger.sources.api_server.proxies import proxy_for
@@ -237,9 +237,9 @@ class Client:
         since: str | None = None,
         until: str | None = None,
         uid: str | None = None,
-    ) -> Iterator[Entry]:
+    ) -> Iterator[HistoryEntry]:
         """The history of an object, read page by page, without hidden events. Raises FromServer."""
-        return entries(
+        return to_history_entries(
             self._iter_events(
                 f"{_ganger_api_path(kind, namespace, name)}/history", since=since, until=until, uid=uid
             ),

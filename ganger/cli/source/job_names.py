@@ -14,7 +14,7 @@ from ganger.domain.errors import NotFound
 from ganger.domain.findings.shown import JobCounts
 from ganger.domain.kube.kinds import find_kind
 from ganger.domain.workloads.jobs.owners import normalize_kind
-from ganger.history.lookup.made_by import is_workload
+from ganger.history.lookup.made_by import is_workload_kind
 
 _MAX_SUGGESTIONS: Final = 10
 
@@ -46,7 +46,7 @@ def format_closest_names(name: str, names: Sequence[str]) -> str:
 def _complete_job_name(questions: Questions, target: NameQuery, at: str | None) -> NameQuery:
     """Resolve NAMESPACE/NAME, or a partial name for a server, among the jobs that have not started."""
     kind, namespace, name = split_name(target.words)
-    if kind is not None and namespace is None and find_kind(kind) is None and not is_workload(kind):
+    if kind is not None and namespace is None and find_kind(kind) is None and not is_workload_kind(kind):
         meant = [
             job
             for job in _list_unstarted_jobs(questions, None, at)

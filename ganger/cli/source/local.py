@@ -8,13 +8,13 @@ from ganger.cli.source.objects import ApiObject
 from ganger.cli.targets import NamedObject, is_single_name, parse_named_targets
 from ganger.domain.describing.kube_events import KubeEvent
 from ganger.domain.kube.kinds import EVENT, POD, Kind, not_found_error
-from ganger.history.history import Entry, history
-from ganger.history.kube_events import as_core, events_about, recent_events
-from ganger.history.lookup.find import missing
+from ganger.history.history import HistoryEntry, object_history
+from ganger.history.kube_events import as_core_v1_event, events_about_pod, recent_events
+from ganger.history.lookup.find import not_found_with_hint
 from ganger.history.times.moments import Moment
-from ganger.tables.printer_columns import Table, table_of
+from ganger.tables.printer_columns import CellTable, build_table
 from ganger.tables.status_words import key_of
-from ganger.tables.table_facts import Facts, facts_in
+from ganger.tables.table_facts import TableFacts, collect_table_facts
 from ganger.worker.cluster import Cluster
 
 
@@ -34,7 +34,7 @@ class LocalObjects:
             return self._event_named(namespace, name)
         shown = self._cluster.get_object(kind, kind.key_of(namespace, name), self._state, self._now)
         if shown is None:
-            raise missing(self._state, kind, kind.key_of(namespace, name))
+            raise not_found_with_hint(self._state, kind, kind.key_of(namespace, name))
         return shown
 
     def named(self, words: tuple[str, ...], namespace: str) -> Sequence[NamedObject]:
@@ -54,19 +54,21 @@ class LocalObjects:
         wanted = namespace if kind.namespaced else None
         return self._cluster.list_objects(kind, namespace=wanted, state=self._state, now=self._now)
 
-    def table(self, kind: Kind, namespace: str | None, name: str = "") -> tuple[Sequence[ApiObject], Table]:
+    def table(
+        self, kind: Kind, namespace: str | None, name: str = ""
+    ) -> tuple[Sequence[ApiObject], CellTable]:
         """The object of this name, or else all of a kind as `all` gives them, and their table."""
         found = [self.one(kind, namespace or "", name)] if name else self.all(kind, namespace)
-        facts = facts_in(self._state, kind, list(map(key_of, found)), self._now)
-        return found, table_of(kind.name, found, facts)
+        facts = collect_table_facts(self._state, kind, list(map(key_of, found)), self._now)
+        return found, build_table(kind.name, found, facts)
 
-    def facts(self, kind: Kind, shown: ApiObject) -> Facts:
+    def facts(self, kind: Kind, shown: ApiObject) -> TableFacts:
         """The facts about an object that are not in the object itself."""
-        return facts_in(self._state, kind, [key_of(shown)], self._now)
+        return collect_table_facts(self._state, kind, [key_of(shown)], self._now)
 
-    def history(self, kind: Kind, namespace: str, name: str) -> Iterator[Entry]:
+    def history(self, kind: Kind, namespace: str, name: str) -> Iterator[HistoryEntry]:
         """The history of an object, oldest first."""
-        return history(self._cluster, kind, kind.key_of(namespace, name), until=self._until)
+        return object_history(self._cluster, kind, kind.key_of(namespace, name), until=self._until)
 
     def events(self, kind: Kind, shown: ApiObject) -> list[ApiObject]:
         """The Kubernetes Events about an object, the newest last."""
@@ -74,17 +76,19 @@ class LocalObjects:
             return []
         uid = shown["metadata"]["uid"]
         found = [event for event in self._events_about(key_of(shown)) if event.first.regarding.uid == uid]
-        return [as_core(event) for event in sorted(found, key=lambda event: event.last)]
+        return [as_core_v1_event(event) for event in sorted(found, key=lambda event: event.last)]
 
     def _events_about(self, key: str) -> list[KubeEvent]:
-        return events_about(self._cluster, key, until=self._state.position)
+        return events_about_pod(self._cluster, key, until=self._state.position)
 
     def _event_named(self, namespace: str, name: str) -> ApiObject:
         for event in self._events_about(f"{namespace}/{name.rpartition('.')[0]}"):
             if event.name == name:
-                return as_core(event)
+                return as_core_v1_event(event)
         raise not_found_error(EVENT, name)
 
     def _recent_events(self, namespace: str | None) -> list[ApiObject]:
         found = recent_events(self._cluster, now=self._now, until=self._state.position)
-        return sorted((as_core(each) for each in found if namespace in (None, each.namespace)), key=key_of)
+        return sorted(
+            (as_core_v1_event(each) for each in found if namespace in (None, each.namespace)), key=key_of
+        )

@@ -12,7 +12,7 @@ from ganger.worker.cluster import Cluster
 
 if TYPE_CHECKING:
     from ganger.cli.source.changes import WhatIfOptions
-    from ganger.history.history import Entry
+    from ganger.history.history import HistoryEntry
     from ganger.history.log_pages import LogPage
     from ganger.report.totals import GroupBy, Report
     from ganger.whatif.whatif import WhatIf
@@ -36,12 +36,12 @@ class LocalQuestions:
         self, target: NameQuery, *, at: str | None, level: int, deadline: float | None
     ) -> "tuple[Explanation, bool]":
         """Return the explanation, and whether `target` is a job."""
-        from ganger.history.gaps import naming_gaps
+        from ganger.history.gaps import add_gaps_to_not_found
         from ganger.why.question import search_budget, why, why_job
 
         cluster = self.cluster
         position, now = parse_moment_option(cluster, at) or (None, None)
-        with naming_gaps(cluster.log, now or cluster.clock.now()):
+        with add_gaps_to_not_found(cluster.log, now or cluster.clock.now()):
             asked = find_job_or_object(cluster, target.words, target.namespace, position, only=target.only)
         budget = search_budget(deadline)
         if isinstance(asked, Ref):
@@ -67,29 +67,29 @@ class LocalQuestions:
 
     def report(self, period: PeriodQuery, *, by: "GroupBy", namespace: str | None) -> "Report":
         """GPU-hours and waits of the jobs in `namespace`, or of all jobs."""
-        from ganger.report.projection import projection_of
-        from ganger.report.report import report_of
+        from ganger.report.projection import build_projection
+        from ganger.report.report import build_report
 
         cluster = self.cluster
         since, until = (
             parse_time_option(cluster, period.since, "--since"),
             parse_time_option(cluster, period.until, "--until"),
         )
-        rows = projection_of(cluster, since, until)
-        return report_of(
+        rows = build_projection(cluster, since, until)
+        return build_report(
             rows, since=since, until=until, by=by, is_shown=lambda each: namespace in (None, each)
         )
 
-    def history(self, target: NameQuery, period: PeriodQuery) -> "Iterable[Entry]":
+    def history(self, target: NameQuery, period: PeriodQuery) -> "Iterable[HistoryEntry]":
         """Return the history entries of `target`, oldest first."""
         return self._log_excerpt(target, period).entries()
 
     def events(self, target: NameQuery, period: PeriodQuery, types: Sequence[str] = ()) -> "LogPage":
         """Return the raw log events of `target`; with `types`, only events of those types."""
-        from ganger.history.log_pages import page_of
+        from ganger.history.log_pages import log_page_of
 
         found = self._log_excerpt(target, period).events()
-        return page_of(each for each in found if not types or each.type in types)
+        return log_page_of(each for each in found if not types or each.type in types)
 
     def story(
         self,
@@ -109,14 +109,14 @@ class LocalQuestions:
 
     def whatif(self, asked: "WhatIfOptions") -> "WhatIf":
         """Simulate the changes. Only `asked.save` writes to the store."""
-        from ganger.history.times.moments import span_of
+        from ganger.history.times.moments import parse_span_us
         from ganger.whatif.whatif import whatif
 
         return whatif(
             self.cluster,
             asked.changes.apply_to,
             at=parse_moment_option(self.cluster, asked.at),
-            span_us=None if asked.span is None else span_of(asked.span),
+            span_us=None if asked.span is None else parse_span_us(asked.span),
             deadline_s=asked.deadline,
             save=asked.save,
             nodes=asked.changes.nodes,
@@ -126,7 +126,7 @@ class LocalQuestions:
         )
 
     def _log_excerpt(self, target: NameQuery, period: PeriodQuery) -> "Excerpt":
-        from ganger.history.lookup.find import missing
+        from ganger.history.lookup.find import not_found_with_hint
         from ganger.why.story.excerpt import Excerpt, ExcerptBound
 
         cluster = self.cluster
@@ -136,7 +136,7 @@ class LocalQuestions:
         first = ExcerptBound.of(period.since, since and since.now)
         excerpt = Excerpt(cluster, ref, first, ExcerptBound.of(period.until, until and until.now), period.uid)
         if not excerpt.subjects and (kind := find_kind(ref.kind)) is not None:
-            raise missing(cluster.state, kind, ref.key)
+            raise not_found_with_hint(cluster.state, kind, ref.key)
         return excerpt.require_existing()
 
     def _resolve_history_target(self, target: NameQuery, position: int | None) -> Ref:

@@ -13,10 +13,10 @@ from ganger.domain.kube.kinds import CLAIM_KINDS, EVENT, Kind, kind_of
 from ganger.domain.kube.quantities import to_milli, to_whole_units
 from ganger.domain.kube.resources import CPU
 from ganger.domain.kube.times import parse_rfc3339
-from ganger.history.history import Entry
-from ganger.tables.printer_columns import Header, Table
+from ganger.history.history import HistoryEntry
+from ganger.tables.printer_columns import CellTable, Header
 from ganger.tables.status_words import key_of
-from ganger.tables.table_facts import Facts, group_facts, has_facts
+from ganger.tables.table_facts import TableFacts, group_facts, needs_table_facts
 
 _COMPUTED_CONDITIONS = ("PodScheduled", "PodGroupInitiallyScheduled", "CompositePodGroupInitiallyScheduled")
 """Conditions that ganger writes."""
@@ -45,7 +45,9 @@ class RemoteObjects:
         named = {"apiVersion": kind.api_version, "kind": kind.name}
         return sorted(({**named, **item} for item in listed.items), key=key_of)
 
-    def table(self, kind: Kind, namespace: str | None, name: str = "") -> tuple[Sequence[ApiObject], Table]:
+    def table(
+        self, kind: Kind, namespace: str | None, name: str = ""
+    ) -> tuple[Sequence[ApiObject], CellTable]:
         """The metadata of the object of this name, or else of all as `all` gives them, and their table.
 
         Raises FromServer.
@@ -53,14 +55,14 @@ class RemoteObjects:
         answer = self._client.read_table(kube_api_path(kind, namespace or "", name or None), at=self._at)
         rows = sorted(answer.rows, key=lambda row: key_of(row.object))
         headers = tuple(Header(column.name, bool(column.priority)) for column in answer.columns)
-        return [row.object for row in rows], Table(headers, [row.cells for row in rows])
+        return [row.object for row in rows], CellTable(headers, [row.cells for row in rows])
 
-    def facts(self, kind: Kind, shown: ApiObject) -> Facts:
+    def facts(self, kind: Kind, shown: ApiObject) -> TableFacts:
         """The facts about an object that are not in the object itself. Raises FromServer."""
         metadata = shown["metadata"]
         place, name = metadata.get("namespace", ""), metadata["name"]
-        explanation = self._client.why(kind, place, name, at=self._at, level=int(has_facts(kind)))
-        return Facts(
+        explanation = self._client.why(kind, place, name, at=self._at, level=int(needs_table_facts(kind)))
+        return TableFacts(
             parse_rfc3339(explanation.at.time),
             groups={key_of(shown): group_facts(explanation.quorum, explanation.verdict, explanation.lane)},
             used={
@@ -71,7 +73,7 @@ class RemoteObjects:
             },
         )
 
-    def history(self, kind: Kind, namespace: str, name: str) -> Iterator[Entry]:
+    def history(self, kind: Kind, namespace: str, name: str) -> Iterator[HistoryEntry]:
         """The history of an object, oldest first. Raises FromServer."""
         return self._client.history(kind, namespace, name, until=self._at)
 

@@ -8,7 +8,7 @@ from ganger.cli.named_objects import parse_job_name
 from ganger.cli.source.client import Client
 from ganger.cli.targets import NameQuery, PeriodQuery, parse_target, split_name
 from ganger.domain.kube.kinds import Kind
-from ganger.history.history import Entry
+from ganger.history.history import HistoryEntry
 from ganger.report.totals import GroupBy, Report
 from ganger.whatif.whatif import WhatIf
 from ganger.why.answer.explanation import Explanation
@@ -37,7 +37,7 @@ class RemoteQuestions:
     def report(self, period: PeriodQuery, *, by: GroupBy, namespace: str | None) -> Report:
         return self._client.report({**period._asdict(), "by": by, "namespace": namespace})
 
-    def history(self, target: NameQuery, period: PeriodQuery) -> Iterable[Entry]:
+    def history(self, target: NameQuery, period: PeriodQuery) -> Iterable[HistoryEntry]:
         return self._client.history(*_kind_namespace_name(target), **period._asdict())
 
     def story(

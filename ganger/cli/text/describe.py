@@ -8,21 +8,21 @@ from ganger.cli.source.objects import ApiObject, labels_of
 from ganger.domain.kube.ages import format_age
 from ganger.domain.kube.kinds import Kind
 from ganger.domain.kube.resources import effective_requests, to_quantity
-from ganger.history.history import Entry
-from ganger.tables.dumping import dump
+from ganger.history.history import HistoryEntry
+from ganger.tables.object_output import format_json_or_yaml
 from ganger.tables.printer_columns import allocatable_of
 from ganger.tables.status_words import (
-    claims_of,
-    first_seen,
-    group_of,
+    describe_claims,
+    first_seen_age,
+    format_taints,
     key_of,
-    last_seen,
+    last_seen_age,
     node_status,
+    pod_group_name,
     pod_status,
-    policy_of,
-    taints_of,
+    policy_and_minimum,
 )
-from ganger.tables.table_facts import Facts
+from ganger.tables.table_facts import TableFacts
 
 LabelledField = tuple[str, str]
 """A label and its text, which may have several lines."""
@@ -35,13 +35,13 @@ class RelatedItems(NamedTuple):
 
     pods: Sequence[ApiObject]
     events: Sequence[ApiObject]
-    entries: Sequence[Entry]
+    entries: Sequence[HistoryEntry]
 
 
-def describe_lines(kind: Kind, shown: ApiObject, facts: Facts, related: RelatedItems) -> list[str]:
+def describe_lines(kind: Kind, shown: ApiObject, facts: TableFacts, related: RelatedItems) -> list[str]:
     """Format the object `shown` as `kubectl describe` does, with its `facts` and `related` items."""
     own = _FIELDS_BY_KIND.get(kind.name, _no_fields)(shown, facts)
-    if claims := "\n".join(claims_of(shown)):
+    if claims := "\n".join(describe_claims(shown)):
         own.append(("Claims", claims))
     lines = _aligned_field_lines([*_metadata_fields(shown, facts), *own])
     if kind.name not in _FIELDS_BY_KIND:
@@ -55,7 +55,7 @@ def describe_lines(kind: Kind, shown: ApiObject, facts: Facts, related: RelatedI
     return lines + _section_lines("History", _history_rows(related.entries))
 
 
-def _metadata_fields(shown: ApiObject, facts: Facts) -> list[LabelledField]:
+def _metadata_fields(shown: ApiObject, facts: TableFacts) -> list[LabelledField]:
     metadata = shown["metadata"]
     fields = [("Name", metadata["name"])]
     if metadata.get("namespace"):
@@ -72,12 +72,12 @@ def _metadata_fields(shown: ApiObject, facts: Facts) -> list[LabelledField]:
     return fields
 
 
-def _pod_fields(pod: ApiObject, facts: Facts) -> list[LabelledField]:
+def _pod_fields(pod: ApiObject, facts: TableFacts) -> list[LabelledField]:
     spec = pod["spec"]
     gates = [gate["name"] for gate in spec.get("schedulingGates") or ()]
     fields = [
         ("Priority", str(spec.get("priority", 0))),
-        ("Group", group_of(pod)),
+        ("Group", pod_group_name(pod)),
         ("Status", pod_status(pod)),
         ("Node", spec.get("nodeName") or ""),
         ("Scheduler", spec.get("schedulerName") or ""),
@@ -91,10 +91,10 @@ def _pod_fields(pod: ApiObject, facts: Facts) -> list[LabelledField]:
     return [*fields, ("Nominated Node", nominated)] if nominated else fields
 
 
-def _group_fields(group: ApiObject, facts: Facts) -> list[LabelledField]:
+def _group_fields(group: ApiObject, facts: TableFacts) -> list[LabelledField]:
     spec = group["spec"]
     status = facts.groups[key_of(group)]
-    policy, least = policy_of(group)
+    policy, least = policy_and_minimum(group)
     if group["kind"] == "PodGroup":
         least_of, members = "Min Count", f"{status.created} created, {status.bound} bound"
     else:
@@ -112,16 +112,16 @@ def _group_fields(group: ApiObject, facts: Facts) -> list[LabelledField]:
     return [*fields, ("Parent", parent)] if parent else fields
 
 
-def _node_fields(node: ApiObject, facts: Facts) -> list[LabelledField]:
-    taints = taints_of(node)
+def _node_fields(node: ApiObject, facts: TableFacts) -> list[LabelledField]:
+    taints = format_taints(node)
     return [("Status", node_status(node)), ("Taints", "\n".join(taints))]
 
 
-def _no_fields(shown: ApiObject, facts: Facts) -> list[LabelledField]:
+def _no_fields(shown: ApiObject, facts: TableFacts) -> list[LabelledField]:
     return []
 
 
-_FIELDS_BY_KIND: Mapping[str, Callable[[ApiObject, Facts], list[LabelledField]]] = {
+_FIELDS_BY_KIND: Mapping[str, Callable[[ApiObject, TableFacts], list[LabelledField]]] = {
     "Pod": _pod_fields,
     "PodGroup": _group_fields,
     "CompositePodGroup": _group_fields,
@@ -140,10 +140,10 @@ def _manifest_yaml_lines(shown: ApiObject) -> list[str]:
         },
         **({"status": status} if status else {}),
     }
-    return dump(body, "yaml").splitlines() if body else []
+    return format_json_or_yaml(body, "yaml").splitlines() if body else []
 
 
-def _node_resource_rows(node: ApiObject, facts: Facts) -> list[tuple[str, ...]]:
+def _node_resource_rows(node: ApiObject, facts: TableFacts) -> list[tuple[str, ...]]:
     used = facts.used[node["metadata"]["name"]]
     rows = [
         (
@@ -165,7 +165,7 @@ def _pod_rows(pods: Sequence[ApiObject], *, namespaces: bool) -> list[tuple[str,
                 pod["metadata"]["namespace"],
                 pod["metadata"]["name"],
                 pod_status(pod),
-                group_of(pod),
+                pod_group_name(pod),
                 _format_requests(pod["spec"]),
             )
             for pod in pods
@@ -178,7 +178,7 @@ def _pod_rows(pods: Sequence[ApiObject], *, namespaces: bool) -> list[tuple[str,
     ]
 
 
-def _condition_rows(shown: ApiObject, facts: Facts) -> list[tuple[str, ...]]:
+def _condition_rows(shown: ApiObject, facts: TableFacts) -> list[tuple[str, ...]]:
     conditions = (shown.get("status") or {}).get("conditions") or ()
     rows = [
         (
@@ -218,11 +218,11 @@ def _event_lines(events: Sequence[ApiObject], now: int) -> list[str]:
 def _event_age_text(event: ApiObject, now: int) -> str:
     """The age of an Event; if it happened several times, also how often and since when."""
     if "series" not in event:
-        return first_seen(event, now)
-    return f"{last_seen(event, now)} (x{event['series']['count']} over {first_seen(event, now)})"
+        return first_seen_age(event, now)
+    return f"{last_seen_age(event, now)} (x{event['series']['count']} over {first_seen_age(event, now)})"
 
 
-def _history_rows(entries: Sequence[Entry]) -> list[tuple[str, ...]]:
+def _history_rows(entries: Sequence[HistoryEntry]) -> list[tuple[str, ...]]:
     rows = [(str(entry.position), entry.at, entry.type, entry.summary) for entry in entries]
     return [("Position", "Time", "Type", "Summary"), *rows]
 

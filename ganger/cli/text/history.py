@@ -8,11 +8,11 @@ from ganger.cli.console import PIPE, STATUS_COLOURS, Screen
 from ganger.cli.text.lines import FAINT, Cell, TextLines
 from ganger.cli.text.tables import add_listing
 from ganger.domain.kube.times import truncate_to_seconds
-from ganger.history.history import Entry
+from ganger.history.history import HistoryEntry
 from ganger.why.story.items import StoryPage
 
 
-def render_history(entries: Iterable[Entry], *, wide: bool = False, screen: Screen = PIPE) -> Text:
+def render_history(entries: Iterable[HistoryEntry], *, wide: bool = False, screen: Screen = PIPE) -> Text:
     """`entries` as text; `wide` adds microseconds, actor and cause."""
     headers = ["POSITION", "TIME", "EVENT", *(["ACTOR", "CAUSE"] if wide else []), "WHAT HAPPENED"]
     rows = [_entry_row(entry, wide=wide) for entry in entries]
@@ -48,7 +48,7 @@ def render_story(story: StoryPage, *, wide: bool = False, screen: Screen = PIPE)
     return page.text()
 
 
-def _entry_row(entry: Entry, *, wide: bool) -> list[Cell]:
+def _entry_row(entry: HistoryEntry, *, wide: bool) -> list[Cell]:
     cells: list[Cell] = [str(entry.position)]
     cells.append((entry.at if wide else truncate_to_seconds(entry.at), FAINT))
     cells.append(entry.type)

@@ -13,12 +13,12 @@ from ganger.cli.text.tables import add_listing, style_rows
 from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.times import SECOND, format_go_duration
 from ganger.domain.kube.wording import by_count, count_noun
-from ganger.plan.goal import Goal
+from ganger.plan.goal import WaitGoal
 from ganger.plan.job_sets import GoalRun
-from ganger.plan.plan import Plan, Recorded, RunName, name_of
-from ganger.plan.queues.files import RECORDED
-from ganger.plan.run import Run
-from ganger.plan.verdict import Enough
+from ganger.plan.plan import CapacityPlan, RecordedWaits, RunName, run_name_of
+from ganger.plan.queues.queue_files import RECORDED_QUEUES
+from ganger.plan.run import RunFigures
+from ganger.plan.verdict import GoalVerdict
 from ganger.plan.waits import GroupWaits
 
 _WAIT_COLUMNS: Final = ("MEAN", "P95", "LONGEST", "GPU-WEIGHTED")
@@ -31,8 +31,8 @@ _SAME_WAIT_TOLERANCE: Final = 0.05
 
 
 def render_plan(
-    plan: Plan,
-    goal: Goal | None,
+    plan: CapacityPlan,
+    goal: WaitGoal | None,
     baseline: RunName,
     asked: Collection[int],
     *,
@@ -47,10 +47,10 @@ def render_plan(
     """
     if not plan.runs:
         return Text("No run has ended.")
-    jobs, plan = plan.runs[0].jobs, plan.of_counted_jobs()
-    first = next((run for run in plan.runs if name_of(run) == baseline), None)
+    jobs, plan = plan.runs[0].jobs, plan.with_counted_job_figures()
+    first = next((run for run in plan.runs if run_name_of(run) == baseline), None)
     same = first if is_as_it_was else None
-    nodes_needed = {(each.policy, each.queues): each.found for each in plan.enough}
+    nodes_needed = {(each.policy, each.queues): each.searched_node_count for each in plan.enough}
     shown = (
         run
         for run in plan.runs
@@ -70,7 +70,7 @@ def render_plan(
     ]
     if first is not None and goal is None and (has_queues or by):
         lines += _baseline_comparison_lines(first, runs, by or "queue")
-    if any(each.found is None and each.queues for each in plan.enough):
+    if any(each.searched_node_count is None and each.queues for each in plan.enough):
         lines.append("More nodes give a queue no more quota. Try other quotas with --queues.")
     lines += _pod_wait_warning(runs, goal)
     lines += _withdrawn_jobs_note(runs, goal)
@@ -94,9 +94,9 @@ def render_plan(
     return page.text()
 
 
-def _caveat_sentences(answers: Sequence[Enough], *, has_queues: bool) -> Iterator[str]:
+def _caveat_sentences(answers: Sequence[GoalVerdict], *, has_queues: bool) -> Iterator[str]:
     """Yield the doubts and notes of the answers. One that only some answers have names their setups."""
-    whose: dict[str, list[Enough]] = {}
+    whose: dict[str, list[GoalVerdict]] = {}
     for each in answers:
         for sentence in (*(doubt.message for doubt in each.doubts), *each.notes):
             whose.setdefault(sentence, []).append(each)
@@ -105,11 +105,11 @@ def _caveat_sentences(answers: Sequence[Enough], *, has_queues: bool) -> Iterato
         yield sentence if len(some) == len(answers) else f"Under {under}: {sentence}"
 
 
-def _setup_text(one: Run | Enough, *, has_queues: bool) -> str:
+def _setup_text(one: RunFigures | GoalVerdict, *, has_queues: bool) -> str:
     return f"{one.policy} and {_describe_queue_set(one.queues)}" if has_queues else one.policy
 
 
-def _pod_wait_warning(runs: Sequence[Run], goal: Goal | None) -> Iterator[str]:
+def _pod_wait_warning(runs: Sequence[RunFigures], goal: WaitGoal | None) -> Iterator[str]:
     """Yield a sentence on Pods of started jobs that lack a node, for the last run that has some."""
     longest = goal.seconds if goal is not None and goal.figure == "max" else inf
     found = [run for run in runs if run.pod_waits.stranded or run.pod_waits.max > longest]
@@ -124,7 +124,7 @@ def _pod_wait_warning(runs: Sequence[Run], goal: Goal | None) -> Iterator[str]:
             yield f"{where}, a Pod of {pods.job} waits {wait} for a node after the job's start."
 
 
-def _withdrawn_jobs_note(runs: Sequence[Run], goal: Goal | None) -> Iterator[str]:
+def _withdrawn_jobs_note(runs: Sequence[RunFigures], goal: WaitGoal | None) -> Iterator[str]:
     """Yield a sentence on jobs that were deleted while waiting, for the last run that has some."""
     for run in [run for run in runs if run.withdrawn.jobs][-1:]:
         jobs, wait = run.withdrawn.jobs, format_seconds(run.withdrawn.max)
@@ -137,7 +137,12 @@ def _withdrawn_jobs_note(runs: Sequence[Run], goal: Goal | None) -> Iterator[str
 
 
 def _add_runs_table(
-    page: TextLines, plan: Plan, runs: Sequence[Run], same: Run | None, goal: Goal | None, by: str | None
+    page: TextLines,
+    plan: CapacityPlan,
+    runs: Sequence[RunFigures],
+    same: RunFigures | None,
+    goal: WaitGoal | None,
+    by: str | None,
 ) -> None:
     was, met = plan.recorded, "unknown" if any(each.doubts for each in plan.enough) else "met"
     has_queues = any(run.queues for run in runs)
@@ -174,17 +179,19 @@ def _add_runs_table(
     add_listing(page, headers, style_rows(cells_of_rows), spare=spare)
 
 
-def _goal_missed_text(goal: Goal, run: Run) -> str:
+def _goal_missed_text(goal: WaitGoal, run: RunFigures) -> str:
     return "missed elsewhere" if isinstance(run, GoalRun) and goal.is_met_by(run.counted) else "missed"
 
 
-def _run_rows(whole: Run | Recorded, cells: dict[str, object], by: str | None) -> Iterator[dict[str, object]]:
+def _run_rows(
+    whole: RunFigures | RecordedWaits, cells: dict[str, object], by: str | None
+) -> Iterator[dict[str, object]]:
     yield {**cells, **_wait_cells(whole), str(by).upper(): "(all)"}
     if by is not None:
         yield from ({**_wait_cells(each), by.upper(): each.name} for each in whole.groups)
 
 
-def _wait_cells(of: Run | Recorded | GroupWaits) -> dict[str, object]:
+def _wait_cells(of: RunFigures | RecordedWaits | GroupWaits) -> dict[str, object]:
     """Return the cells with job counts and waits; the waits are `-` if no job started."""
     waits, has_waits = of.wait_seconds, of.never_started < of.jobs
     lengths = (
@@ -198,7 +205,7 @@ def _wait_cells(of: Run | Recorded | GroupWaits) -> dict[str, object]:
     }
 
 
-def _summary_sentence(plan: Plan, goal: Goal | None, by: str | None, *, has_queues: bool) -> str:
+def _summary_sentence(plan: CapacityPlan, goal: WaitGoal | None, by: str | None, *, has_queues: bool) -> str:
     under = partial(_setup_text, has_queues=has_queues)
     if not plan.complete:
         return "The plan was interrupted. These are the runs that had ended."
@@ -220,7 +227,7 @@ def _summary_sentence(plan: Plan, goal: Goal | None, by: str | None, *, has_queu
     return f"{said}; under {under(worst)} with {format_node_count(worst)}, {_describe_run_outcome(worst)}."
 
 
-def _describe_nodes_needed(answer: Enough, most: int) -> str:
+def _describe_nodes_needed(answer: GoalVerdict, most: int) -> str:
     if answer.doubts:
         need = "" if answer.estimate is None else f" (the runs need {count_noun(answer.estimate, 'node')})"
         return answer.sentence + need
@@ -230,7 +237,7 @@ def _describe_nodes_needed(answer: Enough, most: int) -> str:
     return answer.sentence + fewer
 
 
-def _describe_run_outcome(run: Run) -> str:
+def _describe_run_outcome(run: RunFigures) -> str:
     if run.never_started == run.jobs:
         return "no job starts"
     waits = run.wait_seconds
@@ -239,7 +246,7 @@ def _describe_run_outcome(run: Run) -> str:
     return f"jobs wait {mean} on average and {longest} at most{never}"
 
 
-def _describe_model_error(recorded: Recorded, run: Run, by: str | None) -> str:
+def _describe_model_error(recorded: RecordedWaits, run: RunFigures, by: str | None) -> str:
     was, more = recorded.wait_seconds, run.never_started - recorded.never_started
     if was == run.wait_seconds and not more:
         return "With the same nodes and policy, a run has exactly the waits of the store."
@@ -253,7 +260,7 @@ def _describe_model_error(recorded: Recorded, run: Run, by: str | None) -> str:
     return f"The first two {rows} differ by the error of the model: {', '.join(errors)}{never}."
 
 
-def _baseline_comparison_lines(baseline: Run, runs: Sequence[Run], by: str) -> Iterator[str]:
+def _baseline_comparison_lines(baseline: RunFigures, runs: Sequence[RunFigures], by: str) -> Iterator[str]:
     """A line for each of the other `runs`. Which jobs start counts before how long they wait."""
     if not (others := [run for run in runs if run is not baseline]):
         return
@@ -271,17 +278,17 @@ def _baseline_comparison_lines(baseline: Run, runs: Sequence[Run], by: str) -> I
 
 
 def _describe_queue_set(name: str | None) -> str:
-    return "no queues" if name is None else "the recorded queues" if name == RECORDED else name
+    return "no queues" if name is None else "the recorded queues" if name == RECORDED_QUEUES else name
 
 
-def format_node_count(run: Run, noun: str | None = None) -> str:
+def format_node_count(run: RunFigures, noun: str | None = None) -> str:
     """`3`, or `up to 3` if they came and went."""
     count = str(run.nodes) if noun is None else count_noun(run.nodes, noun)
     return f"up to {count}" if run.nodes_as_recorded else count
 
 
-def _differing_settings(run: Run, others: Sequence[Run]) -> list[str]:
-    def setting_texts(one: Run) -> tuple[str, ...]:
+def _differing_settings(run: RunFigures, others: Sequence[RunFigures]) -> list[str]:
+    def setting_texts(one: RunFigures) -> tuple[str, ...]:
         return f"policy {one.policy}", _describe_queue_set(one.queues), format_node_count(one, "node")
 
     return [
@@ -308,5 +315,5 @@ def _groups_clause(groups: list[str], verb: str, by: str) -> str:
     return f"{', '.join(first)} and {last} {verb}" if first else f"{last} {verb}s"
 
 
-def _count_jobs_without_nodes(run: Run) -> int:
+def _count_jobs_without_nodes(run: RunFigures) -> int:
     return run.never_started + run.pod_waits.stranded

@@ -14,8 +14,8 @@ from ganger.cli.text.lines import TextLines
 from ganger.cli.text.tables import add_listing, style_rows
 from ganger.domain.kube.ages import format_seconds
 from ganger.domain.kube.wording import format_gpus
-from ganger.report.summary import percent, readable_hours, summary_of
-from ganger.report.totals import GroupBy, Report, ReportGroup, columns_of, label_in
+from ganger.report.summary import format_hours, format_percent, summary_sentences
+from ganger.report.totals import GroupBy, Report, ReportGroup, grouping_label_key, report_columns
 
 _WAIT_COLUMNS: Final = ("MEAN WAIT", "MEDIAN", "P95", "MAX")
 _PHASE_COLUMNS: Final = ("IN QUEUE", "SCHEDULING", "STARTUP")
@@ -57,13 +57,13 @@ def render_report(report: Report, by: GroupBy, screen: Screen = PIPE) -> Text:
             spare=_JOB_DROP_ORDER,
         )
     elif report.groups:
-        name = "GPUS PER JOB" if by == "size" else (label_in(by) or by).upper()
+        name = "GPUS PER JOB" if by == "size" else (grouping_label_key(by) or by).upper()
         header = name, *_GROUP_COLUMNS, *(("ALLOCATABLE",) if by == "model" else ())
         add_listing(
             page, header, style_rows(map(_group_row, (*report.groups, report.total))), spare=_GROUP_DROP_ORDER
         )
     page.add_blank_line()
-    for sentence in summary_of(report):
+    for sentence in summary_sentences(report):
         page.add_line(sentence, hang=4)
     return page.text()
 
@@ -72,16 +72,9 @@ def _group_row(group: ReportGroup) -> Sequence[str]:
     counts = map(str, (group.jobs, group.not_started, group.preemptions))
     parts = astuple(group.wait_hours)
     lengths = (format_seconds(each) if group.jobs else "-" for each in astuple(group.wait_seconds))
-    shares = (percent(each, sum(parts)) for each in parts)
-    offered = () if group.allocatable_gpu_hours is UNSET else (readable_hours(group.allocatable_gpu_hours),)
-    return (
-        escape_to_one_line(group.name),
-        *counts,
-        readable_hours(group.gpu_hours),
-        *lengths,
-        *shares,
-        *offered,
-    )
+    shares = (format_percent(each, sum(parts)) for each in parts)
+    offered = () if group.allocatable_gpu_hours is UNSET else (format_hours(group.allocatable_gpu_hours),)
+    return escape_to_one_line(group.name), *counts, format_hours(group.gpu_hours), *lengths, *shares, *offered
 
 
 def _job_row(job: ReportGroup) -> Sequence[str]:
@@ -96,7 +89,7 @@ def _job_row(job: ReportGroup) -> Sequence[str]:
     return (
         *map(str, (job.namespace, f"{job.kind}/{job.name}", job.queue or "-", gpus, job.created, state)),
         str(job.preemptions) if job.jobs else "-",
-        readable_hours(job.gpu_hours),
+        format_hours(job.gpu_hours),
         *(format_seconds(each) if job.jobs else "-" for each in waits),
     )
 
@@ -105,7 +98,7 @@ def report_csv(report: Report, by: GroupBy) -> str:
     """Format as CSV, one line for each group. There is no total, so that a column can be summed."""
     text = StringIO()
     writer = csv.writer(text, lineterminator="\n")
-    writer.writerow(columns_of(by))
+    writer.writerow(report_columns(by))
     writer.writerows(map(_csv_cell, row.values()) for row in report.rows())
     return text.getvalue().removesuffix("\n")
 

@@ -11,7 +11,7 @@ from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.resources import CPU, MEMORY
 from ganger.domain.kube.times import SECOND, parse_rfc3339, strip_zero_micros
 from ganger.domain.kube.wording import count_noun, format_gpus
-from ganger.history.holding import SCHEDULED, AttemptInTime, NodesHeld
+from ganger.history.node_users import SCHEDULED, AttemptInTime, NodesHeld
 from ganger.history.timeline import GPU_CARDS, GpusInTime, ResourceInTime, Timeline
 
 _MAX_CHART_COLUMNS: Final = 65

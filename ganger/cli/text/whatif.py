@@ -9,7 +9,7 @@ from typing import Final
 from msgspec.structs import replace
 from rich.text import Text
 
-from ganger.advising.unread_kinds import how_to_read
+from ganger.advising.unread_kinds import save_kinds_sentence
 from ganger.cli.console import PIPE, STATUS_COLOURS, Screen
 from ganger.cli.text.lines import FAINT, LABEL, Cell, TextLines, join_truncated
 from ganger.cli.text.short_answer import remedy_lines
@@ -21,13 +21,13 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND, parse_rfc3339, truncate_to_seconds
 from ganger.domain.kube.wording import by_count
 from ganger.domain.state.objects import COMPOSITE, POD_GROUP
-from ganger.whatif.admissions import WorkloadOutcome
 from ganger.whatif.affected_jobs import JobDifference, OutcomeDifference
 from ganger.whatif.drain import DrainOutcome, TaintEviction
 from ganger.whatif.forking.outcomes import CANNOT_TELL, EntityOutcome
 from ganger.whatif.gangs_below_minimum import BelowMinimum
-from ganger.whatif.held_gangs import HeldOutcome
-from ganger.whatif.start_gate import about_others, admission_of
+from ganger.whatif.gated_gangs import HeldOutcome
+from ganger.whatif.kueue_admissions import WorkloadOutcome
+from ganger.whatif.start_gate import effects_on_other_jobs, kueue_outcome_of
 from ganger.whatif.submitted_jobs import SubmittedJob
 from ganger.whatif.whatif import ComparedWithLog, WhatIf
 from ganger.why.answer.headline import distinct_remedies, rival_jobs_caveat
@@ -55,7 +55,7 @@ def render_whatif(
 
     If the question `needs_job` and there is none, the first line states that.
     """
-    page, result = TextLines(screen), about_others(whole)
+    page, result = TextLines(screen), effects_on_other_jobs(whole)
     if needs_job and not whole.submitted:
         page.add_line(NO_JOB_MESSAGE)
     if len(whole.submitted) > 1:
@@ -179,7 +179,7 @@ def _drain_notes(drain: DrainOutcome, for_good: Sequence[BelowMinimum]) -> Itera
 
 def _submitted_job_facts(job: SubmittedJob, result: WhatIf) -> Iterator[tuple[str, Cell]]:
     """Yield labelled facts on a submitted job: its admission by Kueue, and the outcome of its Pods."""
-    admission = admission_of(job, result)
+    admission = kueue_outcome_of(job, result)
     if admission is not None and admission.reserved:
         yield "Kueue", f"it would have {_describe_reserved_quota(admission)}"
     elif admission is not None and admission.reserved is False and not job.cause:
@@ -231,7 +231,7 @@ def _cannot_tell_notes(result: WhatIf, *, quoting: bool) -> Iterator[str]:
     if unread := [each for each in result.not_judged if each.unread]:
         entities = join_truncated(each.entity for each in unread)
         kinds = (kind_named(name) for each in unread for name in each.unread)
-        yield f"Cannot tell whether {entities} would get volumes or devices. {how_to_read(kinds)}"
+        yield f"Cannot tell whether {entities} would get volumes or devices. {save_kinds_sentence(kinds)}"
 
 
 def _describe_fork(found: WhatIf) -> str:
@@ -372,7 +372,7 @@ def _describe_gated_gang(gang: HeldOutcome) -> str:
 
 def summary_line(found: WhatIf) -> str:
     verdict = _overall_verdict_text(found.submitted) if found.submitted else ""
-    return ". ".join(filter(None, (verdict, _describe_other_effects(about_others(found)))))
+    return ". ".join(filter(None, (verdict, _describe_other_effects(effects_on_other_jobs(found)))))
 
 
 def _describe_other_effects(result: WhatIf) -> str:

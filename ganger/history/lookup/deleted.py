@@ -14,17 +14,17 @@ from ganger.domain.log.events import ObjectGone, ObjectObserved, PodAdded, PodBo
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_pod
-from ganger.history.history import ends_pod
-from ganger.history.lives import events_below
+from ganger.history.history import event_ends_pod
+from ganger.history.lives import descendant_group_events
 from ganger.store.chain import StoredEvent
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import records_of
 
-NEWEST: Final = 500
+MAX_DELETED: Final = 500
 """Most deleted objects of one kind whose events are read for a name."""
 
-_TOGETHER_US: Final = 60 * SECOND
+_SAME_END_WINDOW_US: Final = 60 * SECOND
 """Members which end within this time end together."""
 
 _KINDS: Final = (COMPOSITE_POD_GROUP, POD_GROUP, POD)
@@ -41,25 +41,25 @@ class DeletedObject(NamedTuple):
     started: bool
 
 
-def deleted_like(
+def find_deleted_by_name(
     cluster: Cluster, state: State, part: str, namespace: str | None, kinds: Sequence[Kind] = _KINDS
 ) -> Iterator[DeletedObject]:
-    """What was deleted before `state` and has `part` in its name: groups first, each kind newest first."""
+    """Yield objects deleted before `state` with `part` in their name: groups first, newest first."""
     for kind in kinds:
         present = records_of(state, kind.name)
-        keys = cluster.log.search_object_keys(kind.name, part, page=NEWEST, newest_first=True)
+        keys = cluster.log.search_object_keys(kind.name, part, page=MAX_DELETED, newest_first=True)
         found = (
-            _deleted(cluster, kind, key, state.position)
+            _read_deleted_object(cluster, kind, key, state.position)
             for key in keys
             if key not in present
             and part in key.partition("/")[2]
             and namespace in (None, key.partition("/")[0])
         )
-        yield from islice(filter(None, found), NEWEST)
+        yield from islice(filter(None, found), MAX_DELETED)
 
 
-def _deleted(cluster: Cluster, kind: Kind, key: str, until: int) -> DeletedObject | None:
-    """None if the object was not created up to position `until`."""
+def _read_deleted_object(cluster: Cluster, kind: Kind, key: str, until: int) -> DeletedObject | None:
+    """Read a deleted object from the log; None if it was not created up to position `until`."""
     started = False
     for stored in cluster.log.history(f"{kind.name}/{key}", until=until, newest_first=True):
         started = started or stored.type in _BINDINGS
@@ -69,34 +69,34 @@ def _deleted(cluster: Cluster, kind: Kind, key: str, until: int) -> DeletedObjec
         added = EVENT_READER.decode_event(stored.type, stored.line).payload
         if not isinstance(added, PodAdded):
             return DeletedObject(kind, key, metadata, None, started)
-        known = added.group and _was_created(cluster.log, added.group, until)
+        known = added.group and _was_group_created(cluster.log, added.group, until)
         return DeletedObject(kind, key, metadata, added.group if known else None, started or bool(added.node))
     return None
 
 
-def _was_created(log: EventLog, group: str, until: int) -> bool:
+def _was_group_created(log: EventLog, group: str, until: int) -> bool:
     events = log.history(f"{POD_GROUP.name}/{group}", until=until)
     return any(stored.type == f"{POD_GROUP.name}Added" for stored in events)
 
 
-def before_deletion(log: EventLog, kind: Kind, key: str, last: int) -> int:
+def position_before_deletion(log: EventLog, kind: Kind, key: str, last: int) -> int:
     """The position before the deletion of an object began. `last` is the last position which has it.
 
     An API server marks a Pod before it removes it. A group loses its members first.
     """
     events = log.history(f"{kind.name}/{key}", after=log.begins_after(), until=last, newest_first=True)
     if kind is COMPOSITE_POD_GROUP:
-        below = events_below(log, f"{kind.name}/{key}", last)
+        below = descendant_group_events(log, f"{kind.name}/{key}", last)
         events = iter(
             sorted({*events, *(each for each in below if each.position > log.begins_after())})[::-1]
         )
     begins = (f"{kind.name}Added", PodAdded.__name__, *_BINDINGS)
-    ends = list(filter(_ends_or_marks_pod, takewhile(lambda stored: stored.type not in begins, events)))
-    together = (each for each in ends if kind is POD or ends[0].at - each.at <= _TOGETHER_US)
+    ends = list(filter(_ends_or_terminates_pod, takewhile(lambda stored: stored.type not in begins, events)))
+    together = (each for each in ends if kind is POD or ends[0].at - each.at <= _SAME_END_WINDOW_US)
     return min((each.position - 1 for each in together), default=last)
 
 
-def deletion_of_job(log: EventLog, job: Ref, until: int) -> StoredEvent | None:
+def job_deletion_event(log: EventLog, job: Ref, until: int) -> StoredEvent | None:
     """The event with which the deletion of `job` began; None if the log has no earlier state of it."""
     began = None
     for stored in log.history(job.subject, until=until, newest_first=True):
@@ -114,9 +114,9 @@ def deletion_of_job(log: EventLog, job: Ref, until: int) -> StoredEvent | None:
     return None
 
 
-def _ends_or_marks_pod(stored: StoredEvent) -> bool:
+def _ends_or_terminates_pod(stored: StoredEvent) -> bool:
     payload = EVENT_READER.decode_event(stored.type, stored.line).payload
-    return ends_pod(payload) or (isinstance(payload, PodUpdated) and has_deletion_timestamp(payload))
+    return event_ends_pod(payload) or (isinstance(payload, PodUpdated) and has_deletion_timestamp(payload))
 
 
 def has_deletion_timestamp(payload: PodAdded | PodUpdated) -> bool:

@@ -9,15 +9,15 @@ from ganger.domain.kube.alpha_groups import V1ALPHA1
 from ganger.domain.kube.kinds import NODE, POD, POD_GROUP, Kind, not_found_error
 from ganger.domain.kube.wording import by_count
 from ganger.domain.state.state import State
-from ganger.history.history import history
+from ganger.history.history import object_history
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import visible_records_of
 
-MOST_LISTED: Final = 10
+MAX_CANDIDATES: Final = 10
 
 
 class FoundObject(NamedTuple):
-    """A group or a Pod that was meant, and how it is known: `job/llama` made it."""
+    """An object that matches a name. `asked` is the job through which it matched, such as `job/llama`."""
 
     kind: Kind
     key: str
@@ -29,16 +29,16 @@ class FoundObject(NamedTuple):
         return f"{self.kind.name}/{self.key}"
 
 
-def key_of(cluster: Cluster, state: State, kind: Kind, name: str, namespace: str) -> str:
-    """The key of an object that may be in another namespace, if only one has it and `namespace` never had."""
+def resolve_key(cluster: Cluster, state: State, kind: Kind, name: str, namespace: str) -> str:
+    """Return the key in `namespace`; if it never had this name, the key in the only other one with it."""
     key = kind.key_of(namespace, name)
-    others = namespaces_with(state, kind, name)
-    if len(others) != 1 or namespace in others or next(history(cluster, kind, key, limit=1), None):
+    others = namespaces_with_name(state, kind, name)
+    if len(others) != 1 or namespace in others or next(object_history(cluster, kind, key, limit=1), None):
         return key
     return kind.key_of(others[0], name)
 
 
-def namespaces_with(state: State, kind: Kind, name: str) -> list[str]:
+def namespaces_with_name(state: State, kind: Kind, name: str) -> list[str]:
     """The namespaces that have an object of this kind and name, sorted."""
     if not kind.namespaced:
         return []
@@ -46,17 +46,17 @@ def namespaces_with(state: State, kind: Kind, name: str) -> list[str]:
     return sorted({namespace for namespace, _, found in keys if found == name})
 
 
-def missing(state: State, kind: Kind, key: str) -> NotFound:
+def not_found_with_hint(state: State, kind: Kind, key: str) -> NotFound:
     """The error for an object that does not exist, with the namespaces that have one of its name."""
     name = key.rpartition("/")[2]
-    elsewhere = namespaces_with(state, kind, name)
+    elsewhere = namespaces_with_name(state, kind, name)
     error = not_found_error(kind, name)
-    hint = f"; {found_in(elsewhere)}" if elsewhere else ""
+    hint = f"; {found_in_clause(elsewhere)}" if elsewhere else ""
     return NotFound(f"{error}{hint}", name=name, group=kind.group, kind=kind.plural)
 
 
-def found_in(namespaces: Sequence[str]) -> str:
-    """`found in namespaces a, b`: where an object is that was not found elsewhere."""
+def found_in_clause(namespaces: Sequence[str]) -> str:
+    """Format as `found in namespaces a, b`, with at most three names."""
     return f"found in {by_count(len(namespaces), 'namespace', 'namespaces')} {', '.join(namespaces[:3])}"
 
 
@@ -84,20 +84,20 @@ def groups_above(state: State, found: FoundObject) -> set[str]:
     return {group.subject for group in chain.groups[found.kind is not POD :]}
 
 
-def ambiguous(text: str, found: Sequence[FoundObject]) -> NotFound:
-    return NotFound(f"{text!r} can be {listed_objects(found)}: give one of them", name=text)
+def ambiguous_name_error(text: str, found: Sequence[FoundObject]) -> NotFound:
+    return NotFound(f"{text!r} can be {format_object_list(found)}: give one of them", name=text)
 
 
-def listed_objects(found: Sequence[FoundObject]) -> str:
-    names = [f"{each.kind.singular}/{each.key.rpartition('/')[2]}{_in_namespace(each)}" for each in found]
-    more = f" and {len(names) - MOST_LISTED} more" if len(names) > MOST_LISTED else ""
-    return f"{', '.join(sorted(names)[:MOST_LISTED])}{more}"
+def format_object_list(found: Sequence[FoundObject]) -> str:
+    names = [f"{each.kind.singular}/{each.key.rpartition('/')[2]}{_namespace_flag(each)}" for each in found]
+    more = f" and {len(names) - MAX_CANDIDATES} more" if len(names) > MAX_CANDIDATES else ""
+    return f"{', '.join(sorted(names)[:MAX_CANDIDATES])}{more}"
 
 
-def listed_jobs(jobs: Sequence[Ref]) -> str:
-    names = [f"{ref.kind.lower()}/{ref.name} -n {ref.namespace}" for ref in sorted(jobs)[:MOST_LISTED]]
-    return f"{', '.join(names)}{' and more' if len(jobs) > MOST_LISTED else ''}"
+def format_job_list(jobs: Sequence[Ref]) -> str:
+    names = [f"{ref.kind.lower()}/{ref.name} -n {ref.namespace}" for ref in sorted(jobs)[:MAX_CANDIDATES]]
+    return f"{', '.join(names)}{' and more' if len(jobs) > MAX_CANDIDATES else ''}"
 
 
-def _in_namespace(found: FoundObject) -> str:
+def _namespace_flag(found: FoundObject) -> str:
     return f" -n {found.key.partition('/')[0]}" if found.kind.namespaced else ""

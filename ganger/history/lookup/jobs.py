@@ -35,7 +35,7 @@ def job_of(cluster: Cluster, state: State, record: Pod | Group, makers: Makers |
 
 
 def all_jobs(cluster: Cluster, state: State, namespace: str | None) -> list[Ref]:
-    """What `job_of` gives for all Pods and groups, and the jobs that have none. Sorted by key."""
+    """Return the jobs of all Pods and groups, and the jobs that have none, sorted by key."""
     found: set[Ref] = set()
     for place in namespaces_in(state) if namespace is None else [namespace]:
         ownership = ownership_in(state, Makers.of(cluster), place)

@@ -12,14 +12,14 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.job_view import root_group_of
 from ganger.domain.workloads.jobs.makers import Makers
 from ganger.domain.workloads.jobs.owners import KIND_WORDS, Maker, normalize_kind
-from ganger.history.lookup.deleted import DeletedObject, deleted_like
-from ganger.history.lookup.find import FoundObject, ambiguous, found_in
+from ganger.history.lookup.deleted import DeletedObject, find_deleted_by_name
+from ganger.history.lookup.find import FoundObject, ambiguous_name_error, found_in_clause
 from ganger.worker.cluster import Cluster
 
-_MOST_DELETED_PODS: Final = 100
+_MAX_DELETED_PODS: Final = 100
 
 
-def made_by(
+def find_made_by_workload(
     cluster: Cluster, state: State, workload: str, name: str, namespace: str, *, only: bool = False
 ) -> list[FoundObject]:
     """The gangs and single Pods of a workload, those that wait first: of a Pod in a group, the whole gang.
@@ -33,47 +33,51 @@ def made_by(
     asked = f"{kind}/{name}"
     records: list[Pod | Group] = [*state.composites.values(), *state.groups.values(), *state.pods.values()]
     near = [each for each in records if each.namespace == namespace]
-    found = _belonging(cluster, near, kind, name)
-    if not found:
-        if gone := _deleted_of(cluster, state, kind, name, namespace):
+    owned = _filter_by_workload(cluster, near, kind, name)
+    if not owned:
+        if gone := _deleted_of_workload(cluster, state, kind, name, namespace):
             return gone
-        elsewhere = _belonging(cluster, records, kind, name)
+        elsewhere = _filter_by_workload(cluster, records, kind, name)
         namespaces = sorted({each.namespace for each in elsewhere})
-        if not (only or namespaces) and (gone := _deleted_of(cluster, state, kind, name, None)):
+        if not (only or namespaces) and (gone := _deleted_of_workload(cluster, state, kind, name, None)):
             return gone
         if only or len(namespaces) != 1:
-            if not namespaces and kind not in _known_workloads(cluster, records):
+            if not namespaces and kind not in _known_workload_kinds(cluster, records):
                 kind_named(workload)
             text = f"no Pod and no PodGroup in namespace {namespace} belongs to {asked}"
-            hint = found_in(namespaces) if namespaces else _similar_workloads(cluster, records, kind, name)
+            hint = (
+                found_in_clause(namespaces)
+                if namespaces
+                else _similar_workloads_hint(cluster, records, kind, name)
+            )
             raise NotFound(f"{text}; {hint}" if hint else text, name=name, kind=workload)
-        found = elsewhere
-    return [FoundObject(each_kind, key, asked) for each_kind, key in as_gangs(state, found)]
+        owned = elsewhere
+    return [FoundObject(each_kind, key, asked) for each_kind, key in root_entities_of(state, owned)]
 
 
 def deleted_pods_of(cluster: Cluster, state: State, name: str, namespace: str) -> list[DeletedObject]:
     """The newest deleted Pods of the workloads with this name."""
-    gone = islice(deleted_like(cluster, state, name, namespace, [POD]), _MOST_DELETED_PODS)
+    gone = islice(find_deleted_by_name(cluster, state, name, namespace, [POD]), _MAX_DELETED_PODS)
     return [each for each in gone if Maker.of(each.metadata).has_job_named(name)]
 
 
-def owned_like(cluster: Cluster, state: State, part: str) -> list[FoundObject]:
+def find_by_owner_name(cluster: Cluster, state: State, part: str) -> list[FoundObject]:
     """The gangs and single Pods of the workloads with `part` in their name, which may follow `namespace/`."""
     records: list[Pod | Group] = [*state.composites.values(), *state.groups.values(), *state.pods.values()]
     found: dict[FoundObject, None] = {}
     for record, maker in Makers.of(cluster).with_makers(records):
         owner = maker.job_subject(record.namespace)
         if owner is not None and part in (owner if "/" in part else owner.rpartition("/")[2]):
-            found[FoundObject(*_whole(state, record), owner)] = None
+            found[FoundObject(*_root_kind_and_key(state, record), owner)] = None
     return list(found)
 
 
-def is_workload(word: str) -> bool:
+def is_workload_kind(word: str) -> bool:
     """Whether `word` is a well-known kind of workload, in singular, plural or short."""
     return normalize_kind(word) in KIND_WORDS
 
 
-def _known_workloads(cluster: Cluster, records: Sequence[Pod | Group]) -> set[str]:
+def _known_workload_kinds(cluster: Cluster, records: Sequence[Pod | Group]) -> set[str]:
     """The kinds of workloads that ganger knows, and those that have made something in this cluster."""
     owners = {
         owner.kind.lower() for _, each in Makers.of(cluster).with_makers(records) for owner in each.owners
@@ -81,52 +85,54 @@ def _known_workloads(cluster: Cluster, records: Sequence[Pod | Group]) -> set[st
     return {*KIND_WORDS, *owners}
 
 
-def _similar_workloads(cluster: Cluster, records: Sequence[Pod | Group], kind: str, name: str) -> str:
+def _similar_workloads_hint(cluster: Cluster, records: Sequence[Pod | Group], kind: str, name: str) -> str:
     known = {maker for _, each in Makers.of(cluster).with_makers(records) for maker in each.job_names(kind)}
     similar = get_close_matches(name, sorted(known))
     return f"similar: {', '.join(f'{kind}/{each}' for each in similar)}" if similar else ""
 
 
-def _deleted_of(
+def _deleted_of_workload(
     cluster: Cluster, state: State, kind: str, name: str, namespace: str | None
 ) -> list[FoundObject]:
     """The deleted gangs and single Pods of a workload. Only those which are named after it are found."""
-    gone = deleted_like(cluster, state, name, namespace)
+    gone = find_deleted_by_name(cluster, state, name, namespace)
     return deleted_gangs(
         [each for each in gone if name in Maker.of(each.metadata).job_names(kind)], f"{kind}/{name}"
     )
 
 
 def deleted_gangs(gone: Sequence[DeletedObject], asked: str) -> list[FoundObject]:
-    """`gone` with groups for members; what never started is first. Raises NotFound for several namespaces."""
+    """Replace members in `gone` by their groups, unstarted first. Raises NotFound for several namespaces."""
     wholes = (
         FoundObject(POD_GROUP if each.group else each.kind, each.group or each.key, asked)
         for each in sorted(gone, key=lambda each: each.started)
     )
     found = list(dict.fromkeys(wholes))
     if len({each.key.partition("/")[0] for each in found}) > 1:
-        raise ambiguous(asked, found)
+        raise ambiguous_name_error(asked, found)
     return found
 
 
-def _belonging(cluster: Cluster, records: Sequence[Pod | Group], kind: str, name: str) -> list[Pod | Group]:
-    """Those of `records` that a workload has made."""
+def _filter_by_workload(
+    cluster: Cluster, records: Sequence[Pod | Group], kind: str, name: str
+) -> list[Pod | Group]:
+    """Return those of `records` that the workload `kind/name` has made."""
     return [
         record for record, each in Makers.of(cluster).with_makers(records) if name in each.job_names(kind)
     ]
 
 
-def as_gangs(state: State, records: Iterable[Pod | Group]) -> list[tuple[Kind, str]]:
-    """What to ask about instead of `records`: of members the root of their tree; those that wait first."""
+def root_entities_of(state: State, records: Iterable[Pod | Group]) -> list[tuple[Kind, str]]:
+    """Return the root group of each record, or the Pod itself if it has none; waiting ones first."""
     found: dict[tuple[Kind, str], bool] = {}
     for record in records:
-        kind, key = _whole(state, record)
+        kind, key = _root_kind_and_key(state, record)
         waits = record.node is None and not record.terminal if isinstance(record, Pod) else False
         found[kind, key] = found.get((kind, key), False) or waits
     return sorted(found, key=lambda each: not found[each])
 
 
-def _whole(state: State, record: Pod | Group) -> tuple[Kind, str]:
+def _root_kind_and_key(state: State, record: Pod | Group) -> tuple[Kind, str]:
     root = root_group_of(state, record)
     if root is None:
         return POD, record.key

@@ -1,6 +1,7 @@
 """Finds a job by its name or by a part of it, also if it has no Pods or is deleted.
 
-Where no job is known as such, the answer is a Pod or a group, as `made_by` and `named_like` find them.
+Where no job is known as such, the answer is a Pod or a group, as `find_made_by_workload` and
+`find_by_partial_name` find them.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -8,7 +9,7 @@ from difflib import get_close_matches
 from itertools import islice
 from typing import TypeAlias
 
-from ganger.advising.unread_kinds import refused_kind, rule_for
+from ganger.advising.unread_kinds import find_forbidden_kind, missing_rbac_rule
 from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import kind_named
@@ -20,15 +21,15 @@ from ganger.domain.workloads.jobs.ownership import JobNode, namespaces_in, owner
 from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.other_kinds import job_kinds_in
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
-from ganger.history.lookup.deleted import NEWEST
-from ganger.history.lookup.find import MOST_LISTED, FoundObject, found_in, listed_jobs
+from ganger.history.lookup.deleted import MAX_DELETED
+from ganger.history.lookup.find import MAX_CANDIDATES, FoundObject, format_job_list, found_in_clause
 from ganger.history.lookup.jobs import job_of
-from ganger.history.lookup.made_by import is_workload, made_by
-from ganger.history.lookup.named_like import named_like
+from ganger.history.lookup.made_by import find_made_by_workload, is_workload_kind
+from ganger.history.lookup.named_like import find_by_partial_name
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of
 
-Meant: TypeAlias = Ref | list[FoundObject]
+NameMatch: TypeAlias = Ref | list[FoundObject]
 """A job, or else Pods and groups."""
 
 
@@ -39,141 +40,159 @@ class JobFinder:
         self._cluster, self._state, self._namespace, self._only = cluster, state, namespace, only
         self._readers = readers_in(state)
 
-    def of_kind(self, kind: str, name: str) -> Meant:
+    def find_of_kind(self, kind: str, name: str) -> NameMatch:
         """The job `kind/name`. `kind` is in singular, plural or short."""
         short = (each.declared.kind for each in self._readers.values() if kind in each.declared.kind.short)
-        kind = next((each.singular for each in short if not is_workload(kind)), kind)
+        kind = next((each.singular for each in short if not is_workload_kind(kind)), kind)
         word = normalize_kind(kind)
-        if found := self._called(word, name, self._namespace) or self._deleted(name, word, self._namespace):
+        if found := self._jobs_named(word, name, self._namespace) or self._deleted_jobs(
+            name, word, self._namespace
+        ):
             return found[0]
         try:
-            return self._made(made_by(self._cluster, self._state, kind, name, self._namespace, only=True))
+            return self._prefer_common_job(
+                find_made_by_workload(self._cluster, self._state, kind, name, self._namespace, only=True)
+            )
         except NotFound:
-            if not self._only and len(found := self._elsewhere(word, name)) == 1:
+            if not self._only and len(found := self._find_in_all_namespaces(word, name)) == 1:
                 return found[0]
         try:
-            return self._made(
-                made_by(self._cluster, self._state, kind, name, self._namespace, only=self._only)
+            return self._prefer_common_job(
+                find_made_by_workload(
+                    self._cluster, self._state, kind, name, self._namespace, only=self._only
+                )
             )
         except NotFound as error:
-            if not self._only and len(found := self._deleted(name, word, None)) == 1:
+            if not self._only and len(found := self._deleted_jobs(name, word, None)) == 1:
                 return found[0]
-            raise self._not_allowed(kind, name) or self._not_found(kind, name) or error from None
+            raise (
+                self._missing_rights_error(kind, name) or self._not_found_error(kind, name) or error
+            ) from None
 
-    def here(self, kind: str, name: str) -> Meant:
-        """As `of_kind`, but nothing is told of other namespaces."""
+    def find_in_namespace(self, kind: str, name: str) -> NameMatch:
+        """Like `find_of_kind`, but the error reveals nothing about other namespaces."""
         try:
-            return self.of_kind(kind, name)
+            return self.find_of_kind(kind, name)
         except NotFound:
-            if not is_workload(kind):
+            if not is_workload_kind(kind):
                 kind_named(kind)
             text = f'{kind} "{name}" not found in namespace {self._namespace}, and no Pod belongs to it'
             raise NotFound(text, name=name, kind=kind) from None
 
-    def of_any_kind(self, text: str) -> Meant:
-        """What `text` names, exactly or in part.
+    def find_of_any_kind(self, text: str) -> NameMatch:
+        """Return the job or the objects that `text` names, exactly or in part.
 
         The exact name of a Pod or a group counts before that of a job whose object was not read.
         """
-        exact = self._tops(self._namespace, lambda name: name == text)
+        exact = self._outermost_matches(self._namespace, lambda name: name == text)
         read = [node.ref for node in exact if node.read is not None]
         is_taken = any(record.name == text for record in pods_and_groups_in(self._state, self._namespace))
         if not (read or is_taken):
-            read = [node.ref for node in exact] or self._deleted(text, None, self._namespace)
+            read = [node.ref for node in exact] or self._deleted_jobs(text, None, self._namespace)
         if read:
-            return _only_one(text, read)
+            return _require_single_job(text, read)
         try:
-            found = named_like(self._cluster, self._state, text, self._namespace, only=self._only)
+            found = find_by_partial_name(self._cluster, self._state, text, self._namespace, only=self._only)
         except NotFound:
-            if not (jobs := self._like(text)):
+            if not (jobs := self._jobs_containing(text)):
                 raise
             others = (
                 each for each in pods_and_groups_in(self._state, jobs[0].namespace) if text in each.name
             )
             if len(jobs) == 1 and any(job_of(self._cluster, self._state, each) != jobs[0] for each in others):
                 raise
-            return _only_one(text, jobs)
-        return found if is_taken else self._instead_of(found, text)
+            return _require_single_job(text, jobs)
+        return found if is_taken else self._prefer_matching_job(found, text)
 
-    def _instead_of(self, found: list[FoundObject], text: str) -> Meant:
-        """The job that `text` means better than `found`: their own, or one that is nearer."""
+    def _prefer_matching_job(self, found: list[FoundObject], text: str) -> NameMatch:
+        """Return a job that matches `text` better than `found`: their owner, or a nearer one."""
         place = Ref.parse(found[0].subject)
         if place.name == text and place.namespace in ("", self._namespace):
             return found
-        record = self._record(found[0])
+        record = self._pod_or_group_of(found[0])
         own = None if record is None else job_of(self._cluster, self._state, record)
         for namespace in dict.fromkeys((self._namespace, place.namespace)):
             jobs = [
                 node.ref
-                for node in self._tops(namespace, lambda name: text in name)
+                for node in self._outermost_matches(namespace, lambda name: text in name)
                 if node.read is not None or (node.ref.name == text != place.name)
             ]
             if len(jobs) == 1 and (own in (None, jobs[0]) or namespace != place.namespace):
                 return jobs[0]
         return found
 
-    def _made(self, found: list[FoundObject]) -> Meant:
-        """The job of `found` where they name it only by a label, as the Pods of a TrainJob do."""
-        records = [self._record(each) for each in found]
+    def _prefer_common_job(self, found: list[FoundObject]) -> NameMatch:
+        """Return the one job of all `found`, else `found`. Pods of a TrainJob name it only by a label."""
+        records = [self._pod_or_group_of(each) for each in found]
         jobs = {each and job_of(self._cluster, self._state, each) for each in records}
         job = jobs.pop()
-        return found if jobs or job is None or job not in self._jobs(job.namespace) else job
+        return found if jobs or job is None or job not in self._jobs_in_namespace(job.namespace) else job
 
-    def _record(self, found: FoundObject) -> Pod | Group | None:
+    def _pod_or_group_of(self, found: FoundObject) -> Pod | Group | None:
         record = record_of(self._state, found.kind.name, found.key)
         return record if isinstance(record, Pod | Group) else None
 
-    def _jobs(self, namespace: str) -> dict[Ref, JobNode]:
+    def _jobs_in_namespace(self, namespace: str) -> dict[Ref, JobNode]:
         return ownership_in(self._state, Makers.of(self._cluster), namespace).jobs
 
-    def _called(self, word: str, name: str, namespace: str) -> list[Ref]:
+    def _jobs_named(self, word: str, name: str, namespace: str) -> list[Ref]:
         """The jobs with this name, the one of exactly this kind first."""
-        nodes = [node for node in self._of_kind(word, namespace) if node.ref.name == name]
+        nodes = [node for node in self._jobs_of_kind(word, namespace) if node.ref.name == name]
         return [
             node.ref for node in sorted(nodes, key=lambda node: normalize_kind(node.owner.qualified) != word)
         ]
 
-    def _of_kind(self, word: str, namespace: str) -> Iterator[JobNode]:
-        return (node for node in self._jobs(namespace).values() if _is_called(node.owner.qualified, word))
+    def _jobs_of_kind(self, word: str, namespace: str) -> Iterator[JobNode]:
+        return (
+            node
+            for node in self._jobs_in_namespace(namespace).values()
+            if _word_matches_kind(node.owner.qualified, word)
+        )
 
-    def _elsewhere(self, word: str, name: str) -> list[Ref]:
-        return [ref for place in namespaces_in(self._state) for ref in self._called(word, name, place)[:1]]
+    def _find_in_all_namespaces(self, word: str, name: str) -> list[Ref]:
+        return [
+            ref for place in namespaces_in(self._state) for ref in self._jobs_named(word, name, place)[:1]
+        ]
 
-    def _tops(self, namespace: str, fits: Callable[[str], bool]) -> list[JobNode]:
+    def _outermost_matches(self, namespace: str, fits: Callable[[str], bool]) -> list[JobNode]:
         """The jobs whose name `fits`, without the parts of such jobs."""
-        nodes = (node for node in self._jobs(namespace).values() if fits(node.ref.name))
+        nodes = (node for node in self._jobs_in_namespace(namespace).values() if fits(node.ref.name))
         return [node for node in nodes if not any(fits(above.ref.name) for above in node.owner_chain[1:])]
 
-    def _like(self, text: str) -> list[Ref]:
+    def _jobs_containing(self, text: str) -> list[Ref]:
         """The nearest jobs with `text` in their name: exact names first, and deleted jobs last."""
         for places in [self._namespace], [] if self._only else namespaces_in(self._state):
             if found := [
-                node.ref for place in places for node in self._tops(place, lambda name: text in name)
+                node.ref
+                for place in places
+                for node in self._outermost_matches(place, lambda name: text in name)
             ]:
                 return [ref for ref in found if ref.name == text] or found
-        found = self._deleted(text, None, self._namespace, in_part=True)
-        return found or ([] if self._only else self._deleted(text, None, None, in_part=True))
+        found = self._deleted_jobs(text, None, self._namespace, in_part=True)
+        return found or ([] if self._only else self._deleted_jobs(text, None, None, in_part=True))
 
-    def _deleted(
+    def _deleted_jobs(
         self, name: str, word: str | None, namespace: str | None, *, in_part: bool = False
     ) -> list[Ref]:
         """The jobs whose objects the log had before the position of the State."""
         log = self._cluster.log
         found: list[Ref] = []
         kinds = (kind for kind in job_kinds_in(self._state) if kind in self._state.read_objects)
-        for kind in dict.fromkeys(each.partition(".")[0] for each in kinds if _is_called(each, word)):
-            keys = log.search_object_keys(kind, name, page=NEWEST, newest_first=True)
+        for kind in dict.fromkeys(each.partition(".")[0] for each in kinds if _word_matches_kind(each, word)):
+            keys = log.search_object_keys(kind, name, page=MAX_DELETED, newest_first=True)
             refs = (Ref.parse(f"{kind}/{key}") for key in keys)
             named = (ref for ref in refs if name == ref.name or (in_part and name in ref.name))
-            near = (ref for ref in named if namespace in (None, ref.namespace) and self._is_gone(ref))
-            found += islice(near, MOST_LISTED + 1)
+            near = (ref for ref in named if namespace in (None, ref.namespace) and self._is_job_deleted(ref))
+            found += islice(near, MAX_CANDIDATES + 1)
         return found
 
-    def _is_gone(self, ref: Ref) -> bool:
+    def _is_job_deleted(self, ref: Ref) -> bool:
         events = self._cluster.log.history(ref.subject, until=self._state.position, newest_first=True)
-        return ref not in self._jobs(ref.namespace) and any(each.type == "ObjectGone" for each in events)
+        return ref not in self._jobs_in_namespace(ref.namespace) and any(
+            each.type == "ObjectGone" for each in events
+        )
 
-    def _not_allowed(self, kind: str, name: str) -> NotFound | None:
+    def _missing_rights_error(self, kind: str, name: str) -> NotFound | None:
         """An error which names the rule that ganger lacks to read jobs of `kind`; None if it lacks none."""
         word = normalize_kind(kind)
         declared = next(
@@ -181,13 +200,13 @@ class JobFinder:
         )
         if declared is not None and is_kind_read(self._state, declared, self._namespace):
             return None
-        unread = refused_kind(self._state, word) if declared is None else declared.kind
-        if unread is None or (rule := rule_for(self._state, [unread])) is None:
+        unread = find_forbidden_kind(self._state, word) if declared is None else declared.kind
+        if unread is None or (rule := missing_rbac_rule(self._state, [unread])) is None:
             return None
         text = f"no Pod and no PodGroup in namespace {self._namespace} belongs to {word}/{name}"
         return NotFound(f"{text}, and {unread.plural} were not read: {rule}", name=name, kind=kind)
 
-    def _not_found(self, kind: str, name: str) -> NotFound | None:
+    def _not_found_error(self, kind: str, name: str) -> NotFound | None:
         """An error which names jobs that may have been meant; None if none of those was read."""
         word = normalize_kind(kind)
         read = (
@@ -195,24 +214,24 @@ class JobFinder:
             for each in job_kinds_in(self._state)
             if each in self._state.read_objects or each not in self._readers
         )
-        if not any(_is_called(each, word) for each in read):
+        if not any(_word_matches_kind(each, word) for each in read):
             return None
         similar = get_close_matches(
-            name, sorted(node.ref.name for node in self._of_kind(word, self._namespace))
+            name, sorted(node.ref.name for node in self._jobs_of_kind(word, self._namespace))
         )
         hints = [f"similar: {', '.join(f'{word}/{each}' for each in similar)}"] if similar else []
-        if elsewhere := self._elsewhere(word, name):
-            hints = [found_in([ref.namespace for ref in elsewhere])]
+        if elsewhere := self._find_in_all_namespaces(word, name):
+            hints = [found_in_clause([ref.namespace for ref in elsewhere])]
         text = f"no Pod and no PodGroup in namespace {self._namespace} belongs to {word}/{name}"
         return NotFound("; ".join([f"{text}, and no such object was read", *hints]), name=name, kind=kind)
 
 
-def _is_called(qualified: str, word: str | None) -> bool:
+def _word_matches_kind(qualified: str, word: str | None) -> bool:
     """Whether `word` can mean this kind. `job` means that of Volcano, too."""
     return word in (None, normalize_kind(qualified), qualified.partition(".")[0].lower())
 
 
-def _only_one(text: str, jobs: Sequence[Ref]) -> Ref:
+def _require_single_job(text: str, jobs: Sequence[Ref]) -> Ref:
     if len(jobs) == 1:
         return jobs[0]
-    raise NotFound(f"{text!r} can be {listed_jobs(jobs)}: give one of them", name=text)
+    raise NotFound(f"{text!r} can be {format_job_list(jobs)}: give one of them", name=text)

@@ -15,28 +15,27 @@ from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.makers import Makers
 from ganger.domain.workloads.jobs.owners import Maker
 from ganger.domain.workloads.jobs.ownership import namespaces_in, ownership_in
-from ganger.history.lookup.deleted import DeletedObject, deleted_like
+from ganger.history.lookup.deleted import DeletedObject, find_deleted_by_name
 from ganger.history.lookup.find import (
-    MOST_LISTED,
+    MAX_CANDIDATES,
     FoundObject,
-    ambiguous,
+    ambiguous_name_error,
+    format_job_list,
+    format_object_list,
     groups_above,
-    listed_jobs,
-    listed_objects,
 )
-from ganger.history.lookup.made_by import as_gangs, deleted_gangs
+from ganger.history.lookup.made_by import deleted_gangs, root_entities_of
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import record_of, visible_records_of
 
 _Named = TypeVar("_Named", FoundObject, Ref)
 
-_SIMILAR: Final = 0.75
-"""How much of two words must be the same, for difflib."""
-_SIMILAR_IF_SHORT: Final = 0.65
+_SIMILARITY_CUTOFF: Final = 0.75
+_SHORT_NAME_CUTOFF: Final = 0.65
 """One wrong letter is a third of a name such as `llm`."""
 
 
-def named_like(
+def find_by_partial_name(
     cluster: Cluster, state: State, text: str, namespace: str, *, only: bool = False
 ) -> list[FoundObject]:
     """The one object that `text` names: exactly, or as the only one with this part in its name.
@@ -46,77 +45,81 @@ def named_like(
     wait come first. Raises NotFound, which lists the candidates, if there are others, or else similar names.
     Deleted Pods and groups count last, but their exact name, or that of their workload, counts before a part.
     """
-    candidates = list(_candidates(state))
+    candidates = list(_searchable_objects(state))
     near = [each for each in candidates if not each.kind.namespaced or each.key.startswith(f"{namespace}/")]
     places = (namespace,) if only else (namespace, None)
-    deleted_in = cache(lambda place: list(deleted_like(cluster, state, text, place)))
+    deleted_in = cache(lambda place: list(find_deleted_by_name(cluster, state, text, place)))
     for place in places:
-        like = _containing(near if place else candidates, text)
-        if not _has_name(cluster, state, like, text) and (gone := _deleted_named(deleted_in(place), text)):
+        like = _with_text_in_name(near if place else candidates, text)
+        if not _has_exact_name(cluster, state, like, text) and (
+            gone := _deleted_named(deleted_in(place), text)
+        ):
             return gone
         if like:
             break
-    if found := _named_like(cluster, state, near if only else candidates, text, namespace):
+    if found := _match_candidates(cluster, state, near if only else candidates, text, namespace):
         return found
     for place in places:
-        if found := _only_deleted(deleted_in(place), text):
+        if found := _single_deleted_match(deleted_in(place), text):
             return found
     where = f"in namespace {namespace} " if only else ""
-    raise NotFound(f"nothing {where}has {text!r} in its name{_hint(cluster, state, text)}", name=text)
+    raise NotFound(
+        f"nothing {where}has {text!r} in its name{_did_you_mean_hint(cluster, state, text)}", name=text
+    )
 
 
-def _hint(cluster: Cluster, state: State, text: str) -> str:
-    """What `text` may mean: a name in another namespace, else a similar name. Jobs come before their Pods."""
+def _did_you_mean_hint(cluster: Cluster, state: State, text: str) -> str:
+    """Suggest a name in another namespace, else a similar name. Jobs come before their Pods."""
     ownerships = (ownership_in(state, Makers.of(cluster), each) for each in namespaces_in(state))
     tops = (node for each in ownerships for node in each.jobs.values() if node.parent is None)
-    jobs, objects = [node.ref for node in tops if node.read is not None], list(_candidates(state))
-    for label, choose in (("elsewhere", _containing), ("similar", _similar)):
+    jobs, objects = [node.ref for node in tops if node.read is not None], list(_searchable_objects(state))
+    for label, choose in (("elsewhere", _with_text_in_name), ("similar", _with_similar_name)):
         if found_jobs := choose(jobs, text):
-            return f"; {label}: {listed_jobs(found_jobs)}"
+            return f"; {label}: {format_job_list(found_jobs)}"
         if found := choose(objects, text):
-            return f"; {label}: {listed_objects(_without_members(state, found))}"
+            return f"; {label}: {format_object_list(_drop_group_members(state, found))}"
     return ""
 
 
 def similar_objects(state: State, text: str, sees: Callable[[str], bool]) -> list[FoundObject]:
     """Some objects which `text` may mean if it has a typing error, among the subjects that one `sees`."""
-    candidates = [each for each in _candidates(state) if sees(each.subject)]
-    return _without_members(state, _similar(candidates, text))[:MOST_LISTED]
+    candidates = [each for each in _searchable_objects(state) if sees(each.subject)]
+    return _drop_group_members(state, _with_similar_name(candidates, text))[:MAX_CANDIDATES]
 
 
-def _containing(candidates: Sequence[_Named], text: str) -> list[_Named]:
+def _with_text_in_name(candidates: Sequence[_Named], text: str) -> list[_Named]:
     return [each for each in candidates if text in each.key.rpartition("/")[2]]
 
 
-def _similar(candidates: Sequence[_Named], text: str) -> list[_Named]:
+def _with_similar_name(candidates: Sequence[_Named], text: str) -> list[_Named]:
     """The objects with a name, or with a word in it, that is nearly `text`."""
-    words = {each: _words_of(each) for each in candidates}
-    cutoff = _SIMILAR if len(text) > 3 else _SIMILAR_IF_SHORT
+    words = {each: _name_variants(each) for each in candidates}
+    cutoff = _SIMILARITY_CUTOFF if len(text) > 3 else _SHORT_NAME_CUTOFF
     near = set(get_close_matches(text, sorted(set().union(*words.values())), cutoff=cutoff))
     return [each for each in candidates if near & words[each]]
 
 
-def _words_of(found: FoundObject | Ref) -> set[str]:
+def _name_variants(found: FoundObject | Ref) -> set[str]:
     """The name, its words, and the name without its last part: a Pod's name begins with that of its job."""
     name = found.key.rpartition("/")[2]
     return {name, name.rpartition("-")[0], *(word for word in name.split("-") if word.isalpha())}
 
 
-def _named_like(
+def _match_candidates(
     cluster: Cluster, state: State, candidates: Sequence[FoundObject], text: str, namespace: str
 ) -> list[FoundObject]:
-    """What `text` names among the `candidates`; nothing if none has it in its name."""
+    """Return the `candidates` that `text` names; nothing if none has it in its name."""
     for matches in (
         [each for each in candidates if each.key.rpartition("/")[2] == text],
-        _containing(candidates, text),
+        _with_text_in_name(candidates, text),
     ):
         scheduled = [each for each in matches if each.kind is not NODE]
         near = [each for each in scheduled if each.key.startswith(f"{namespace}/")]
         for some in (near, scheduled, matches):
-            found = _without_members(state, some)
+            found = _drop_group_members(state, some)
             if len(found) == 1:
                 return found
-            if found and (made := _made_by_one(cluster, state, found, text)):
+            if found and (made := _gangs_of_common_workload(cluster, state, found, text)):
                 return made
             if found and (group := _missing_group(state, found)):
                 if _has_wrong_minimum(state, state.pods[found[0].key]):
@@ -125,11 +128,11 @@ def _named_like(
                 told = f"{text!r} is {members} of PodGroup {group}, which does not exist or was not read"
                 raise NotFound(f"{told}: save the PodGroups, too", name=text)
             if found:
-                raise ambiguous(text, found)
+                raise ambiguous_name_error(text, found)
     return []
 
 
-def _has_name(cluster: Cluster, state: State, found: Sequence[FoundObject], name: str) -> bool:
+def _has_exact_name(cluster: Cluster, state: State, found: Sequence[FoundObject], name: str) -> bool:
     """Whether one of `found`, or its workload, has exactly this name."""
     if any(each.key.rpartition("/")[2] == name for each in found):
         return True
@@ -141,16 +144,16 @@ def _has_name(cluster: Cluster, state: State, found: Sequence[FoundObject], name
 def _deleted_named(gone: Sequence[DeletedObject], text: str) -> list[FoundObject]:
     """The deleted objects that `text` names: exactly, else as their workload."""
     if exact := [each for each in gone if each.key.partition("/")[2] == text]:
-        return _only_deleted(exact, text)
+        return _single_deleted_match(exact, text)
     return deleted_gangs([each for each in gone if Maker.of(each.metadata).has_job_named(text)], text)
 
 
-def _only_deleted(meant: Sequence[DeletedObject], text: str) -> list[FoundObject]:
+def _single_deleted_match(meant: Sequence[DeletedObject], text: str) -> list[FoundObject]:
     """`meant` without the members of its groups. Raises NotFound if several are left."""
     groups = {each.key for each in meant if each.kind is POD_GROUP}
     found = [FoundObject(each.kind, each.key, "") for each in meant if each.group not in groups]
     if len(found) > 1:
-        raise ambiguous(text, found)
+        raise ambiguous_name_error(text, found)
     return found
 
 
@@ -167,7 +170,7 @@ def _has_wrong_minimum(state: State, pod: Pod) -> bool:
     return entity is not None and entity.gate is not None and entity.gate.plugin == OWN_PLUGIN
 
 
-def _made_by_one(
+def _gangs_of_common_workload(
     cluster: Cluster, state: State, found: Sequence[FoundObject], name: str
 ) -> list[FoundObject]:
     """`found` if a workload called `name` has made all of it, else nothing."""
@@ -176,16 +179,18 @@ def _made_by_one(
     made = list(Makers.of(cluster).with_makers([state.pods[each.key] for each in found]))
     if not all(each.has_job_named(name) for _, each in made):
         return []
-    return [FoundObject(kind, key, name) for kind, key in as_gangs(state, [record for record, _ in made])]
+    return [
+        FoundObject(kind, key, name) for kind, key in root_entities_of(state, [record for record, _ in made])
+    ]
 
 
-def _without_members(state: State, found: Sequence[FoundObject]) -> list[FoundObject]:
+def _drop_group_members(state: State, found: Sequence[FoundObject]) -> list[FoundObject]:
     """`found` without what is in a group that is found, too."""
     subjects = {each.subject for each in found}
     return [each for each in found if not subjects & groups_above(state, each)]
 
 
-def _candidates(state: State) -> Iterator[FoundObject]:
+def _searchable_objects(state: State) -> Iterator[FoundObject]:
     for kind in (COMPOSITE_POD_GROUP, POD_GROUP, POD, NODE):
         for key in visible_records_of(state, kind.name):
             yield FoundObject(kind, key, "")

@@ -14,15 +14,15 @@ from ganger.domain.workloads.jobs.makers import Makers
 from ganger.domain.workloads.jobs.owners import normalize_kind
 from ganger.domain.workloads.jobs.ownership import namespaces_in, ownership_in
 from ganger.history.lookup.find import FoundObject, groups_above
-from ganger.history.lookup.made_by import is_workload, owned_like
+from ganger.history.lookup.made_by import find_by_owner_name, is_workload_kind
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import records_of
 
-CANDIDATES: Final = 2000
+MAX_SEARCH_CANDIDATES: Final = 2000
 """Most objects of one kind that a search takes from the log."""
 
-_FIRST: Final = (COMPOSITE_POD_GROUP, POD_GROUP, POD, NODE)
-_KINDS: Final = (*_FIRST, *(kind for kind in KINDS if kind not in _FIRST))
+_PRIMARY_KINDS: Final = (COMPOSITE_POD_GROUP, POD_GROUP, POD, NODE)
+_KINDS: Final = (*_PRIMARY_KINDS, *(kind for kind in KINDS if kind not in _PRIMARY_KINDS))
 
 
 class SearchResult(NamedTuple):
@@ -33,32 +33,32 @@ class SearchResult(NamedTuple):
     owner: str
 
 
-def search(
+def search_objects(
     cluster: Cluster, state: State, text: str, *, limit: int, sees: Callable[[str], bool]
 ) -> list[SearchResult]:
     """At most `limit` objects for `[kind/][namespace/]part`, groups first, without the members of those.
 
-    If some have exactly this name, only they count. The same holds next for the names of workloads.
+    If some have exactly this name, only they count. The same applies next for the names of workloads.
     Only the subjects that the user `sees` are searched.
     """
-    found = _matches(cluster, state, text.lower(), sees)
+    found = _matching_objects(cluster, state, text.lower(), sees)
     jobs = (
         []
-        if any(not each.asked and _is_called(each.key, text.lower()) for each in found)
-        else _jobs(cluster, state, text.lower(), sees)
+        if any(not each.asked and _key_has_name(each.key, text.lower()) for each in found)
+        else _matching_jobs(cluster, state, text.lower(), sees)
     )
-    if exact := [job for job in jobs if _is_called(job.key, _kind_and_part(text.lower())[1])]:
+    if exact := [job for job in jobs if _key_has_name(job.key, _split_kind_prefix(text.lower())[1])]:
         return [SearchResult(job.subject, "exists", "") for job in exact[:limit]]
     subjects = {each.subject for each in found}
-    outermost = (each for each in found if not subjects & _groups_of(cluster, state, each))
+    outermost = (each for each in found if not subjects & _enclosing_groups(cluster, state, each))
     listed = list(islice(outermost, limit)) or found[:limit]  # groups in a ring are members of each other
-    results = [_result(cluster, state, each) for each in listed]
+    results = [_to_search_result(cluster, state, each) for each in listed]
     return [*(SearchResult(job.subject, "exists", "") for job in jobs), *results][:limit]
 
 
-def _jobs(cluster: Cluster, state: State, text: str, sees: Callable[[str], bool]) -> list[Ref]:
+def _matching_jobs(cluster: Cluster, state: State, text: str, sees: Callable[[str], bool]) -> list[Ref]:
     """The jobs whose objects were read, with `text` in their name. The others are found by their Pods."""
-    kind, part = _kind_and_part(text)
+    kind, part = _split_kind_prefix(text)
     if kind is not None or not state.read_objects:
         return []
     word = normalize_kind(text.partition("/")[0]) if part != text else None
@@ -73,19 +73,25 @@ def _jobs(cluster: Cluster, state: State, text: str, sees: Callable[[str], bool]
     ]
 
 
-def _matches(cluster: Cluster, state: State, text: str, sees: Callable[[str], bool]) -> list[FoundObject]:
-    kind, part = _kind_and_part(text)
-    named = [each for one in ([kind] if kind else _KINDS) for each in _named(cluster, state, one, part, sees)]
-    exact = [each for each in named if _is_called(each.key, part)]
+def _matching_objects(
+    cluster: Cluster, state: State, text: str, sees: Callable[[str], bool]
+) -> list[FoundObject]:
+    kind, part = _split_kind_prefix(text)
+    named = [
+        each
+        for one in ([kind] if kind else _KINDS)
+        for each in _objects_with_name_part(cluster, state, one, part, sees)
+    ]
+    exact = [each for each in named if _key_has_name(each.key, part)]
     if exact or kind:
         return exact or named
-    owned = [each for each in owned_like(cluster, state, part) if sees(each.subject)]
-    found = [each for each in owned if _is_called(each.asked, part)] or [*named, *owned]
+    owned = [each for each in find_by_owner_name(cluster, state, part) if sees(each.subject)]
+    found = [each for each in owned if _key_has_name(each.asked, part)] or [*named, *owned]
     once = {each.subject: each for each in found}
     return sorted(once.values(), key=lambda each: _KINDS.index(each.kind))
 
 
-def _kind_and_part(text: str) -> tuple[Kind | None, str]:
+def _split_kind_prefix(text: str) -> tuple[Kind | None, str]:
     """The kind before a slash, and the rest. A workload can make objects of any kind."""
     word, slash, rest = text.partition("/")
     if not slash:
@@ -93,29 +99,32 @@ def _kind_and_part(text: str) -> tuple[Kind | None, str]:
     try:
         return kind_named(word), rest
     except NotFound:
-        return None, rest if is_workload(word) else text
+        return None, rest if is_workload_kind(word) else text
 
 
-def _named(
+def _objects_with_name_part(
     cluster: Cluster, state: State, kind: Kind, part: str, sees: Callable[[str], bool]
 ) -> Iterator[FoundObject]:
-    """The shortest names come first. The State of a window of a log has objects which no event names."""
+    """Yield matches from the log and the State, shortest first. A cut log's events do not name all."""
 
-    def matches(key: str) -> bool:
+    def key_matches(key: str) -> bool:
         return part in (key if "/" in part else key.rpartition("/")[2]) and sees(f"{kind.name}/{key}")
 
-    logged = cluster.log.search_object_keys(kind.name, part, page=CANDIDATES)
-    keys = {*islice(filter(matches, logged), CANDIDATES), *filter(matches, records_of(state, kind.name))}
+    logged = cluster.log.search_object_keys(kind.name, part, page=MAX_SEARCH_CANDIDATES)
+    keys = {
+        *islice(filter(key_matches, logged), MAX_SEARCH_CANDIDATES),
+        *filter(key_matches, records_of(state, kind.name)),
+    }
     for key in sorted(keys, key=lambda key: (len(key), key)):
         yield FoundObject(kind, key, "")
 
 
-def _is_called(key: str, name: str) -> bool:
+def _key_has_name(key: str, name: str) -> bool:
     return f"/{key}".endswith(f"/{name}")
 
 
-def _groups_of(cluster: Cluster, state: State, found: FoundObject) -> set[str]:
-    if found.kind not in _FIRST:
+def _enclosing_groups(cluster: Cluster, state: State, found: FoundObject) -> set[str]:
+    if found.kind not in _PRIMARY_KINDS:
         return set()
     if found.kind is not POD or found.key in state.pods:
         return groups_above(state, found)
@@ -124,7 +133,7 @@ def _groups_of(cluster: Cluster, state: State, found: FoundObject) -> set[str]:
     return {f"{POD_GROUP.name}/{added.group}"} if isinstance(added, PodAdded) and added.group else set()
 
 
-def _result(cluster: Cluster, state: State, found: FoundObject) -> SearchResult:
+def _to_search_result(cluster: Cluster, state: State, found: FoundObject) -> SearchResult:
     subject = found.subject
     if found.key in records_of(state, found.kind.name):
         return SearchResult(subject, "exists", found.asked)

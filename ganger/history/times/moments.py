@@ -14,13 +14,13 @@ from ganger.domain.kube.times import (
     rfc3339_micro,
     strip_zero_micros,
 )
-from ganger.history.times.written_times import AGE, UNIT_S, local_time
+from ganger.history.times.written_times import AGE, SECONDS_BY_UNIT, parse_human_time
 from ganger.store.log import EventLog
 from ganger.worker.cluster import Cluster
 
-FORMS = "a position (120), an RFC 3339 time (2026-01-01T00:00:00Z) or an age (2h)"
+MOMENT_FORMS = "a position (120), an RFC 3339 time (2026-01-01T00:00:00Z) or an age (2h)"
 
-_LONGEST_D = 36_500
+_MAX_DAYS = 36_500
 
 
 class Moment(NamedTuple):
@@ -34,19 +34,19 @@ class Moment(NamedTuple):
     now: int
 
 
-def moment_of(cluster: Cluster, text: str, *, may_precede: bool = False) -> Moment:
+def resolve_moment(cluster: Cluster, text: str, *, may_precede: bool = False) -> Moment:
     """The moment for `text`. Raises ValueError if it is invalid, Expired for the future.
 
     Raises Expired for a time before the log begins, too, unless it `may_precede` it, as the start of a range.
     """
     if text.isascii() and text.isdecimal():
-        return Moment(int(text), _time_at(cluster, int(text)))
-    now = _time_named(cluster, text)
+        return Moment(int(text), _time_at_position(cluster, int(text)))
+    now = _parse_age_or_time(cluster, text)
     present = cluster.clock.now()
     if now > present:
         raise Expired(f"{text} is in the future: it is {rfc3339(present)} now")
     position = cluster.log.position_at(now)
-    begins = None if may_precede or position != cluster.log.begins_after() else begins_at(cluster.log)
+    begins = None if may_precede or position != cluster.log.begins_after() else log_start_time(cluster.log)
     if begins is not None and now < begins:
         raise Expired(f"{text} is before the log begins, at {strip_zero_micros(rfc3339_micro(begins))}")
     return Moment(position, now)
@@ -61,28 +61,28 @@ def is_moment(text: str) -> bool:
     return True
 
 
-def written_in_utc(cluster: Cluster, text: str) -> str | None:
+def human_time_to_rfc3339(cluster: Cluster, text: str) -> str | None:
     """A time as people write it, in RFC 3339; None if it is of another form. Raises ValueError.
 
     A day without a year is one of the log if possible, also if the log ended years ago.
     """
     now = cluster.clock.now()
-    meant = local_time(text, _utc(now), UTC)
+    meant = parse_human_time(text, _to_utc_datetime(now), UTC)
     if meant is None:
         return None
-    near_end = _utc(min(now, cluster.log.head().at + 30 * UNIT_S["d"] * SECOND))
-    in_log = local_time(text, _utc(now), UTC, last_day=near_end.date())
-    if in_log is not None and in_log.date() >= _utc(begins_at(cluster.log) or now).date():
+    near_end = _to_utc_datetime(min(now, cluster.log.head().at + 30 * SECONDS_BY_UNIT["d"] * SECOND))
+    in_log = parse_human_time(text, _to_utc_datetime(now), UTC, last_day=near_end.date())
+    if in_log is not None and in_log.date() >= _to_utc_datetime(log_start_time(cluster.log) or now).date():
         meant = in_log
     return meant.isoformat().replace("+00:00", "Z")
 
 
-def _utc(at: int) -> datetime:
+def _to_utc_datetime(at: int) -> datetime:
     return datetime.fromisoformat(rfc3339(at))
 
 
-def begins_at(log: EventLog) -> int | None:
-    """When `log` begins, in microseconds; None if it is empty."""
+def log_start_time(log: EventLog) -> int | None:
+    """Return the start of `log` in microseconds; None if it is empty."""
     base = log.head_before_start()
     if base.position:
         return base.at
@@ -90,22 +90,22 @@ def begins_at(log: EventLog) -> int | None:
     return None if first is None else first.at
 
 
-def span_of(text: str) -> int:
-    """The duration in `text`, such as `90s` or `2h`, in microseconds. Raises ValueError."""
+def parse_span_us(text: str) -> int:
+    """Parse a duration such as `90s` or `2h` to microseconds. Raises ValueError."""
     span = AGE.fullmatch(f"-{text}")
     if span is None:
         raise ValueError("must be a duration, such as 90s, 15m or 2h")
-    return _length(span)
+    return _age_match_to_us(span)
 
 
-def time_of(cluster: Cluster, text: str) -> int:
-    """The time for `moment_of`, in microseconds. Raises the same errors."""
+def parse_time_us(cluster: Cluster, text: str) -> int:
+    """The time for `resolve_moment`, in microseconds. Raises the same errors."""
     if text.isascii() and text.isdecimal():
-        return _time_at(cluster, int(text))
-    return _time_named(cluster, text)
+        return _time_at_position(cluster, int(text))
+    return _parse_age_or_time(cluster, text)
 
 
-def _time_at(cluster: Cluster, position: int) -> int:
+def _time_at_position(cluster: Cluster, position: int) -> int:
     head = cluster.log.head()
     if position > head.position:
         raise Expired(f"position {position} is in the future: the log ends at {head.position}")
@@ -113,19 +113,19 @@ def _time_at(cluster: Cluster, position: int) -> int:
     return cluster.log.head_before_start().at if stored is None else stored.at
 
 
-def _time_named(cluster: Cluster, text: str) -> int:
+def _parse_age_or_time(cluster: Cluster, text: str) -> int:
     age = AGE.fullmatch(text)
     if age is not None:
-        return max(cluster.clock.now() - _length(age), 0)
+        return max(cluster.clock.now() - _age_match_to_us(age), 0)
     try:
         return parse_rfc3339(text)
     except ValueError as error:
-        raise ValueError(f"must be {FORMS}") from error
+        raise ValueError(f"must be {MOMENT_FORMS}") from error
 
 
-def _length(found: re.Match[str]) -> int:
+def _age_match_to_us(found: re.Match[str]) -> int:
     """The duration in a match of `AGE`, in microseconds. Raises ValueError for more than a hundred years."""
     nanos = parse_duration_nanos(found[0].removeprefix("-"), UNITS_WITH_DAYS)
-    if nanos is None or nanos > _LONGEST_D * UNITS_WITH_DAYS["d"]:
-        raise ValueError(f"must be at most {_LONGEST_D}d")
+    if nanos is None or nanos > _MAX_DAYS * UNITS_WITH_DAYS["d"]:
+        raise ValueError(f"must be at most {_MAX_DAYS}d")
     return nanos // 1000

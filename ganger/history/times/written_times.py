@@ -15,17 +15,17 @@ _MONTHS: Final = (
 _MONTH = "|".join(f"{name}|{name[:3]}" for name in _MONTHS)
 _DAY = rf"today|yesterday|\d{{4}}-\d\d-\d\d|(?:\d\d? (?:{_MONTH})|(?:{_MONTH}) \d\d?)(?: \d{{4}})?"
 _TIME = r"(?P<hour>\d\d?):(?P<minute>\d\d)(?::(?P<second>\d\d))?"
-_FORM = re.compile(rf"(?:(?P<day>{_DAY})(?:(?: at |[ t])(?=\d)|$))?(?:{_TIME}(?P<utc> utc)?)?")
+_DAY_AND_TIME = re.compile(rf"(?:(?P<day>{_DAY})(?:(?: at |[ t])(?=\d)|$))?(?:{_TIME}(?P<utc> utc)?)?")
 _AGO = re.compile(
     r"(?P<count>\d{1,4}|an?) ?(?P<unit>[smhdw]|(?:sec|second|min|minute|hour|day|week)s?) ago",
 )
 
-UNIT_S: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 7 * 86_400}
+SECONDS_BY_UNIT: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 7 * 86_400}
 AGE: Final = re.compile(f"-?(?:{duration_part_pattern(UNITS_WITH_DAYS)})+")
 """An age: `2h`, or `-2h`."""
 
 
-def local_time(
+def parse_human_time(
     text: str, now: datetime, zone: tzinfo | None = None, *, last_day: date | None = None
 ) -> datetime | None:
     """The time that `text` names in `zone`, or else in that of this machine; None if it is of another form.
@@ -36,24 +36,24 @@ def local_time(
     words = " ".join(text.lower().replace(",", " ").split())
     if ago := _AGO.fullmatch(words):
         count = int(ago["count"]) if ago["count"].isdecimal() else 1
-        return now.replace(microsecond=0) - timedelta(seconds=count * UNIT_S[ago["unit"][0]])
-    found = _FORM.fullmatch(words)
+        return now.replace(microsecond=0) - timedelta(seconds=count * SECONDS_BY_UNIT[ago["unit"][0]])
+    found = _DAY_AND_TIME.fullmatch(words)
     if found is None or not words:
         return None
     zone = UTC if found["utc"] else zone
     today = now.astimezone(zone).date()
     at = time(int(found["hour"] or 0), int(found["minute"] or 0), int(found["second"] or 0), tzinfo=zone)
     if found["day"] is None:
-        meant = _on(today, at)
-        return meant if meant <= now else _on(today - timedelta(days=1), at)
-    return _on(_day(found["day"], today, last_day or today), at)
+        meant = _combine_day_and_time(today, at)
+        return meant if meant <= now else _combine_day_and_time(today - timedelta(days=1), at)
+    return _combine_day_and_time(_parse_day(found["day"], today, last_day or today), at)
 
 
-def _on(day: date, at: time) -> datetime:
+def _combine_day_and_time(day: date, at: time) -> datetime:
     return datetime.combine(day, at).astimezone(at.tzinfo)
 
 
-def _day(text: str, today: date, last_day: date) -> date:
+def _parse_day(text: str, today: date, last_day: date) -> date:
     match text.split():
         case ["today"]:
             return today

@@ -15,24 +15,24 @@ from ganger.domain.admission import faults
 from ganger.domain.kube.quantities import parse_quantity
 from ganger.domain.kube.resources import CPU
 from ganger.domain.quota.tree import QuotaTree
-from ganger.plan.load import Job, Load
+from ganger.plan.load import Load, LoadJob
 from ganger.plan.queues.jobs import QueuedJobs
-from ganger.plan.queues.kueue_rules import faults_against
-from ganger.plan.queues.objects import route
+from ganger.plan.queues.kueue_rules import validate_against_schema
+from ganger.plan.queues.objects import route_workload
 
 _IGNORE_UNDECLARED: Final = "IgnoreUndeclared"
-_TRANSFORMATION: Final = {
+_TRANSFORMATION_SCHEMA: Final = {
     "input!": str,
     "strategy": ("Retain", "Replace"),
     "multiplyBy": str,
     "outputs": dict,
 }
-_APPLIED: Final[Mapping[str, Mapping[str, Any]]] = {
+_APPLIED_FIELDS: Final[Mapping[str, Mapping[str, Any]]] = {
     "fairSharing": {"enable": object, "preemptionStrategies": [str]},
     "resources": {
         "excludeResourcePrefixes": [str],
         "quotaCheckStrategy": ("BlockUndeclared", _IGNORE_UNDECLARED),
-        "transformations": [_TRANSFORMATION],
+        "transformations": [_TRANSFORMATION_SCHEMA],
     },
 }
 _MODELLED_STRATEGIES: Final = ["LessThanOrEqualToFinalShare", "LessThanInitialShare"]
@@ -41,7 +41,7 @@ _CAN_CHANGE_WAITS: Final = frozenset(
     manageJobsWithoutQueueName managedJobsNamespaceSelector multiKueue resources.deviceClassMappings
     waitForPodsReady""".split()
 )
-_OF_THE_CONTROLLER: Final = frozenset(
+_CONTROLLER_FIELDS: Final = frozenset(
     """clientConnection controller health internalCertManagement leaderElection metrics namespace
     objectRetentionPolicies pprofBindAddress queueVisibility tls visibilityServer webhook""".split()
 )
@@ -56,17 +56,17 @@ class Transformation(NamedTuple):
     retains: bool
 
 
-class Configuration:
+class KueueConfiguration:
     """Raises ValueError, with the field, if `manifest` has a wrong value in a field that is applied."""
 
     def __init__(self, manifest: Mapping[str, Any]) -> None:
         self._others = [
-            name for name in manifest if name not in ("apiVersion", "kind", "metadata", *_APPLIED)
+            name for name in manifest if name not in ("apiVersion", "kind", "metadata", *_APPLIED_FIELDS)
         ]
-        for name, schema in _APPLIED.items():
+        for name, schema in _APPLIED_FIELDS.items():
             fields = manifest.get(name, {})
             others = [each for each in fields if each not in schema] if isinstance(fields, dict) else []
-            for fault in faults_against(fields, {**schema, **dict.fromkeys(others, object)}, name):
+            for fault in validate_against_schema(fields, {**schema, **dict.fromkeys(others, object)}, name):
                 raise ValueError(fault)
             self._others += (f"{name}.{each}" for each in others)
         sharing, resources = manifest.get("fairSharing", {}), manifest.get("resources", {})
@@ -86,21 +86,20 @@ class Configuration:
             rule = "does not go with excludeResourcePrefixes"
             raise ValueError(faults.invalid("resources.quotaCheckStrategy", _IGNORE_UNDECLARED, rule))
         self._transformations = [
-            _transformation(*each) for each in enumerate(resources.get("transformations", ()))
+            _parse_transformation(*each) for each in enumerate(resources.get("transformations", ()))
         ]
 
-    def notes(self) -> Iterator[str]:
-        """They name every field that is not applied."""
+    def ignored_field_notes(self) -> Iterator[str]:
         others = set(self._others)
         for names, what in (
             (others & _CAN_CHANGE_WAITS, "are not applied, though they can change waits"),
-            (others - _CAN_CHANGE_WAITS - _OF_THE_CONTROLLER, "are unknown, and not applied"),
-            (others & _OF_THE_CONTROLLER, "only set up Kueue's controller, and are skipped"),
+            (others - _CAN_CHANGE_WAITS - _CONTROLLER_FIELDS, "are unknown, and not applied"),
+            (others & _CONTROLLER_FIELDS, "only set up Kueue's controller, and are skipped"),
         ):
             if names:
                 yield f"these fields of the Configuration {what}: {', '.join(sorted(names))}"
 
-    def applied_to(self, load: Load) -> Load:
+    def apply_to_load(self, load: Load) -> Load:
         """`load`, whose Workloads request what Kueue would count against their quota."""
         load = replace(load, fair_sharing=self.fair_sharing)
         if not (self._excluded or self._transformations or self._ignores_undeclared):
@@ -108,44 +107,44 @@ class Configuration:
         queued = QueuedJobs(load)
         tree = QuotaTree(queued.versions[-1][1])
 
-        def counted(number: int, job: Job) -> Job:
+        def with_quota_requests(number: int, job: LoadJob) -> LoadJob:
             if job.workload is None:
                 return job
-            workload, sets = queued.workload(job, number), []
-            queue = route(tree, workload)[0] if self._ignores_undeclared else None
+            workload, sets = queued.workload_of(job, number), []
+            queue = route_workload(tree, workload)[0] if self._ignores_undeclared else None
             for pods in job.workload.pod_sets or workload.pod_sets:
-                requests = self._counted(pods.requests, is_recorded=bool(job.workload.pod_sets))
+                requests = self._requests_for_quota(pods.requests, is_recorded=bool(job.workload.pod_sets))
                 if queue is not None:
                     covered = {name for group in queue.groups for name in group.resources}
                     requests = {name: amount for name, amount in requests.items() if name in covered}
                 sets.append(replace(pods, requests=requests))
             return replace(job, workload=replace(job.workload, pod_sets=tuple(sets)))
 
-        return replace(load, jobs=tuple(counted(*each) for each in enumerate(load.jobs)))
+        return replace(load, jobs=tuple(with_quota_requests(*each) for each in enumerate(load.jobs)))
 
-    def _counted(self, requests: Mapping[str, int], *, is_recorded: bool) -> dict[str, int]:
-        """Exclusions come first. Outputs can cancel each other, but not what a Pod requests itself."""
-        asked = {
-            name: Fraction(amount, _per_unit(name))
+    def _requests_for_quota(self, requests: Mapping[str, int], *, is_recorded: bool) -> dict[str, int]:
+        """Apply exclusions, then transformations. Outputs can cancel each other, but no own request."""
+        requested = {
+            name: Fraction(amount, _base_units_per_unit(name))
             for name, amount in requests.items()
             if not name.startswith(self._excluded)
         }
-        retained, made = dict(asked), defaultdict[str, Fraction](Fraction)
+        retained, made = dict(requested), defaultdict[str, Fraction](Fraction)
         for each in self._transformations:
             # A recorded Workload has the outputs already if its cluster had this transformation.
-            is_done = is_recorded and each.retains and each.outputs.keys() <= asked.keys()
-            if each.input in asked and not is_done:
+            is_done = is_recorded and each.retains and each.outputs.keys() <= requested.keys()
+            if each.input in requested and not is_done:
                 for name, factor in each.outputs.items():
-                    made[name] += asked[each.input] * asked.get(each.multiply_by or "", 1) * factor
+                    made[name] += requested[each.input] * requested.get(each.multiply_by or "", 1) * factor
                 if not each.retains:
                     retained.pop(each.input, None)
         totals = {
             name: retained.get(name, 0) + max(made.get(name, 0), 0) for name in sorted({*retained, *made})
         }
-        return {name: ceil(total * _per_unit(name)) for name, total in totals.items() if total}
+        return {name: ceil(total * _base_units_per_unit(name)) for name, total in totals.items() if total}
 
 
-def _transformation(index: int, fields: Mapping[str, Any]) -> Transformation:
+def _parse_transformation(index: int, fields: Mapping[str, Any]) -> Transformation:
     outputs = {}
     for name, factor in fields.get("outputs", {}).items():
         try:
@@ -158,5 +157,5 @@ def _transformation(index: int, fields: Mapping[str, Any]) -> Transformation:
     )
 
 
-def _per_unit(resource: str) -> int:
+def _base_units_per_unit(resource: str) -> int:
     return 1000 if resource == CPU else 1

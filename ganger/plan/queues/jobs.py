@@ -1,4 +1,4 @@
-"""Between a job and Kueue: its Workload, and what an admission changes in its Pods."""
+"""Converts a job to its Kueue Workload, and applies an admission to its Pods."""
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
@@ -14,18 +14,18 @@ from ganger.domain.quota.objects import KueuePodSet, KueueWorkload, ResourceFlav
 from ganger.domain.state.stored_manifests import SYSTEM_ANNOTATION
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.queues.kueue.workloads import pod_set_of
-from ganger.plan.load import Job, Load, Pods
-from ganger.plan.queues.objects import NO_NAMESPACE, objects_over_time
+from ganger.plan.load import Load, LoadJob, LoadPods
+from ganger.plan.queues.objects import NO_NAMESPACE, quota_objects_over_time
 
 _POD_SET_LABEL: Final = "kueue.x-k8s.io/podset"
 _REPLICAS_LABEL: Final = "jobset.sigs.k8s.io/replicatedjob-replicas"
 _REPLICA_LABEL: Final = "jobset.sigs.k8s.io/job-index"
 
 
-def without_loose_gangs(load: Load) -> Load:
+def ungroup_kueue_gangs(load: Load) -> Load:
     """`load` as kube-scheduler sees it, for which a Workload of Kueue is no gang."""
 
-    def loose(job: Job) -> Job:
+    def ungroup_job(job: LoadJob) -> LoadJob:
         systems = {
             dict(load.templates[each.template].annotations).get(SYSTEM_ANNOTATION) for each in job.groups
         }
@@ -34,30 +34,32 @@ def without_loose_gangs(load: Load) -> Load:
         pods, later = (tuple(replace(x, group=None) for x in some) for some in (job.pods, job.later))
         return replace(job, pods=pods, later=later, groups=())
 
-    return replace(load, jobs=tuple(map(loose, load.jobs)))
+    return replace(load, jobs=tuple(map(ungroup_job, load.jobs)))
 
 
 class QueuedJobs:
-    """`templates` are those of the load, and then those that admissions have made of them."""
+    """Builds Workloads and admitted jobs. `templates` are the load's, then those that admissions made."""
 
     def __init__(self, load: Load) -> None:
         self.templates = list(load.templates)
-        self.versions = list(objects_over_time(load))
+        self.versions = list(quota_objects_over_time(load))
         flavors = (each for _, objects in self.versions for each in objects.flavors.values())
         self._flavor_labels = {label for each in flavors for label in each.node_labels}
         self._nodes = {node.name: node.manifest for node in load.nodes}
         self._one_pod = cache(lambda spec: pod_set_of("", 1, Section(msgspec.json.decode(spec))))
         self._patched: dict[bytes, int] = {}
 
-    def workload(self, job: Job, number: int) -> KueueWorkload:
-        """Without pod sets of its own, it has one for each template of the job's first Pods."""
+    def workload_of(self, job: LoadJob, number: int) -> KueueWorkload:
+        """Build the job's Workload. Without its own pod sets, it has one for each first Pod template."""
         assert job.workload is not None
         sets = tuple(replace(each, min_count=None) for each in job.workload.pod_sets)
         if not sets:
             counts = Counter[int]()
             for pods in job.pods:
                 counts[pods.template] += pods.count
-            sets = tuple(replace(self._asks(each), name=str(each), count=n) for each, n in counts.items())
+            sets = tuple(
+                replace(self._single_pod_set(each), name=str(each), count=n) for each, n in counts.items()
+            )
         return KueueWorkload(
             namespace=job.namespace if job.workload.local_queue else NO_NAMESPACE,
             name=str(number),
@@ -68,40 +70,42 @@ class QueuedJobs:
             created_us=job.created_us,
         )
 
-    def node_labels(self, job: Job, sets: Sequence[KueuePodSet]) -> dict[str, dict[str, str]]:
+    def node_labels_by_pod_set(self, job: LoadJob, sets: Sequence[KueuePodSet]) -> dict[str, dict[str, str]]:
         """For each pod set that has Pods on nodes, the labels of one of these nodes."""
         return {
-            self._pod_set(pods.template, sets).name: msgspec.json.decode(manifest)["metadata"].get("labels")
+            self._matching_pod_set(pods.template, sets).name: msgspec.json.decode(manifest)["metadata"].get(
+                "labels"
+            )
             or {}
             for pods in job.pods
             if (manifest := self._nodes.get(pods.node or ""))
         }
 
-    def admitted(
-        self, job: Job, sets: Sequence[KueuePodSet], flavors: Mapping[str, list[ResourceFlavor]]
-    ) -> Job:
+    def apply_admission(
+        self, job: LoadJob, sets: Sequence[KueuePodSet], flavors: Mapping[str, list[ResourceFlavor]]
+    ) -> LoadJob:
         """`job` from its start, with the node labels and tolerations of `flavors` in its Pods."""
 
-        def patched(pods: Pods) -> Pods:
-            own = self._pod_set(pods.template, sets)
+        def patch_pods(pods: LoadPods) -> LoadPods:
+            own = self._matching_pod_set(pods.template, sets)
             key = msgspec.msgpack.encode((pods.template, own.node_selector, flavors[own.name]))
             if key not in self._patched:
                 self._patched[key] = len(self.templates)
                 template = self.templates[pods.template]
-                spec = self._with_flavors(msgspec.json.decode(template.spec), own, flavors[own.name])
+                spec = self._spec_with_flavors(msgspec.json.decode(template.spec), own, flavors[own.name])
                 self.templates.append(replace(template, spec=canonical_json(spec)))
             return replace(pods, template=self._patched[key], node=None, started_us=None)
 
-        return replace(job, pods=tuple(map(patched, job.pods)), later=tuple(map(patched, job.later)))
+        return replace(job, pods=tuple(map(patch_pods, job.pods)), later=tuple(map(patch_pods, job.later)))
 
-    def still_needed(self, left: Mapping[int, int], sets: Sequence[KueuePodSet]) -> Counter[str]:
-        """For how many Pods of each pod set a job keeps quota, while so many of each template are `left`.
+    def unreclaimable_pod_counts(self, left: Mapping[int, int], sets: Sequence[KueuePodSet]) -> Counter[str]:
+        """Count the Pods of each pod set that still need quota, with `left` Pods of each template.
 
         A JobSet returns the quota of a child Job only as a whole. Source: Kueue 0.19, ReclaimablePods.
         """
         needed, of_children = Counter[str](), dict[tuple[str, str | None], int]()
         for template, count in left.items():
-            own, labels = self._pod_set(template, sets), dict(self.templates[template].labels)
+            own, labels = self._matching_pod_set(template, sets), dict(self.templates[template].labels)
             if (replicas := parse_int64(labels.get(_REPLICAS_LABEL, "")) or 0) > 0:
                 of_children[own.name, labels.get(_REPLICA_LABEL)] = -(-own.count // replicas)
             else:
@@ -110,7 +114,9 @@ class QueuedJobs:
             needed[name] += count
         return needed
 
-    def _with_flavors(self, spec: dict[str, Any], own: KueuePodSet, flavors: list[ResourceFlavor]) -> object:
+    def _spec_with_flavors(
+        self, spec: dict[str, Any], own: KueuePodSet, flavors: list[ResourceFlavor]
+    ) -> object:
         # A recorded Pod has the labels of the flavor that it got then.
         stale = self._flavor_labels - own.node_selector.keys()
         selector = {key: value for key, value in (spec.get("nodeSelector") or {}).items() if key not in stale}
@@ -118,11 +124,11 @@ class QueuedJobs:
         tolerations = [*(spec.get("tolerations") or ()), *(asdict(t) for f in flavors for t in f.tolerations)]
         return {**spec, "nodeSelector": selector, "tolerations": tolerations}
 
-    def _asks(self, template: int) -> KueuePodSet:
+    def _single_pod_set(self, template: int) -> KueuePodSet:
         return self._one_pod(self.templates[template].spec)
 
-    def _pod_set(self, template: int, sets: Sequence[KueuePodSet]) -> KueuePodSet:
-        """By its name, else by its requests, else the first."""
+    def _matching_pod_set(self, template: int, sets: Sequence[KueuePodSet]) -> KueuePodSet:
+        """Return the pod set of a template: by its name, else by its requests, else the first."""
         names = str(template), dict(self.templates[template].labels).get(_POD_SET_LABEL)
-        requests = self._asks(template).requests
+        requests = self._single_pod_set(template).requests
         return min(sets, key=lambda each: (each.name not in names, each.requests != requests))

@@ -1,8 +1,8 @@
 """Kueue in virtual time: Workloads come, get quota by the model in domain/quota/, and give it back.
 
-A cycle takes no time, and cycles run until one changes nothing. All else is on a timer, by the `Delays`. As
-in Kueue, a Workload that is evicted or has finished holds its quota a little longer, and is the first choice
-of every preemptor. So a preemptor that bids again in this time finds no new victims.
+A cycle takes no time, and cycles run until one changes nothing. All else is on a timer, by the `KueueDelays`.
+As in Kueue, a Workload that is evicted or has finished uses its quota a little longer, and is the first
+choice of every preemptor. So a preemptor that bids again in this time finds no new victims.
 
 Quota that becomes free goes at once to a new Workload, to a preemptor or to the head of a StrictFIFO queue.
 Workloads that were put aside are tried again only after a delay, in one batch for each tree of cohorts.
@@ -32,12 +32,12 @@ from ganger.domain.quota.objects import (
 )
 from ganger.domain.quota.stops import due_eviction_reason
 from ganger.domain.quota.tree import QuotaTree
-from ganger.plan.load import Delays, Job, Load
+from ganger.plan.load import KueueDelays, Load, LoadJob
 from ganger.plan.queues.jobs import QueuedJobs
-from ganger.plan.queues.objects import route
+from ganger.plan.queues.objects import route_workload
 
 
-class Order(NamedTuple):
+class JobCommand(NamedTuple):
     """The job of the Workload `key` must start with these `flavors` for each pod set; with None, stop."""
 
     key: str
@@ -45,52 +45,56 @@ class Order(NamedTuple):
 
 
 class SimulatedKueue:
-    """`versions` are Kueue's objects from each time on. The first time is the beginning."""
+    """Kueue in virtual time. `versions` are its objects from each time on, first those at the start."""
 
-    def __init__(self, versions: Iterable[tuple[int, QuotaObjects]], delays: Delays) -> None:
+    def __init__(self, versions: Iterable[tuple[int, QuotaObjects]], delays: KueueDelays) -> None:
         (self._now, first), *later = versions
         self._delays, self._lowest_priority = delays, 2**63
         self._timers: list[tuple[int, int, Callable[[], None]]] = []
         self._turn = count()
-        self._orders: list[Order] = []
+        self._orders: list[JobCommand] = []
         self._holders: dict[str, KueueWorkload] = {}
         self._finished: set[str] = set()
-        """Holders, and Workloads that were deleted in their queue and have not reached its head since."""
-        self._own_delays: dict[str, Delays] = {}
+        """Admitted Workloads that ended, and those that were deleted in their queue and have not reached
+        its head since.
+        """
+        self._own_delays: dict[str, KueueDelays] = {}
         self._flavors: dict[str, Mapping[str, Mapping[str, str]]] = {}
-        """For each holder, the flavor of each pod set and resource."""
+        """For each admitted Workload, the flavor of each pod set and resource."""
         self._to_requeue: set[QuotaNode] = set()
         self._backlogs: dict[str, QueueBacklog] = {}
         self._stopped: list[KueueWorkload] = []
         self._returning: list[KueueWorkload] = []
         self._preemptors: dict[str, Counter[str]] = {}
         """For each victim, how often each Workload has preempted it."""
-        self._change(first)
+        self._replace_quota_objects(first)
         for at, objects in later:
-            self._at(at, self._change, objects)
+            self._set_timer(at, self._replace_quota_objects, objects)
 
     def next_due(self) -> int | None:
         return self._timers[0][0] if self._timers else None
 
-    def submit(self, workload: KueueWorkload, delays: Delays | None = None) -> None:
-        """`delays` are its own."""
+    def submit(self, workload: KueueWorkload, delays: KueueDelays | None = None) -> None:
+        """Enqueue `workload` after the admission delay. `delays` override the default ones for it."""
         if delays is not None:
             self._own_delays[workload.key] = delays
         self._lowest_priority = min(self._lowest_priority, workload.priority)
-        self._at(workload.created_us + self._delays.admit_us, self._enqueue, workload)
+        self._set_timer(workload.created_us + self._delays.admit_us, self._enqueue, workload)
 
-    def hold(self, workload: KueueWorkload, labels: Mapping[str, Mapping[str, str]], since: int) -> None:
-        """Count one that runs already, even above the quota. `labels` are of the nodes of each pod set."""
+    def add_running_workload(
+        self, workload: KueueWorkload, labels: Mapping[str, Mapping[str, str]], since: int
+    ) -> None:
+        """Reserve its quota, even above the limit. `labels` are of the nodes of each pod set."""
         self._lowest_priority = min(self._lowest_priority, workload.priority)
         tree, usage = self._draft.tree, Counter[FlavorResource]()
-        if (queue := route(tree, workload)[0]) is None:
+        if (queue := route_workload(tree, workload)[0]) is None:
             return
         flavors = {pods.name: dict[str, str]() for pods in workload.pod_sets}
         self._flavors[workload.key] = flavors
         for pods in workload.pod_sets:
             amounts, has = {**pods.requests, "pods": 1}, labels.get(pods.name, {}).items()
             for group in queue.groups:
-                # Of the flavors that its nodes are of, the first that has room.
+                # Of the flavors that its nodes are of, the first that has free quota.
                 ranked: list[tuple[bool, bool, int, dict[FlavorResource, int]]] = []
                 for flavor in filter(None, map(tree.objects.flavors.get, group.flavors)):
                     more = {
@@ -104,53 +108,59 @@ class SimulatedKueue:
                 flavors[pods.name] |= {pair.resource: pair.flavor for pair in chosen}
         self._draft.reserve(workload, QuotaReservation(cluster_queue=queue.name, usage=usage, since_us=since))
 
-    def finish(self, key: str, now: int) -> None:
-        """The job has ended, or is deleted."""
+    def finish_workload(self, key: str, now: int) -> None:
+        """Release the quota, after its delay, of a job that has ended or is deleted."""
         self._preemptors.pop(key, None)
         self._finished.add(key)
         due = now + self._own_delays.pop(key, self._delays).release_us
         if key in self._holders:
-            self._leave(key, due)
+            self._evict_and_release_at(key, due)
         else:
-            self._at(now, lambda: None)  # a cycle: it may have been the head of a StrictFIFO queue
+            self._set_timer(now, lambda: None)  # a cycle: it may have been the head of a StrictFIFO queue
 
-    def shrink(self, key: str, counts: Mapping[str, int], now: int) -> None:
-        """The job needs quota for only so many Pods of each pod set. The others are reclaimable."""
+    def reclaim_quota(self, key: str, counts: Mapping[str, int], now: int) -> None:
+        """Reduce the job's quota, after a delay, to `counts` Pods of each pod set."""
         if (holder := self._holders.get(key)) is not None and holder.reservation is not None:
-            self._at(now + self._delays.release_us, self._shrink, key, holder.reservation.since_us, counts)
+            self._set_timer(
+                now + self._delays.release_us,
+                self._reduce_reservation,
+                key,
+                holder.reservation.since_us,
+                counts,
+            )
 
-    def act(self, now: int) -> list[Order]:
-        """Do all that is due at `now`."""
+    def advance_to(self, now: int) -> list[JobCommand]:
+        """Run all timers and cycles that are due at `now`. Return the jobs to start or stop."""
         self._now, moved = now, True
         while moved:
             while self._timers and self._timers[0][0] <= now:
                 heappop(self._timers)[-1]()
-            moved = self._cycle()
+            moved = self._run_admission_cycle()
         orders, self._orders = self._orders, []
         return orders
 
-    def _at(self, due: int, action: Callable[..., None], *arguments: object) -> None:
+    def _set_timer(self, due: int, action: Callable[..., None], *arguments: object) -> None:
         timer: Callable[[], None] = partial(action, *arguments)
         heappush(self._timers, (due, next(self._turn), timer))
 
-    def _change(self, objects: QuotaObjects) -> None:
-        """Build all anew for other objects. Holders keep their quota, unless their queue is drained."""
-        held, waiting = self._holders, list(chain(self._stopped, *self._backlogs.values()))
+    def _replace_quota_objects(self, objects: QuotaObjects) -> None:
+        """Rebuild for new objects. Admitted Workloads retain their quota, unless their queue is drained."""
+        admitted, waiting = self._holders, list(chain(self._stopped, *self._backlogs.values()))
         self._draft = draft = QuotaDraft(QuotaTree(replace(objects, now_us=self._now)), None)
         self._contest, self._stopped = QuotaContest(draft), []
-        self._holders = draft.changed  # `_release` drops the others
+        self._holders = draft.changed  # `_release_quota` drops the others
         self._backlogs = {name: QueueBacklog(draft.tree, one) for name, one in objects.cluster_queues.items()}
         self._roots = {
             name: draft.tree.path_to_root(one.node)[-1] for name, one in objects.cluster_queues.items()
         }
         for workload in waiting:
             self._enqueue(workload)
-        for key, workload in held.items():
+        for key, workload in admitted.items():
             draft.add_usage(workload)
             if not workload.evicted and due_eviction_reason(objects, workload):
-                self._leave(key, self._now + self._delays.evict_us)
+                self._evict_and_release_at(key, self._now + self._delays.evict_us)
 
-    def _shrink(self, key: str, since: int, counts: Mapping[str, int]) -> None:
+    def _reduce_reservation(self, key: str, since: int, counts: Mapping[str, int]) -> None:
         holder = self._holders.get(key)
         if holder is None or holder.evicted or not (held := holder.reservation) or held.since_us != since:
             return
@@ -166,14 +176,14 @@ class SimulatedKueue:
         self._requeue_later(held.cluster_queue)
 
     def _enqueue(self, workload: KueueWorkload) -> None:
-        queue, stops = route(self._draft.tree, workload)
+        queue, stops = route_workload(self._draft.tree, workload)
         if queue is None or stops:
             self._stopped.append(workload)
         else:
             self._backlogs[queue.name].add(workload)
 
-    def _cycle(self) -> bool:
-        """Whether the next cycle can differ. Victims queue again after it, so their preemptor comes first."""
+    def _run_admission_cycle(self) -> bool:
+        """Return True if the next cycle can differ. Victims requeue last, so their preemptor is first."""
         bids, moved = [], bool(self._returning)
         for backlog in self._backlogs.values():
             while (head := backlog.head(self._lowest_priority)) and head.key in self._finished:
@@ -181,7 +191,7 @@ class SimulatedKueue:
                 backlog.pop_admitted_head()  # this only takes it out of the queue
             if head:
                 bid = compute_bid(self._draft, head, backlog.queue)
-                if self._goes_in_a_circle(bid):
+                if self._is_preemption_loop(bid):
                     moved |= backlog.set_head_aside()
                 else:
                     bids.append(bid)
@@ -191,7 +201,7 @@ class SimulatedKueue:
                 backlog.pin_head()
                 for victim in (holder.key for holder, _ in bid.victims if holder.staying):
                     self._preemptors.setdefault(victim, Counter())[key] += 1
-                    self._leave(victim, self._now + self._delays.evict_us)
+                    self._evict_and_release_at(victim, self._now + self._delays.evict_us)
                     moved = True
             elif granted:
                 backlog.pop_admitted_head()
@@ -202,7 +212,7 @@ class SimulatedKueue:
                 }
                 self._flavors[key] = bid.choice.flavors
                 due = self._now + self._own_delays.get(key, self._delays).create_us
-                self._at(due, self._start, self._holders[key], Order(key, flavors))
+                self._set_timer(due, self._start_unless_evicted, self._holders[key], JobCommand(key, flavors))
                 moved = True
             elif not bid.succeeds:
                 moved |= backlog.set_head_aside()
@@ -210,18 +220,18 @@ class SimulatedKueue:
             self._enqueue(self._returning.pop())
         return moved
 
-    def _goes_in_a_circle(self, bid: QuotaBid) -> bool:
+    def _is_preemption_loop(self, bid: QuotaBid) -> bool:
         known = (self._preemptors.get(holder.key) for holder, _ in bid.victims if holder.staying)
         return any(times[bid.need.workload.key] >= MOST_EVICTIONS for times in known if times)
 
-    def _start(self, admitted: KueueWorkload, order: Order) -> None:
+    def _start_unless_evicted(self, admitted: KueueWorkload, order: JobCommand) -> None:
         if self._holders.get(order.key) is admitted:  # else it has been evicted since
             self._orders.append(order)
 
-    def _leave(self, key: str, due: int) -> None:
-        self._at(due, self._release, self._draft.evict(self._holders[key]))
+    def _evict_and_release_at(self, key: str, due: int) -> None:
+        self._set_timer(due, self._release_quota, self._draft.evict(self._holders[key]))
 
-    def _release(self, leaving: KueueWorkload) -> None:
+    def _release_quota(self, leaving: KueueWorkload) -> None:
         if self._holders.get(key := leaving.key) is not leaving:  # it has finished while it was evicted
             return
         workload = self._draft.release(leaving)
@@ -229,7 +239,7 @@ class SimulatedKueue:
         if key in self._finished:
             self._finished.remove(key)
         else:
-            self._orders.append(Order(key, None))
+            self._orders.append(JobCommand(key, None))
             self._returning.append(workload)
         assert leaving.reservation is not None
         self._requeue_later(leaving.reservation.cluster_queue)
@@ -237,9 +247,9 @@ class SimulatedKueue:
     def _requeue_later(self, queue: str) -> None:
         if queue in self._roots and (root := self._roots[queue]) not in self._to_requeue:
             self._to_requeue.add(root)
-            self._at(self._now + self._delays.requeue_us, self._requeue, root)
+            self._set_timer(self._now + self._delays.requeue_us, self._requeue_cohort_tree, root)
 
-    def _requeue(self, root: QuotaNode) -> None:
+    def _requeue_cohort_tree(self, root: QuotaNode) -> None:
         self._to_requeue.remove(root)
         for name, backlog in self._backlogs.items():
             if self._roots[name] == root:
@@ -249,8 +259,8 @@ class SimulatedKueue:
 # What a run sees of Kueue: jobs go in, and come out to be started or stopped. Jobs are known by number.
 
 
-class Admissions:
-    """Admitted jobs refer to `templates`, which begin with those of the load."""
+class KueueGate:
+    """Passes a run's jobs through Kueue. Admitted jobs refer to `templates`, which extend the load's."""
 
     def __init__(self, load: Load) -> None:
         self._load, self._jobs = load, QueuedJobs(load)
@@ -258,37 +268,41 @@ class Admissions:
         self._workloads: dict[int, KueueWorkload] = {}
         self.templates, self.next_due = self._jobs.templates, self._kueue.next_due
 
-    def must_wait(self, job: Job, number: int) -> bool:
-        """Hand a job that has come to Kueue. One that has Pods on nodes was admitted before."""
+    def submit_job(self, job: LoadJob, number: int) -> bool:
+        """Hand a new job to Kueue; return True if it must wait. One with Pods on nodes need not."""
         if job.workload is None or not self._load.queues:
             return False
-        workload = self._workloads[number] = self._jobs.workload(job, number)
+        workload = self._workloads[number] = self._jobs.workload_of(job, number)
         if was_admitted(job):
-            self._kueue.hold(workload, self._jobs.node_labels(job, workload.pod_sets), job.submitted_us)
+            self._kueue.add_running_workload(
+                workload, self._jobs.node_labels_by_pod_set(job, workload.pod_sets), job.submitted_us
+            )
         else:
             own = {name: getattr(job.workload, name) for name in ("create_us", "release_us")}
             known = {name: delay for name, delay in own.items() if delay is not None}
             self._kueue.submit(workload, replace(self._load.delays, **known) if known else None)
         return not was_admitted(job)
 
-    def shrink(self, number: int, left: Mapping[int, int], now: int) -> None:
+    def reclaim_quota(self, number: int, left: Mapping[int, int], now: int) -> None:
         """Pods of the job have ended. So many of each template are `left`, also those yet to be made."""
         own = self._load.jobs[number].workload
         if own is not None and own.reclaims and (workload := self._workloads.get(number)):
-            self._kueue.shrink(workload.key, self._jobs.still_needed(left, workload.pod_sets), now)
+            self._kueue.reclaim_quota(
+                workload.key, self._jobs.unreclaimable_pod_counts(left, workload.pod_sets), now
+            )
 
-    def finish(self, number: int, now: int) -> None:
+    def finish_job(self, number: int, now: int) -> None:
         if workload := self._workloads.pop(number, None):
-            self._kueue.finish(workload.key, now)
+            self._kueue.finish_workload(workload.key, now)
 
-    def act(self, now: int) -> Iterator[tuple[int, Job | None]]:
-        """Each job that starts now, as it was admitted; with None, it is evicted and waits again."""
-        for key, flavors in self._kueue.act(now):
+    def advance_to(self, now: int) -> Iterator[tuple[int, LoadJob | None]]:
+        """Yield each job that starts now, as it was admitted; with None, it is evicted and waits again."""
+        for key, flavors in self._kueue.advance_to(now):
             number = int(key.rpartition("/")[2])
             job, sets = self._load.jobs[number], self._workloads[number].pod_sets
-            yield number, None if flavors is None else self._jobs.admitted(job, sets, flavors)
+            yield number, None if flavors is None else self._jobs.apply_admission(job, sets, flavors)
 
 
-def was_admitted(job: Job) -> bool:
+def was_admitted(job: LoadJob) -> bool:
     """Whether the load shows it with Pods on nodes."""
-    return job.is_in_place or any(each.node is not None for each in job.pods)
+    return job.is_already_running or any(each.node is not None for each in job.pods)

@@ -1,4 +1,4 @@
-"""What the API server and Kueue's webhooks refuse in a queue, a cohort or a flavor.
+"""The validation rules of the API server and Kueue's webhooks for queues, cohorts and flavors.
 
 Source: Kueue 0.19, config/components/crd/bases and pkg/webhooks. Limits on the length of lists are left out.
 In a schema, an object is a dict in which "!" marks a required field, a list has the schema of its items, a
@@ -12,11 +12,11 @@ from ganger.domain.admission import faults, names
 from ganger.domain.errors import FieldError
 from ganger.domain.kube.quantities import parse_quantity
 
-_TYPES: Final = {str: "a string", int: "a whole number", dict: "an object", list: "a list"}
+_TYPE_NAMES: Final = {str: "a string", int: "a whole number", dict: "an object", list: "a list"}
 _NAME: Final = names.subdomain_errors
-_STOP: Final = ("None", "Hold", "HoldAndDrain")
-_EFFECT: Final = ("NoSchedule", "PreferNoSchedule", "NoExecute")
-_SEARCH: Final = ("MayStopSearch", "TryNextFlavor")
+_STOP_POLICIES: Final = ("None", "Hold", "HoldAndDrain")
+_TAINT_EFFECTS: Final = ("NoSchedule", "PreferNoSchedule", "NoExecute")
+_FLAVOR_SEARCH_POLICIES: Final = ("MayStopSearch", "TryNextFlavor")
 _LIMITS: Final = ("borrowingLimit", "lendingLimit")
 _QUOTA: Final = {"name!": str, "nominalQuota!": object, **dict.fromkeys(_LIMITS, object)}
 _FLAVOR: Final = {"name!": _NAME, "resources!": [_QUOTA]}
@@ -30,8 +30,8 @@ _MATCH: Final = {
     "operator!": ("In", "NotIn", "Exists", "DoesNotExist"),
     "values": [str],
 }
-_TOLERATION: Final = {"key": str, "operator": ("Equal", "Exists"), "value": str, "effect": _EFFECT}
-_QUEUE: Final = {
+_TOLERATION: Final = {"key": str, "operator": ("Equal", "Exists"), "value": str, "effect": _TAINT_EFFECTS}
+_CLUSTER_QUEUE_SCHEMA: Final = {
     **_QUOTAS,
     "admissionChecksStrategy": {"admissionChecks!": [{"name!": str, "onFlavors": [_NAME]}]},
     "admissionScope": {"admissionMode!": ("UsageBasedAdmissionFairSharing", "NoAdmissionFairSharing")},
@@ -42,14 +42,16 @@ _QUEUE: Final = {
         "withinClusterQueue": ("Never", "LowerPriority", "LowerOrNewerEqualPriority"),
     },
     "queueingStrategy": ("StrictFIFO", "BestEffortFIFO"),
-    "stopPolicy": _STOP,
+    "stopPolicy": _STOP_POLICIES,
 }
-_SPECS: Final[Mapping[str, Mapping[str, Any]]] = {
+_SPEC_SCHEMAS: Final[Mapping[str, Mapping[str, Any]]] = {
     "Cohort": {**_QUOTAS, "parentName": _NAME},
-    "LocalQueue": {**_WEIGHT, "clusterQueue!": _NAME, "stopPolicy": _STOP},
+    "LocalQueue": {**_WEIGHT, "clusterQueue!": _NAME, "stopPolicy": _STOP_POLICIES},
     "ResourceFlavor": {
         "nodeLabels": dict,
-        "nodeTaints": [{"key!": names.qualified_errors, "value": str, "effect!": _EFFECT, "timeAdded": str}],
+        "nodeTaints": [
+            {"key!": names.qualified_errors, "value": str, "effect!": _TAINT_EFFECTS, "timeAdded": str}
+        ],
         "tolerations": [{**_TOLERATION, "tolerationSeconds": int}],
         "topologyName": _NAME,
     },
@@ -65,25 +67,25 @@ _METADATA: Final = {"name!": _NAME, "namespace": names.dns_label_errors, "labels
 def schema_faults(manifest: Mapping[str, Any]) -> Iterator[FieldError]:
     """Unknown fields, missing ones, and wrong types and values. `manifest` has no nulls in objects."""
     is_old = manifest["apiVersion"].endswith("v1beta1")
-    spec = _SPECS.get(manifest["kind"]) or {
-        **_QUEUE,
+    spec = _SPEC_SCHEMAS.get(manifest["kind"]) or {
+        **_CLUSTER_QUEUE_SCHEMA,
         **({"cohort": _NAME, "admissionChecks": [str]} if is_old else {"cohortName": _NAME}),
         **({} if is_old else {"concurrentAdmissionPolicy": dict}),
         "flavorFungibility": {
             "preference": ("BorrowingOverPreemption", "PreemptionOverBorrowing"),
-            "whenCanBorrow": (*_SEARCH, "Borrow") if is_old else _SEARCH,
-            "whenCanPreempt": (*_SEARCH, "Preempt") if is_old else _SEARCH,
+            "whenCanBorrow": (*_FLAVOR_SEARCH_POLICIES, "Borrow") if is_old else _FLAVOR_SEARCH_POLICIES,
+            "whenCanPreempt": (*_FLAVOR_SEARCH_POLICIES, "Preempt") if is_old else _FLAVOR_SEARCH_POLICIES,
         },
     }
     whole = {"apiVersion": str, "kind": str, "metadata!": _METADATA, "spec": spec, "status": object}
-    return faults_against(manifest, whole, "")
+    return validate_against_schema(manifest, whole, "")
 
 
-def faults_against(value: Any, schema: Any, path: str) -> Iterator[FieldError]:
-    """Those of `value`, which is at `path`, against a schema."""
+def validate_against_schema(value: Any, schema: Any, path: str) -> Iterator[FieldError]:
+    """Yield the faults of `value`, which is at `path`, against `schema`."""
     wanted = type(schema) if isinstance(schema, dict | list) else schema if isinstance(schema, type) else str
     if wanted is not object and type(value) is not wanted:
-        yield faults.invalid(path, value, f"must be {_TYPES[wanted]}")
+        yield faults.invalid(path, value, f"must be {_TYPE_NAMES[wanted]}")
     elif isinstance(schema, dict):
         inside, known = path and f"{path}.", {name.rstrip("!"): each for name, each in schema.items()}
         for name in value:
@@ -93,18 +95,18 @@ def faults_against(value: Any, schema: Any, path: str) -> Iterator[FieldError]:
             if f"{name}!" in schema and value.get(name, []) == []:
                 yield faults.required(inside + name)
             elif name in value:
-                yield from faults_against(value[name], each, inside + name)
+                yield from validate_against_schema(value[name], each, inside + name)
     elif isinstance(schema, list):
         for index, each in enumerate(value):
-            yield from faults_against(each, schema[0], f"{path}[{index}]")
+            yield from validate_against_schema(each, schema[0], f"{path}[{index}]")
     elif isinstance(schema, tuple):
         yield from [] if value in schema else [faults.not_supported(path, value, schema)]
     elif not isinstance(schema, type):
         yield from (faults.invalid(path, value, rule) for rule in schema(value))
 
 
-def rule_faults(kind: str, spec: Mapping[str, Any]) -> Iterator[FieldError]:
-    """The rules between the fields of a `spec` that has the right schema and valid quantities."""
+def cross_field_faults(kind: str, spec: Mapping[str, Any]) -> Iterator[FieldError]:
+    """Yield the faults between the fields of a `spec` that has the right schema and valid quantities."""
     yield from _quota_faults(kind, spec)
     preemption, search = spec.get("preemption", {}), spec.get("flavorFungibility", {})
     policy = preemption.get("borrowWithinCohort", {}).get("policy", "Never")

@@ -1,4 +1,4 @@
-"""What can be said of a load's queues before a run: what is not modelled, and which jobs get no quota."""
+"""Checks of a load's queues before a run: what is not modelled, and which jobs can get no quota."""
 
 from bisect import bisect_right
 from collections.abc import Iterator
@@ -13,14 +13,14 @@ from ganger.domain.quota.stops import queue_stops, route_stops
 from ganger.domain.quota.tree import QuotaTree
 from ganger.plan.load import Load
 from ganger.plan.queues.jobs import QueuedJobs
-from ganger.plan.queues.objects import objects_over_time, route
+from ganger.plan.queues.objects import quota_objects_over_time, route_workload
 
-_PODS_READY = (
+_PODS_READY_NOTE = (
     "Kueue's waitForPodsReady (a job whose Pods wait for nodes keeps its quota, also after 30 minutes)"
 )
 """It is on by default, and no object shows its settings. Source: Kueue 0.19, apis/config/v1beta2."""
 
-_STOPS = {
+_STOP_MESSAGES = {
     "missing": "{kind} {name} does not exist",
     "held": "{kind} {name} has stopPolicy {value}",
     "namespaceNotSelected": "the namespaceSelector of {kind} {name} does not select the job's namespace",
@@ -28,18 +28,18 @@ _STOPS = {
 }
 
 
-def not_modelled(load: Load) -> list[str]:
-    """What the queues and the Workloads of `load` use and a run does not follow, and what it does instead."""
+def unmodelled_queue_features(load: Load) -> list[str]:
+    """Describe the Kueue features of `load` that a run does not model, and what it does instead."""
     if not load.queues:
         return []
-    found = [each for _, objects in objects_over_time(load) for each in _left_open(objects)]
+    found = [each for _, objects in quota_objects_over_time(load) for each in _unmodelled_settings(objects)]
     sets = (each for job in load.jobs if job.workload is not None for each in job.workload.pod_sets)
     if any(each.min_count not in (None, each.count) for each in sets):
         found.append("partial admission (a job waits for all its quota)")
-    return [*dict.fromkeys(found), _PODS_READY]
+    return [*dict.fromkeys(found), _PODS_READY_NOTE]
 
 
-def _left_open(objects: QuotaObjects) -> Iterator[str]:
+def _unmodelled_settings(objects: QuotaObjects) -> Iterator[str]:
     tree = QuotaTree(objects)
     stops = [stop for queue in objects.cluster_queues.values() for stop in queue_stops(tree, queue)]
     for local in objects.local_queues.values():
@@ -58,31 +58,31 @@ def _left_open(objects: QuotaObjects) -> Iterator[str]:
             yield "the topology of flavors (the scheduler places the Pods)"
 
 
-def never_admitted(load: Load) -> dict[int, str]:
-    """Why a job would get no quota even if nothing else ran, by its index in `load.jobs`.
+def inadmissible_job_reasons(load: Load) -> dict[int, str]:
+    """Return why each job would get no quota even if nothing else ran, by its index in `load.jobs`.
 
     The reason is that of the last queues. Jobs in place are not listed, and none is without queues.
     """
     jobs, reasons = QueuedJobs(load), {}
     times = [at for at, _ in jobs.versions]
     drafts = [QuotaDraft(QuotaTree(objects), None) for _, objects in jobs.versions]
-    known: dict[bytes, str | None] = {}
+    reason_cache: dict[bytes, str | None] = {}
     for number, job in enumerate(load.jobs if load.queues else ()):
-        if job.workload is not None and not job.is_in_place:
-            workload, first = jobs.workload(job, number), max(bisect_right(times, job.created_us) - 1, 0)
+        if job.workload is not None and not job.is_already_running:
+            workload, first = jobs.workload_of(job, number), max(bisect_right(times, job.created_us) - 1, 0)
             alike = msgspec.msgpack.encode((first, workload.namespace, workload.queue, workload.pod_sets))
-            if alike not in known:
-                is_hopeless = all(_refusal(draft, workload) for draft in drafts[first:])
-                known[alike] = _refusal(drafts[-1], workload) if is_hopeless else None
-            if reason := known[alike]:
+            if alike not in reason_cache:
+                is_hopeless = all(_inadmissible_reason(draft, workload) for draft in drafts[first:])
+                reason_cache[alike] = _inadmissible_reason(drafts[-1], workload) if is_hopeless else None
+            if reason := reason_cache[alike]:
                 reasons[number] = reason
     return reasons
 
 
-def _refusal(draft: QuotaDraft, workload: KueueWorkload) -> str | None:
-    queue, stops = route(draft.tree, workload)
+def _inadmissible_reason(draft: QuotaDraft, workload: KueueWorkload) -> str | None:
+    queue, stops = route_workload(draft.tree, workload)
     if queue is None or stops:
-        return _STOPS[stops[0].cause].format(**msgspec.structs.asdict(stops[0]))
+        return _STOP_MESSAGES[stops[0].cause].format(**msgspec.structs.asdict(stops[0]))
     if (bid := compute_bid(draft, workload, queue)).succeeds:
         return None
     if bid.choice.uncovered:

@@ -15,7 +15,7 @@ from ganger.domain.workloads.queues.kueue import queues
 from ganger.plan.load import CannotPlan, Load
 
 NO_NAMESPACE: Final = ""
-"""That of a Workload whose `queue` names a ClusterQueue, not a LocalQueue."""
+"""The namespace of a Workload whose `queue` names a ClusterQueue, not a LocalQueue."""
 
 _READERS: Final[dict[str, tuple[str, Callable[[Section], Any]]]] = {
     "ClusterQueue": ("cluster_queues", queues.read_cluster_queue),
@@ -26,21 +26,21 @@ _READERS: Final[dict[str, tuple[str, Callable[[Section], Any]]]] = {
 }
 
 
-def objects_over_time(load: Load) -> Iterator[tuple[int, QuotaObjects]]:
+def quota_objects_over_time(load: Load) -> Iterator[tuple[int, QuotaObjects]]:
     """The objects when the load begins, and after each change. Raises CannotPlan for an invalid one."""
-    known: dict[str, dict[str, Any]] = {field: {} for field, _ in _READERS.values()}
+    current: dict[str, dict[str, Any]] = {field: {} for field, _ in _READERS.values()}
     changes = sorted((each for each in load.queues if each.kind in _READERS), key=lambda each: each.at_us)
     since, last = load.begin_us, QuotaObjects()
     for at, together in groupby(changes, lambda each: max(each.at_us, load.begin_us)):
         for change in together:
             field, read = _READERS[change.kind]
-            known[field].pop(change.key, None)
+            current[field].pop(change.key, None)
             if change.manifest is not None:
                 try:
-                    known[field][change.key] = read(Section(msgspec.json.decode(change.manifest)))
+                    current[field][change.key] = read(Section(msgspec.json.decode(change.manifest)))
                 except ValueError as error:
                     raise CannotPlan(f"{change.kind} {change.key}: {error}") from error
-        fields: dict[str, Any] = {field: dict(sorted(each.items())) for field, each in known.items()}
+        fields: dict[str, Any] = {field: dict(sorted(each.items())) for field, each in current.items()}
         checks = {name: True for queue in fields["cluster_queues"].values() for name in queue.checks}
         objects = QuotaObjects(**fields, checks=checks, fair_sharing=load.fair_sharing)
         if objects != last:
@@ -50,8 +50,8 @@ def objects_over_time(load: Load) -> Iterator[tuple[int, QuotaObjects]]:
     yield since, last
 
 
-def route(tree: QuotaTree, workload: KueueWorkload) -> tuple[ClusterQueue | None, list[QueueStop]]:
-    """The Workload's ClusterQueue, and what stops it there. What the model leaves open stops nothing."""
+def route_workload(tree: QuotaTree, workload: KueueWorkload) -> tuple[ClusterQueue | None, list[QueueStop]]:
+    """Return the Workload's ClusterQueue, and what blocks it there. Unmodelled settings block nothing."""
     objects = tree.objects
     if workload.namespace == NO_NAMESPACE:
         queue = objects.cluster_queues.get(workload.queue)

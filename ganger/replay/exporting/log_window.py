@@ -18,7 +18,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.snapshots.codec import FORMAT, encode_state
 from ganger.domain.state.state import State
-from ganger.history.history import BOUND, NODE_DECIDED, attempt_of, newest_of
+from ganger.history.history import BOUND_EVENT_TYPES, NODE_ASSIGNMENT_TYPES, decode_attempt, newest_event_of
 from ganger.record.logged_gaps import gaps_by_kind
 from ganger.store.beginnings import Beginning, Start, StateLine
 from ganger.store.chain import LogHead
@@ -27,17 +27,17 @@ from ganger.why.explaining.explain import last_attempt_position
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import records_of
 
-_NEWEST_STAYS: Final = {Pod: {"Advised", "PodNominated", "PodPlaced", "PodUpdated"}, Group: {"Advised"}}
-"""Types of events in an observed cluster of which an object keeps the newest."""
+_CARRIED_TYPES: Final = {Pod: {"Advised", "PodNominated", "PodPlaced", "PodUpdated"}, Group: {"Advised"}}
+"""The event types in an observed cluster of which a window carries each object's newest."""
 
 
-def beginning_at(cluster: Cluster, position: int) -> Beginning | None:
+def window_beginning_at(cluster: Cluster, position: int) -> Beginning | None:
     """The beginning of a window whose first event comes after `position`; None for the whole log.
 
     Batches are not split, so the window may begin some events earlier. Raises Expired if the log does not
     contain the position.
     """
-    start = start_of_batch(cluster.log, position)
+    start = batch_boundary_before(cluster.log, position)
     if start == 0:
         return None
     state = cluster.state_at(start)
@@ -48,29 +48,29 @@ def beginning_at(cluster: Cluster, position: int) -> Beginning | None:
     begins = cluster.log.begins_after()
     if stored is None or begins > start:  # it was pruned in the meantime
         raise before_log_start_error(start, begins)
-    first = start_of(state, stored.hash)
+    first = build_window_start(state, stored.hash)
     return Beginning(first.head, first.line, carried)
 
 
-def start_of(state: State, chain_hash: bytes) -> Start:
+def build_window_start(state: State, chain_hash: bytes) -> Start:
     """The start of a window at `state`, whose last event has `chain_hash`."""
     line = StateLine(at=state.at, format=FORMAT, position=state.position, state=encode_state(state)).line
     return Start(LogHead(state.position, chain_hash, state.at), line)
 
 
-def whole_batches(log: EventLog, since: int | None, until: int | None) -> tuple[int, int | None]:
+def align_to_batches(log: EventLog, since: int | None, until: int | None) -> tuple[int, int | None]:
     """The position after which a window begins, and its last position; 0 and None: no limit."""
-    begin = 0 if since is None else start_of_batch(log, since)
-    return begin, None if until is None else end_of_batch(log, until)
+    begin = 0 if since is None else batch_boundary_before(log, since)
+    return begin, None if until is None else batch_boundary_after(log, until)
 
 
-def start_of_batch(log: EventLog, position: int) -> int:
+def batch_boundary_before(log: EventLog, position: int) -> int:
     """The last position up to `position` at which a batch ends."""
     following = log.get(position + 1)
     return position if following is None else decode_line(following.line).batch - 1
 
 
-def end_of_batch(log: EventLog, position: int) -> int:
+def batch_boundary_after(log: EventLog, position: int) -> int:
     """The first position from `position` on at which a batch ends."""
     for stored in log.read(position):
         if decode_line(stored.line).index == 0:
@@ -80,39 +80,39 @@ def end_of_batch(log: EventLog, position: int) -> int:
 
 def carried_positions(log: EventLog, state: State) -> list[int]:
     """The positions of the older events that explanations of the objects in `state` need."""
-    found: set[int] = set()
+    positions: set[int] = set()
     observed = state.observed is not None
     decided = any(log.events_of_type(ATTEMPT, until=state.position, limit=1))
     if observed:
-        found.update(first.position for first in log.read_positions([1]))  # its ClusterObserved
-        found.update(_lasting_gaps(log, state.position))
-        found.update(_observations(log, state))
+        positions.update(first.position for first in log.read_positions([1]))  # its ClusterObserved
+        positions.update(_open_gap_positions(log, state.position))
+        positions.update(_newest_observed_positions(log, state))
     for kind in KINDS:
         for record in records_of(state, kind.name).values():
-            found.add(record.manifest)
-            found.add(record.arrival)
+            positions.add(record.manifest)
+            positions.add(record.arrival)
     for objects in state.read_objects.values():
         for each in objects.values():
-            found.update((each.arrival, each.revision))
+            positions.update((each.arrival, each.revision))
     for entity in state.queue.entities.values():
-        found |= _attempts_of(entity)
-    found.update(since.position for since in state.absent.values())
-    found.discard(0)
+        positions |= _attempt_positions(entity)
+    positions.update(since.position for since in state.absent.values())
+    positions.discard(0)
     if decided:
-        found.update(_bindings(log, state), _last_attempts(log, state))
-        found.update(_repeated_attempts(log, sorted(found)))
-    return sorted(found)
+        positions.update(_binding_positions(log, state), _last_attempt_positions(log, state))
+        positions.update(_original_attempt_positions(log, sorted(positions)))
+    return sorted(positions)
 
 
-def _repeated_attempts(log: EventLog, positions: Sequence[int]) -> Iterator[int]:
-    """Where the findings are of those events that repeat an earlier attempt."""
+def _original_attempt_positions(log: EventLog, positions: Sequence[int]) -> Iterator[int]:
+    """Yield the positions of the earlier attempts whose findings these events repeat."""
     for first in range(0, len(positions), PAGE):
         for event in log.read_positions(positions[first : first + PAGE]):
-            if event.type == ATTEMPT and (same_as := attempt_of(event).same_as) is not None:
+            if event.type == ATTEMPT and (same_as := decode_attempt(event).same_as) is not None:
                 yield same_as
 
 
-def _lasting_gaps(log: EventLog, position: int) -> Iterator[int]:
+def _open_gap_positions(log: EventLog, position: int) -> Iterator[int]:
     """The events about gaps that have not ended for all their kinds at `position`."""
     lasting = {gap.since for _, gap in gaps_by_kind(log, position) if gap.until is None}
     for stored in log.history(CLUSTER, until=position):
@@ -121,8 +121,8 @@ def _lasting_gaps(log: EventLog, position: int) -> Iterator[int]:
             yield stored.position
 
 
-def _observations(log: EventLog, state: State) -> Iterable[int]:
-    """For each Pod and group, the newest observation of each sort.
+def _newest_observed_positions(log: EventLog, state: State) -> Iterable[int]:
+    """Return the position of the newest observation of each sort, for each Pod and group.
 
     A verdict that names no cause does not replace one that does.
     """
@@ -132,36 +132,36 @@ def _observations(log: EventLog, state: State) -> Iterable[int]:
     for subject, stored in log.histories(list(records), until=state.position):
         record = records[subject]
         if stored.type == VerdictObserved.__name__:
-            said = EVENT_READER.decode_event(stored.type, stored.line).payload
-            assert isinstance(said, VerdictObserved)
-            if said.subject == subject:
-                newest[subject, said.condition, said.status, names_no_cause(said)] = stored.position
-        elif stored.position > record.arrival and stored.type in _NEWEST_STAYS[type(record)]:
+            verdict = EVENT_READER.decode_event(stored.type, stored.line).payload
+            assert isinstance(verdict, VerdictObserved)
+            if verdict.subject == subject:
+                newest[subject, verdict.condition, verdict.status, names_no_cause(verdict)] = stored.position
+        elif stored.position > record.arrival and stored.type in _CARRIED_TYPES[type(record)]:
             newest[subject, stored.type] = stored.position
     return newest.values()
 
 
-def _attempts_of(entity: Entity) -> set[int]:
+def _attempt_positions(entity: Entity) -> set[int]:
     return {entity.last_attempt, entity.findings_at}
 
 
-def _bindings(log: EventLog, state: State) -> Iterator[int]:
+def _binding_positions(log: EventLog, state: State) -> Iterator[int]:
     """For each Pod on a node: the choice of that node, its attempt, and the binding if that came later."""
     pods = {pod.subject: pod for pod in state.pods.values() if pod.node is not None}
-    found: dict[str, list[int]] = {}
+    positions: dict[str, list[int]] = {}
     for subject, stored in log.histories(list(pods), until=state.position):
-        if stored.type in NODE_DECIDED and stored.position > pods[subject].arrival:
-            found[subject] = [stored.position, decode_line(stored.line).batch]
-        elif stored.type in BOUND and subject in found:
-            found[subject].append(stored.position)
-    return chain.from_iterable(found.values())
+        if stored.type in NODE_ASSIGNMENT_TYPES and stored.position > pods[subject].arrival:
+            positions[subject] = [stored.position, decode_line(stored.line).batch]
+        elif stored.type in BOUND_EVENT_TYPES and subject in positions:
+            positions[subject].append(stored.position)
+    return chain.from_iterable(positions.values())
 
 
-def _last_attempts(log: EventLog, state: State) -> Iterator[int]:
+def _last_attempt_positions(log: EventLog, state: State) -> Iterator[int]:
     """The last attempt of each pending Pod and each group."""
     for pod in state.pods.values():
         if pod.node is None and (position := last_attempt_position(state, "Pod", pod.key)):
             yield position
     for group in (*state.groups.values(), *state.composites.values()):
-        if attempt := newest_of(log, ATTEMPT, group.subject, after=group.arrival, until=state.position):
+        if attempt := newest_event_of(log, ATTEMPT, group.subject, after=group.arrival, until=state.position):
             yield attempt.position

@@ -2,7 +2,7 @@
 
 Changes from outside are rewritten, and every decision is repeated on them. It must be the same as the
 recorded one, except for names in texts, or the log is not exported. Attempts of another scheduler version
-cannot be repeated: their findings are rewritten, and their texts removed. The same holds for advice on a
+cannot be repeated: their findings are rewritten, and their texts removed. The same applies to advice on a
 moment before the log begins.
 """
 
@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import AbstractContextManager
 from typing import BinaryIO
 
-from ganger.advising.logged_advice import advice_in
+from ganger.advising.logged_advice import decode_advice
 from ganger.domain.errors import GangerError
 from ganger.domain.log.envelope import IMPORT, USER, Envelope, decode_line, encode_line
 from ganger.domain.log.envelope import SCHEDULER as SCHEDULER_ACTOR
@@ -28,8 +28,8 @@ from ganger.domain.redaction.redaction import Redactor, numerically_compared_key
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
-from ganger.replay.advise_again import AdviceAgain
-from ganger.replay.decide_again import DecisionsAgain, read_attempt
+from ganger.replay.advice_replayer import AdviceReplayer
+from ganger.replay.decision_replayer import DecisionReplayer, read_attempt
 from ganger.simulate.simulate import ACTOR as TRACE
 from ganger.store.beginning_rows import read_fork_origin
 from ganger.store.beginnings import Beginning, StateLine
@@ -41,7 +41,7 @@ from ganger.worker.controllers.manager import ACTOR as CONTROLLER_MANAGER
 from ganger.worker.kubelet import ACTOR as KUBELET
 from ganger.worker.podgc import ACTOR as PODGC
 
-Progress = Callable[[int], None]
+ProgressCallback = Callable[[int], None]
 Spool = Callable[[], AbstractContextManager[BinaryIO]]
 """Creates a temporary file."""
 
@@ -64,7 +64,7 @@ def redact_log(
     after: int = 0,
     carried: Sequence[int] = (),
     until: int | None = None,
-    progress: Progress | None = None,
+    progress: ProgressCallback | None = None,
 ) -> tuple[LogHead, dict[str, str]]:
     """Write the events after `after` up to `until` or the head, with pseudonyms.
 
@@ -72,7 +72,7 @@ def redact_log(
     positions of the events that a window carries. The frozen `log` is read twice from its first event on.
     Raises CannotRedact, and CorruptLog where the log is broken.
     """
-    saved = _saved_state(log)
+    saved = _initial_state(log)
     if after <= saved.position:
         after, carried = saved.position, [stored.position for stored in log.carried_events()]
     last = log.head().position if until is None else until
@@ -86,7 +86,7 @@ def redact_log(
     for stored in itertools.chain(log.carried_events(), log.read(saved.position, last)):
         payload = EVENT_READER.decode_event(stored.type, stored.line).payload
         if isinstance(payload, SchedulerConfigured) and payload.added_plugins:
-            raise _has_plugins(payload, stored.position)
+            raise _custom_plugins_error(payload, stored.position)
         collecting.redact_payload(payload)
         collector.pseudonymize(decode_line(stored.line).actor)
         numeric.update(numerically_compared_keys(payload))
@@ -96,7 +96,7 @@ def redact_log(
     redactor = ReadRedactor(Pseudonyms(codes), numeric, selected, for_gpus)
     writing = _RedactedLog(log, saved, redactor, after, frozenset(carried), last)
     with spool() as rows:
-        for row in writing.rows(progress):
+        for row in writing.redacted_rows(progress):
             rows.write(row)
         out.write(format_header_line(STREAM, writing.beginning, writing.head, redacted=True))
         out.writelines(format_start_lines(writing.beginning))
@@ -105,15 +105,15 @@ def redact_log(
     return writing.head, dict(codes)
 
 
-def _has_plugins(config: SchedulerConfigured, position: int) -> CannotRedact:
-    """Plugins of other packages read names, and would answer otherwise to pseudonyms."""
+def _custom_plugins_error(config: SchedulerConfigured, position: int) -> CannotRedact:
+    """Return the error for plugins of other packages: they read names, so pseudonyms change their answers."""
     return CannotRedact(
         f"the configuration at position {position} enables {', '.join(sorted(config.added_plugins))}, which"
         " cannot read pseudonyms: a log with plugins of your own cannot be exported with --redact"
     )
 
 
-def _saved_state(log: EventLog) -> State:
+def _initial_state(log: EventLog) -> State:
     """The State before the first event. Raises CannotRedact unless the carried events lead to it."""
     start = log.read_start()
     if start is None:
@@ -121,7 +121,7 @@ def _saved_state(log: EventLog) -> State:
     check_beginning(log)
     saved = decode_state(start.state.state)
     if saved.observed is None or not can_be_rebuilt(saved, _carried_events(log)):
-        raise _begins_late(log)
+        raise _saved_state_error(log)
     return saved
 
 
@@ -129,7 +129,7 @@ def _carried_events(log: EventLog) -> Iterator[Event]:
     return (EVENT_READER.decode_event(stored.type, stored.line) for stored in log.carried_events())
 
 
-def _begins_late(log: EventLog) -> CannotRedact:
+def _saved_state_error(log: EventLog) -> CannotRedact:
     """The error for a log that begins with a State which cannot be rebuilt."""
     begins = log.begins_after()
     with log.store.reading() as connection:
@@ -162,59 +162,58 @@ class _RedactedLog:
         self._last = last
         self._begins = saved.position
         self._state = rebuild_redacted_state(saved, _carried_events(log), redactor.redact_payload)
-        self._again = DecisionsAgain(self._state, log.events_of_type(ATTEMPT, until=last))
+        self._again = DecisionReplayer(self._state, log.events_of_type(ATTEMPT, until=last))
         logged = log.history(ALL_ADVICE, after=self._begins, until=last)
-        advice = ((each.position, redactor.redact_advice(advice_in(each))) for each in logged)
-        self._advice = AdviceAgain(self._state, advice)
+        advice = ((each.position, redactor.redact_advice(decode_advice(each))) for each in logged)
+        self._advice = AdviceReplayer(self._state, advice)
         self._expected: deque[Payload] = deque()
         self._batch: int | None = None
         self._may_differ = False
         """Whether earlier rules made the batch. Where it differs, it is written without its texts."""
 
-    def rows(self, progress: Progress | None) -> Iterator[bytes]:
-        """The lines of the file for the events after the beginning. The beginning is known after they were
-        read."""
+    def redacted_rows(self, progress: ProgressCallback | None) -> Iterator[bytes]:
+        """Yield the file's lines for the events after the beginning. This also sets `beginning`."""
         for stored in self._log.carried_events():
             payload = EVENT_READER.decode_event(stored.type, stored.line).payload
-            self._chained(stored, decode_line(stored.line), self._redactor.redact_payload(payload))
+            self._append_to_chain(stored, decode_line(stored.line), self._redactor.redact_payload(payload))
         self.head = LogHead(self._begins, self.head.hash, self._state.at)
         if 0 < self._begins == self._after:
-            self.beginning = self._begin()
+            self.beginning = self._build_beginning()
         checker = ChainChecker(self._log.head_before_start())
         for stored in self._log.read(self._begins, self._last):
-            self._again.look()
-            self._advice.look()
+            self._again.replay_due()
+            self._advice.replay_due()
             envelope = checker.check(stored)
-            line = self._chained(stored, envelope, self._rewritten(stored, envelope.batch))
+            line = self._append_to_chain(stored, envelope, self._redact_payload(stored, envelope.batch))
             fold(self._state, (EVENT_READER.decode_event(stored.type, line),))
             if stored.position == self._after:
-                self.beginning = self._begin()
+                self.beginning = self._build_beginning()
             if stored.position > self._after:
                 yield format_event_line(self.head.hash, line)
             if progress is not None and stored.position % _PROGRESS_EVERY == 0:
                 progress(stored.position)
         self._end_batch(self._last)
 
-    def _chained(self, stored: StoredEvent, envelope: Envelope, payload: Payload) -> bytes:
+    def _append_to_chain(self, stored: StoredEvent, envelope: Envelope, payload: Payload) -> bytes:
         """The line of `stored` with another `payload`. It becomes the head."""
-        made = draft_event(payload, actor=self._actor(envelope.actor), cause=envelope.cause)
+        made = draft_event(payload, actor=self._redact_actor(envelope.actor), cause=envelope.cause)
         line = encode_line(made, position=stored.position, batch=envelope.batch, at=stored.at)
         self.head = LogHead(stored.position, chained_hash(self.head.hash, line), stored.at)
         if stored.position in self._carried_at:
             self._carried.append(line)
         return line
 
-    def _rewritten(self, stored: StoredEvent, batch: int) -> Payload:
+    def _redact_payload(self, stored: StoredEvent, batch: int) -> Payload:
         payload = EVENT_READER.decode_event(stored.type, stored.line).payload
         redacted = self._redactor.redact_payload(payload)
         if isinstance(redacted, Advised):
-            return self._advised_again(stored.position, redacted)
+            return self._replay_advice(stored.position, redacted)
         if isinstance(payload, GroupAttempted):
             self._end_batch(stored.position)
             if not is_replayed_by_default(payload.scheduler):
                 return redacted
             self._batch, self._may_differ = batch, has_earlier_rules(payload.scheduler)
-            self._expected = deque(self._again.decisions(read_attempt(stored)))
+            self._expected = deque(self._again.expected_batch(read_attempt(stored)))
         elif batch != self._batch:
             self._end_batch(stored.position)
             return redacted
@@ -225,37 +224,37 @@ class _RedactedLog:
         if decided is not None and redact_messages(decided) == redacted:
             return decided
         if not self._may_differ:
-            raise self._differs(stored.position)
+            raise self._divergence_error(stored.position)
         self._end_batch(stored.position)
         return redacted
 
     def _end_batch(self, position: int) -> None:
         """Stop comparing. Raises CannotRedact if the repeated decision has more events."""
         if self._expected and not self._may_differ:
-            raise self._differs(position)
+            raise self._divergence_error(position)
         self._expected.clear()
         self._batch = None
 
-    def _advised_again(self, position: int, redacted: Advised) -> Advised:
+    def _replay_advice(self, position: int, redacted: Advised) -> Advised:
         again = self._advice.take(position)
         if not is_replayed_by_default(redacted.scheduler) or redacted.snapshot < self._begins:
             return redacted
         if again is not None and redact_messages(again) == redacted:
             return again
         if not has_earlier_rules(redacted.scheduler):
-            raise self._differs(position)
+            raise self._divergence_error(position)
         return redacted
 
-    def _differs(self, position: int) -> CannotRedact:
+    def _divergence_error(self, position: int) -> CannotRedact:
         return CannotRedact(
             f"position {position}: with pseudonyms, this decision differs from the recorded one;"
             " run `ganger replay` to see if it also differs without them"
         )
 
-    def _actor(self, actor: str) -> str:
+    def _redact_actor(self, actor: str) -> str:
         return actor if actor in _ACTORS else self._redactor.name(actor)
 
-    def _begin(self) -> Beginning:
+    def _build_beginning(self) -> Beginning:
         state = StateLine(
             at=self._state.at, format=FORMAT, position=self._after, state=encode_state(self._state)
         )

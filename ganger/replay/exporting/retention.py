@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 from ganger.domain.errors import GangerError
 from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import count_noun
-from ganger.replay.exporting.log_window import carried_positions, start_of, start_of_batch
+from ganger.replay.exporting.log_window import batch_boundary_before, build_window_start, carried_positions
 from ganger.store.chain import LogHead
 from ganger.store.retention.pruning import count_events_up_to, delete_pruned_rows, move_log_start
 from ganger.store.verify import Progress, verify_up_to
@@ -16,12 +16,12 @@ from ganger.worker.clocks import earliest_now
 from ganger.worker.cluster import Cluster
 
 PRUNES_PER_RETENTION: Final = 30
-"""A log that keeps 30 days is pruned once a day. Each time reads the history of every Pod."""
+"""A log that retains 30 days is pruned once a day. Each time reads the history of every Pod."""
 
 RETRY_S: Final = 300.0
 
 
-class Pruned(NamedTuple):
+class PruneResult(NamedTuple):
     """`removed` events are gone, and the log continues `base`. `carried` events up to `base` stay."""
 
     base: LogHead
@@ -29,7 +29,9 @@ class Pruned(NamedTuple):
     carried: int
 
 
-def prune(cluster: Cluster, until: int, *, dry_run: bool = False, progress: Progress | None = None) -> Pruned:
+def prune(
+    cluster: Cluster, until: int, *, dry_run: bool = False, progress: Progress | None = None
+) -> PruneResult:
     """Remove the events up to position `until`, except those that the objects of that moment need.
 
     Batches stay whole, and the newest one always stays. Raises CorruptLog, and does not cut the log, if
@@ -38,31 +40,31 @@ def prune(cluster: Cluster, until: int, *, dry_run: bool = False, progress: Prog
     log = cluster.log
     base = log.head_before_start()
     last = max(base.position, min(until, log.head().position - 1))
-    position = max(base.position, start_of_batch(log, last))
+    position = max(base.position, batch_boundary_before(log, last))
     stored = count_events_up_to(log, position)
     if not dry_run:
         delete_pruned_rows(log)  # what an earlier run has left must not be carried
     if position == base.position:
         left = count_events_up_to(log, position)
-        return Pruned(base, stored - left, left)
+        return PruneResult(base, stored - left, left)
     head = verify_up_to(log, position)
     state = cluster.state_at(position)
     carried = carried_positions(log, state)
     if not dry_run:
-        move_log_start(log, start_of(state, head.hash), carried, expected=base.position)
+        move_log_start(log, build_window_start(state, head.hash), carried, expected=base.position)
         delete_pruned_rows(log, progress)
-    return Pruned(head, stored - len(carried), len(carried))
+    return PruneResult(head, stored - len(carried), len(carried))
 
 
 @contextmanager
-def retaining(cluster: Cluster, retention_us: int, tell: Callable[[str], None]) -> Iterator[None]:
+def prune_in_background(cluster: Cluster, retention_us: int, notify: Callable[[str], None]) -> Iterator[None]:
     """Prune what is older than `retention_us` in another thread, now and from time to time.
 
-    `tell` gets a line for each result. A failure is tried again later.
+    `notify` gets a line for each result. A failure is tried again later.
     """
     stop = threading.Event()
     thread = threading.Thread(
-        target=_retain, args=(cluster, retention_us, tell, stop), name="retain", daemon=True
+        target=_run_prune_loop, args=(cluster, retention_us, notify, stop), name="retain", daemon=True
     )
     thread.start()
     try:
@@ -72,7 +74,9 @@ def retaining(cluster: Cluster, retention_us: int, tell: Callable[[str], None]) 
         thread.join(timeout=5)  # a long run ends with the process, which is safe
 
 
-def _retain(cluster: Cluster, retention_us: int, tell: Callable[[str], None], stop: threading.Event) -> None:
+def _run_prune_loop(
+    cluster: Cluster, retention_us: int, notify: Callable[[str], None], stop: threading.Event
+) -> None:
     every_s = max(1.0, retention_us / SECOND / PRUNES_PER_RETENTION)
     pause_s = 0.0
     while not stop.wait(pause_s):
@@ -80,8 +84,8 @@ def _retain(cluster: Cluster, retention_us: int, tell: Callable[[str], None], st
             pruned = prune(cluster, cluster.log.position_at(earliest_now(cluster.clock) - retention_us))
         except GangerError as error:
             pause_s = min(every_s, RETRY_S)
-            tell(f"the log was not pruned, next try in {pause_s:.0f}s: {error}")
+            notify(f"the log was not pruned, next try in {pause_s:.0f}s: {error}")
             continue
         pause_s = every_s
         if pruned.removed:
-            tell(f"pruned {count_noun(pruned.removed, 'event')} up to position {pruned.base.position}")
+            notify(f"pruned {count_noun(pruned.removed, 'event')} up to position {pruned.base.position}")

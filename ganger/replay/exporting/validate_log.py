@@ -47,7 +47,7 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import FORMAT, decode_state, encode_state
 from ganger.domain.state.state import State
 from ganger.history.history import attempt_in
-from ganger.replay.decide_again import read_attempt
+from ganger.replay.decision_replayer import read_attempt
 from ganger.replay.replay import ArchivedLog
 from ganger.store.beginnings import Start
 from ganger.store.chain import StoredEvent
@@ -55,26 +55,25 @@ from ganger.why.explaining.explain import explain
 from ganger.why.explaining.recorded_attempt import RecordedAttempt
 from ganger.worker.object_views import Record, as_api_object, manifest_in, record_of, records_of
 
-Progress = Callable[[int], None]
+ProgressCallback = Callable[[int], None]
 """Called with the position that was reached, from time to time."""
 
 _PROGRESS_EVERY = 1000
 
 
-def validate(log: ArchivedLog, progress: Progress | None = None) -> None:
-    """Read all of `log` as commands will. Raises CorruptLog, with the position, if an event cannot be
-    read."""
+def validate_log(log: ArchivedLog, progress: ProgressCallback | None = None) -> None:
+    """Read all of `log` as commands will. Raises CorruptLog with the position of an unreadable event."""
     start = log.beginning()
-    validation = _Validation(State() if start is None else _state_at(start), log.attempts())
+    validation = _LogValidator(State() if start is None else _decode_start_state(start), log.attempts())
     if start is not None:
-        validation.check_start(log.carried())
+        validation.check_carried_events(log.carried_events())
     for stored in log.events():
-        validation.take(stored)
+        validation.check_and_fold(stored)
         if progress is not None and stored.position % _PROGRESS_EVERY == 0:
             progress(stored.position)
 
 
-def _state_at(start: Start) -> State:
+def _decode_start_state(start: Start) -> State:
     """The State at which a window begins. Raises CorruptLog if its parts contradict each other."""
     body = start.state.state
     try:
@@ -98,7 +97,7 @@ def _state_at(start: Start) -> State:
     return state
 
 
-class _Validation:
+class _LogValidator:
     """Folds a log into `state` and checks each event before. `attempts` are those of the log."""
 
     def __init__(self, state: State, attempts: Iterable[StoredEvent]) -> None:
@@ -112,7 +111,7 @@ class _Validation:
                 early = self._early.setdefault(attempt.payload.snapshot, [])
                 early.append((attempt.position, attempt.payload.entity))
 
-    def check_start(self, carried: Iterable[StoredEvent]) -> None:
+    def check_carried_events(self, carried: Iterable[StoredEvent]) -> None:
         """Check the events that a window carries, and that none is missing to which its State refers."""
         records = {
             record.manifest: (kind.name, record)
@@ -124,18 +123,18 @@ class _Validation:
         missing = attempts | records.keys()
         seen: set[int] = set()
         for stored in carried:
-            with _naming(stored):
+            with _as_corrupt_log_error(stored):
                 event, envelope = (
                     EVENT_READER.decode_event(stored.type, stored.line),
                     decode_line(stored.line),
                 )
                 _check_envelope(event, envelope)
                 self._check_payload(event)
-                leads_to = _attempt_before(event, envelope)
+                leads_to = _explaining_attempt_position(event, envelope)
                 if leads_to is not None and leads_to not in seen:
                     raise CorruptLog(f"its attempt at position {leads_to} is missing")
                 if stored.position in records:
-                    _check_shown(event, *records[stored.position])
+                    _check_has_manifest(event, *records[stored.position])
                 if stored.position in attempts:
                     attempt_in(event)
             seen.add(stored.position)
@@ -146,19 +145,19 @@ class _Validation:
                 position=min(missing),
             )
 
-    def take(self, stored: StoredEvent) -> None:
+    def check_and_fold(self, stored: StoredEvent) -> None:
         """Check the next event and fold it. Raises CorruptLog."""
         for position, entity in self._early.pop(self._state.position, ()):
-            self._check_waits(entity, position)
-        with _naming(stored):
+            self._check_entity_queued(entity, position)
+        with _as_corrupt_log_error(stored):
             event = EVENT_READER.decode_event(stored.type, stored.line)
             _check_envelope(event, decode_line(stored.line))
             self._check_payload(event)
             if isinstance(event.payload, GroupAttempted) and event.payload.snapshot == self._state.position:
-                self._check_waits(event.payload.entity, event.position)
+                self._check_entity_queued(event.payload.entity, event.position)
             fold(self._state, (event,))
             if isinstance(event.payload, GroupAttempted) and event.payload.same_as is None:
-                self._explain(event.position, event.payload)
+                self._check_explainable(event.position, event.payload)
 
     def _check_payload(self, event: Event) -> None:
         match event.payload:
@@ -186,15 +185,15 @@ class _Validation:
             case unknown:
                 assert_never(unknown)
 
-    def _explain(self, position: int, attempt: GroupAttempted) -> None:
+    def _check_explainable(self, position: int, attempt: GroupAttempted) -> None:
         """Explain every object for which the newest attempt has findings."""
         recorded = RecordedAttempt(position, attempt, position, attempt)
-        for subject in _told_of(attempt):
+        for subject in _finding_subjects(attempt):
             kind, _, key = subject.partition("/")
             if record_of(self._state, kind, key) is not None:
                 explain(self._state, kind, key, now=self._state.at, attempt=recorded)
 
-    def _check_waits(self, name: str, position: int) -> None:
+    def _check_entity_queued(self, name: str, position: int) -> None:
         """Raise CorruptLog if the entity `name`, which was attempted at `position`, does not wait now."""
         entity = self._state.queue.entities.get(name)
         if entity is None or not (entity.is_pod or self._state.group_of(name)):
@@ -206,7 +205,7 @@ class _Validation:
 
 
 @contextmanager
-def _naming(stored: StoredEvent) -> Iterator[None]:
+def _as_corrupt_log_error(stored: StoredEvent) -> Iterator[None]:
     """Turn any error about `stored` into CorruptLog with its position."""
     try:
         yield
@@ -221,7 +220,7 @@ def _naming(stored: StoredEvent) -> Iterator[None]:
         raise CorruptLog(f"{stored.type} cannot be read: {reason}", position=stored.position) from error
 
 
-def _attempt_before(event: Event, envelope: Envelope) -> int | None:
+def _explaining_attempt_position(event: Event, envelope: Envelope) -> int | None:
     """The position of the attempt that explains `event`; None for most events."""
     match event.payload:
         case BindingCompleted() | PodNominated() | PodEvicted() | BindingFailed() | SchedulerConfigured():
@@ -238,7 +237,7 @@ def _attempt_before(event: Event, envelope: Envelope) -> int | None:
             assert_never(unknown)
 
 
-def _check_shown(event: Event, kind: str, record: Record) -> None:
+def _check_has_manifest(event: Event, kind: str, record: Record) -> None:
     """Raise CorruptLog if `event` does not have the manifest of `record`, whose kind is `kind`."""
     if kind_of(event.payload) != kind or getattr(event.payload, "key", None) != record.key:
         raise CorruptLog(f"expected the manifest of {kind} {record.key}")
@@ -255,7 +254,7 @@ def _check_envelope(event: Event, envelope: Envelope) -> None:
         raise CorruptLog(f"subjects: expected {', '.join(concerned)}, got {', '.join(envelope.subjects)}")
 
 
-def _told_of(attempt: GroupAttempted) -> dict[str, None]:
+def _finding_subjects(attempt: GroupAttempted) -> dict[str, None]:
     """The subjects of an attempt's findings: its groups, and a Pod of each shape that did not fit."""
     groups = (found.group for found in attempt.groups)
     pods = (f"Pod/{key}" for shape in attempt.shapes for key in shape.pods[:1])

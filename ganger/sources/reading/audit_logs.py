@@ -186,7 +186,7 @@ _PLURALS: Final = {
 
 
 def _format_plural_kind(resource: _Resource) -> str:
-    """Return a name such as `Pods` or `PodGroups of Volcano`."""
+    """Return a name such as `LoadPods` or `PodGroups of Volcano`."""
     kind = FOREIGN_GANGS.get(resource)
     adapter = None if kind is None else adapter_for_kind(resource[0], kind)
     return _PLURALS[resource] if adapter is None else f"{kind}s of {adapter.system}"

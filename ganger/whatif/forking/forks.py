@@ -7,26 +7,26 @@ from typing import BinaryIO, cast
 from ganger.domain.log.events import Event, GroupAttempted
 from ganger.domain.state.snapshots.codec import FORMAT, encode_state
 from ganger.domain.state.state import State
-from ganger.history.history import attempt_of
+from ganger.history.history import decode_attempt
 from ganger.history.times.moments import Moment
-from ganger.replay.exporting.log_window import beginning_at
+from ganger.replay.exporting.log_window import window_beginning_at
 from ganger.store.beginning_rows import Origin
 from ganger.store.branch import Branch, BranchSnapshots
 from ganger.store.chain import LogHead
 from ganger.store.files.archive import export_log
 from ganger.store.files.importing import import_log
 from ganger.store.log import ATTEMPT, EventLog
-from ganger.whatif.forking.record_again import RecordAgain
-from ganger.whatif.forking.requests_again import RequestsAgain
+from ganger.whatif.forking.record_replay import RecordReplayer
+from ganger.whatif.forking.request_replay import RequestReplayer
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
 from ganger.worker.cycle_worker import Limits, Worker, earliest
 
-_IN_MEMORY = 64 << 20
+_MAX_IN_MEMORY_BYTES = 64 << 20
 """A fork's log up to this size in bytes is not written to a temporary file when it is saved."""
 
 LIMITS = Limits(seconds=0.1)
-"""How often the deadline is checked."""
+"""The limits of one worker step, which set how often the deadline is checked."""
 
 
 class Fork:
@@ -43,38 +43,36 @@ class Fork:
             self.branch, BranchSnapshots(self.branch, body, format=FORMAT), clock=self.clock
         )
         has_record = parent.is_observed and moment.position < head
-        self.requests = (RecordAgain if has_record else RequestsAgain)(parent, self.cluster, head)
+        self.requests = (RecordReplayer if has_record else RequestReplayer)(parent, self.cluster, head)
         self.attempts = 0
         self._worker = Worker(self.cluster, limits=LIMITS)
-        self.cluster.listen(self._count)
+        self.cluster.listen(self._count_attempts)
 
     @property
     def state(self) -> State:
-        """The State of the fork."""
         return self.cluster.state
 
     @property
-    def keeps_waiting(self) -> bool:
+    def has_decision_due(self) -> bool:
         """Whether an entity is due to be scheduled."""
         due = self._worker.next_decision_time()
         return due is not None and due <= self.clock.now()
 
-    def work(self, attempts: int = LIMITS.decisions) -> bool:
+    def step_worker(self, attempts: int = LIMITS.decisions) -> bool:
         """Let nodes act if that is due, else make at most `attempts` attempts; False if nothing was due."""
         self._worker.limits = LIMITS._replace(decisions=attempts)
         return self._worker.step()
 
-    def ask(self) -> bool:
+    def replay_due_request(self) -> bool:
         """Make the next request if it is due; False if it is not."""
         asked = self.requests.next_due
         if asked is None or asked > self.clock.now():
             return False
-        self.requests.repeat()
+        self.requests.replay_next()
         return True
 
-    def next_act(self) -> int | None:
-        """The next time at which `work`, as last called, has something to do; None if only an event can cause
-        it."""
+    def next_worker_time(self) -> int | None:
+        """Return when `step_worker`, as last called, next has work; None if only an event can cause any."""
         return self._worker.next_due()
 
     @property
@@ -82,21 +80,20 @@ class Fork:
         """Whether nothing is left to come but timeouts of assumed Pods."""
         return self.requests.next_due is None and self._worker.next_progress_time() is None
 
-    def _count(self, _: State, events: Iterable[Event]) -> None:
+    def _count_attempts(self, _: State, events: Iterable[Event]) -> None:
         self.attempts += sum(isinstance(event.payload, GroupAttempted) for event in events)
 
 
-class Pace:
-    """The attempts in `log` after position `after` up to `until`, so that an unchanged fork makes them at the
-    same times."""
+class AttemptSchedule:
+    """The attempts in `log` after position `after` up to `until`. An unchanged fork repeats their times."""
 
     def __init__(self, log: EventLog, after: int, until: int) -> None:
         found = log.events_of_type(ATTEMPT, after=after, until=until)
-        self._attempts = map(attempt_of, found)
+        self._attempts = map(decode_attempt, found)
         self._next = next(self._attempts, None)
         self._passed = 0
 
-    def turn(self, fork: Fork) -> int | None:
+    def next_attempt_time(self, fork: Fork) -> int | None:
         """The time of the next attempt of `fork` in the log; None if a request comes first, or there is
         none."""
         while self._next is not None and self._passed < fork.attempts:
@@ -107,17 +104,17 @@ class Pace:
         attempt, request = self._next, fork.requests.next_position
         return attempt.at if request is None or attempt.snapshot < request else None
 
-    def is_over(self, fork: Fork) -> bool:
+    def is_exhausted(self, fork: Fork) -> bool:
         """Whether `fork` has reached the end of the log."""
-        return self.turn(fork) is None and fork.requests.next_position is None
+        return self.next_attempt_time(fork) is None and fork.requests.next_position is None
 
 
-def pace_of(parent: Cluster, after: int, until: int) -> Pace | None:
-    """The pace of `parent` between two positions; None for a record, which has no attempts to wait for."""
-    return None if parent.is_observed else Pace(parent.log, after, until)
+def attempt_schedule_of(parent: Cluster, after: int, until: int) -> AttemptSchedule | None:
+    """Return the attempts of `parent` between two positions; None for a record, which has none."""
+    return None if parent.is_observed else AttemptSchedule(parent.log, after, until)
 
 
-def keep(fork: Fork, name: str) -> LogHead:
+def save_fork(fork: Fork, name: str) -> LogHead:
     """Save `fork` as the stream `name` in the parent's store; return its head.
 
     The stream begins with the State at the fork and the events to which it refers. It also has the parent's
@@ -125,14 +122,14 @@ def keep(fork: Fork, name: str) -> LogHead:
     """
     branch = fork.branch
     origin = Origin(branch.trunk.stream, branch.base.position, branch.base.hash)
-    with SpooledTemporaryFile(max_size=_IN_MEMORY) as file:
+    with SpooledTemporaryFile(max_size=_MAX_IN_MEMORY_BYTES) as file:
         out = cast(BinaryIO, file)
-        export_log(branch, out, beginning=beginning_at(fork.cluster, branch.base.position))
+        export_log(branch, out, beginning=window_beginning_at(fork.cluster, branch.base.position))
         file.seek(0)
         return import_log(branch.store, name, out, origin=origin)
 
 
-def forks_of(parent: Cluster, moment: Moment, count: int, *, head: int) -> list[Fork]:
+def create_forks(parent: Cluster, moment: Moment, count: int, *, head: int) -> list[Fork]:
     """`count` forks of `parent`, whose log is taken to end at `head`, at one moment, the end of a batch.
 
     Raises Expired.
@@ -146,10 +143,10 @@ def forks_of(parent: Cluster, moment: Moment, count: int, *, head: int) -> list[
 def advance_together(
     forks: Sequence[Fork],
     *,
-    pace: Pace | None = None,
+    pace: AttemptSchedule | None = None,
     until: int | None = None,
-    late: Callable[[], bool] = lambda: False,
-    enough: Callable[[], bool] = lambda: False,
+    is_past_deadline: Callable[[], bool] = lambda: False,
+    should_stop: Callable[[], bool] = lambda: False,
 ) -> bool:
     """Run `forks`, whose clocks are equal, from one due step to the next until nothing is due.
 
@@ -157,19 +154,19 @@ def advance_together(
     after the requests that these had seen. In the log, entities may have waited because the worker was busy
     or stopped. The other forks then wait, too.
 
-    Ends at `until` (microseconds) if that comes first. Returns False if `late` returned True before. It is
-    called between steps, so all forks have then reached the same time. `enough` is called whenever all
-    that is due at one time is done, and ends the run if it returns True.
+    Ends at `until` (microseconds) if that comes first. Returns False if `is_past_deadline` returned True
+    before. It is called between steps, so all forks have then reached the same time. `should_stop` is called
+    whenever all that is due at one time is done, and ends the run if it returns True.
     """
     while True:
-        moved = _step(forks, pace)
-        if late():
+        moved = _step_forks(forks, pace)
+        if is_past_deadline():
             return False
         if moved:
             continue
-        if enough():
+        if should_stop():
             return True
-        due = _next_due(forks, pace)
+        due = _next_due_time(forks, pace)
         target = due if until is None else until if due is None else min(due, until)
         if target is None or (until is None and _only_timeouts_are_left(forks)):
             return True
@@ -179,34 +176,34 @@ def advance_together(
             return True
 
 
-def _step(forks: Sequence[Fork], pace: Pace | None) -> bool:
+def _step_forks(forks: Sequence[Fork], pace: AttemptSchedule | None) -> bool:
     """Do the next due step in each fork; False if there was none."""
     first, *others = forks
-    if pace is None or pace.is_over(first):
-        return _any(fork.ask() or fork.work() for fork in forks)
-    turn = pace.turn(first)
+    if pace is None or pace.is_exhausted(first):
+        return _eager_any(fork.replay_due_request() or fork.step_worker() for fork in forks)
+    turn = pace.next_attempt_time(first)
     has_turn = turn is not None and turn <= first.clock.now()
-    if _any(fork.work(int(has_turn)) for fork in forks):
+    if _eager_any(fork.step_worker(int(has_turn)) for fork in forks):
         return True
-    if not first.keeps_waiting and _any(fork.work() for fork in others):
+    if not first.has_decision_due and _eager_any(fork.step_worker() for fork in others):
         return True
-    return (turn is None or has_turn) and _any(fork.ask() for fork in forks)
+    return (turn is None or has_turn) and _eager_any(fork.replay_due_request() for fork in forks)
 
 
-def _next_due(forks: Sequence[Fork], pace: Pace | None) -> int | None:
-    """The next time at which `_step` has something to do; None: never."""
+def _next_due_time(forks: Sequence[Fork], pace: AttemptSchedule | None) -> int | None:
+    """The next time at which `_step_forks` has something to do; None: never."""
     first, *_ = forks
-    turn = None if pace is None else pace.turn(first)
+    turn = None if pace is None else pace.next_attempt_time(first)
     waits = turn is not None and turn > first.clock.now()
     # In forks of a record, the same Pod can end at different times.
     request = earliest(*(fork.requests.next_due for fork in forks))
-    return earliest(turn if waits else request, *(fork.next_act() for fork in forks))
+    return earliest(turn if waits else request, *(fork.next_worker_time() for fork in forks))
 
 
 def _only_timeouts_are_left(forks: Sequence[Fork]) -> bool:
     return any(fork.state.assumed for fork in forks) and all(fork.has_settled for fork in forks)
 
 
-def _any(moved: Iterable[bool]) -> bool:
+def _eager_any(moved: Iterable[bool]) -> bool:
     """Whether any of `moved` is true. All items are evaluated."""
     return bool(sum(moved))

@@ -100,20 +100,20 @@ class OutcomeTracker:
         """The nodes that were deleted, by the Pods that are still on them."""
         self._touched: set[str] = set()
         self._unexplained = dict(_unexplained_refusals(fork.state))
-        for pod in _waiting(fork.state):
-            self._begin(_entity(pod.group, pod.key), pod.queued_us)
-        fork.cluster.listen(self._observe)
+        for pod in _pending_pods(fork.state):
+            self._record_wait_start(_entity_name(pod.group, pod.key), pod.queued_us)
+        fork.cluster.listen(self._on_events)
 
-    def concerned(self) -> set[str]:
+    def affected_entities(self) -> set[str]:
         """Every entity that waits, or that had an event."""
-        return self._touched | {_entity(pod.group, pod.key) for pod in _waiting(self._fork.state)}
+        return self._touched | {_entity_name(pod.group, pod.key) for pod in _pending_pods(self._fork.state)}
 
-    def of(self, entity: str) -> EntityOutcome | None:
-        """What happened to `entity` so far; None if it never existed."""
+    def outcome_of(self, entity: str) -> EntityOutcome | None:
+        """Return the outcome of `entity` so far; None if it never existed."""
         state, now = self._fork.state, self._fork.clock.now()
         kind, _, key = entity.partition("/")
         exists = key in (state.groups if kind == POD_GROUP else state.pods)
-        pods = _pods(state, kind, key)
+        pods = _unfinished_pods(state, kind, key)
         if not (exists or pods or entity in self._touched):
             return None
         if exists:
@@ -123,9 +123,9 @@ class OutcomeTracker:
         bound = {pod.key: pod.node for pod in pods if pod.node is not None and pod.assumed is None}
         started, began = self._started.get(entity), self._began.get(entity)
         left = [Orphan(pod=key, node=self._left[key], ended=None) for key in bound if key in self._left]
-        unread = self.unread_for(entity)
+        unread = self.unread_kinds_for(entity)
         return EntityOutcome(
-            verdict=CANNOT_TELL if unread or self.placed_despite(entity) else str(verdict),
+            verdict=CANNOT_TELL if unread or self.unmodelled_reasons_for(entity) else str(verdict),
             pods=len(pods),
             bound=len(bound),
             started=None if started is None else rfc3339_micro(started),
@@ -136,7 +136,7 @@ class OutcomeTracker:
             unread=unread,
         )
 
-    def unread_for(self, entity: str) -> tuple[str, ...]:
+    def unread_kinds_for(self, entity: str) -> tuple[str, ...]:
         """The kinds that were not read, and that may refuse the Pods of `entity` which the fork has bound."""
         state = self._fork.state
         if state.observed is None:
@@ -144,36 +144,36 @@ class OutcomeTracker:
         placed = [state.pods[key] for key in self._nodes.get(entity, ()) if key in state.pods]
         return tuple(kind.name for kind in unread_kinds(state, placed))
 
-    def placed_despite(self, entity: str) -> tuple[str, ...]:
-        """If the fork has bound Pods of `entity`: the reasons of its scheduler which ganger does not find."""
+    def unmodelled_reasons_for(self, entity: str) -> tuple[str, ...]:
+        """Return the real scheduler's reasons that ganger does not find, if the fork has bound `entity`."""
         return self._unexplained.get(entity, ()) if self._nodes.get(entity) else ()
 
-    def _observe(self, state: State, events: Iterable[Event]) -> None:
+    def _on_events(self, state: State, events: Iterable[Event]) -> None:
         for event in events:
             match event.payload:
                 case PodAdded() as added:
-                    self._begin(_entity(added.group, added.key), event.at)
+                    self._record_wait_start(_entity_name(added.group, added.key), event.at)
                 case PodUpdated() | PodDeleted() as changed:
-                    entity = self._touch(changed.group, changed.key)
+                    entity = self._mark_affected(changed.group, changed.key)
                     if changed.key in self._left:
-                        self._follow_orphan(state.pods.get(changed.key), changed.key, entity, event.at)
+                        self._record_orphan_end(state.pods.get(changed.key), changed.key, entity, event.at)
                 case PodGroupAdded() | PodGroupUpdated() | PodGroupDeleted() as group:
-                    self._touch(group.key, "")
+                    self._mark_affected(group.key, "")
                 case PodBound() as bound:
-                    entity = self._touch(bound.group, bound.pod)
+                    entity = self._mark_affected(bound.group, bound.pod)
                     self._started.setdefault(entity, event.at)
                     self._nodes.setdefault(entity, {})[bound.pod] = bound.node
                 case NodeDeleted() as gone:
                     for pod in state.pods.values():
                         if pod.node == gone.key and pod.deletion is None and not pod.terminal:
-                            self._touch(pod.group, pod.key)
+                            self._mark_affected(pod.group, pod.key)
                             self._left[pod.key] = gone.key
                 case NodeAdded() as back:
                     self._left = {pod: node for pod, node in self._left.items() if node != back.key}
                 case BindingFailed() as failed:
-                    self._nodes.get(self._touch(failed.group, failed.pod), {}).pop(failed.pod, None)
+                    self._nodes.get(self._mark_affected(failed.group, failed.pod), {}).pop(failed.pod, None)
                 case PodEvicted() as evicted:
-                    entity = self._touch(evicted.group, evicted.pod)
+                    entity = self._mark_affected(evicted.group, evicted.pod)
                     self._nodes.get(entity, {}).pop(evicted.pod, None)
                     self._left.pop(evicted.pod, None)
                     self._evicted.setdefault(entity, []).append(
@@ -191,7 +191,7 @@ class OutcomeTracker:
                 case other if isinstance(other, ClaimChange | ObservedPayload | Setback):
                     pass
 
-    def _follow_orphan(self, pod: Pod | None, key: str, entity: str, at: int) -> None:
+    def _record_orphan_end(self, pod: Pod | None, key: str, entity: str, at: int) -> None:
         """Record the end of a Pod on a deleted node, unless it was deleted by a request."""
         if pod is None or pod.terminal:
             orphan = Orphan(pod=key, node=self._left.pop(key), ended=rfc3339_micro(at))
@@ -199,22 +199,21 @@ class OutcomeTracker:
         elif pod.deletion is not None:
             del self._left[key]
 
-    def _begin(self, entity: str, at: int) -> None:
+    def _record_wait_start(self, entity: str, at: int) -> None:
         self._touched.add(entity)
         self._began[entity] = min(at, self._began.get(entity, at))
 
-    def _touch(self, group: str | None, pod: str) -> str:
-        entity = _entity(group, pod)
+    def _mark_affected(self, group: str | None, pod: str) -> str:
+        entity = _entity_name(group, pod)
         self._touched.add(entity)
         return entity
 
 
-def _entity(group: str | None, pod: str) -> str:
+def _entity_name(group: str | None, pod: str) -> str:
     return f"Pod/{pod}" if group is None else f"{POD_GROUP}/{group}"
 
 
-def _pods(state: State, kind: str, key: str) -> list[Pod]:
-    """The Pods of an entity that have not ended."""
+def _unfinished_pods(state: State, kind: str, key: str) -> list[Pod]:
     if kind != POD_GROUP:
         pod = state.pods.get(key)
         return [] if pod is None or pod.terminal else [pod]
@@ -223,15 +222,15 @@ def _pods(state: State, kind: str, key: str) -> list[Pod]:
 
 
 def _unexplained_refusals(state: State) -> Iterator[tuple[str, tuple[str, ...]]]:
-    """What has volumes and room, but is refused by an observed scheduler for reasons that are not judged."""
+    """Yield entities with volumes and room that the real scheduler refuses, with its unmodelled reasons."""
     for entity in state.queue.entities.values() if state.observed is not None else ():
         pods = [pod for pod in state.pending_of(entity) if pod.spec.volumes is not None]
         reasons = unjudged_reasons_for(state, pods, (pod.condition.message for pod in pods if pod.condition))
         advice = advice_on_entity(state, entity, state.at) if reasons and entity.gate is None else None
         if advice is not None and advice.agreement != AGREES:
-            yield from ((_entity(pod.group, pod.key), reasons) for pod in pods)
+            yield from ((_entity_name(pod.group, pod.key), reasons) for pod in pods)
 
 
-def _waiting(state: State) -> Iterator[Pod]:
+def _pending_pods(state: State) -> Iterator[Pod]:
     for entity in state.queue.entities.values():
         yield from state.pending_of(entity)

@@ -12,7 +12,7 @@ from ganger.domain.findings.finding import Effect, Finding, Stage
 from ganger.domain.findings.phrase import join_phrases
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.quota.answers import Admission
-from ganger.history.wait import Wait, wait_of
+from ganger.history.wait import WaitSummary, summarize_wait
 from ganger.why.answer.conclusions import Comparison, Conclusions
 from ganger.why.answer.outlook import wait_history_of_case
 from ganger.why.answer.status import GANG_QUEUE_CODES, first_finding_with_code, status_of
@@ -37,11 +37,11 @@ def conclusions_of(case: Case, remedied: RemedyResults) -> Conclusions:
     """Build the Conclusions for a case. At level 0 they lack the wait and Kueue's admission."""
     findings, started = remedied.findings, has_started(case, remedied.findings)
     analysis = _analysis_without_pods(case) if case.unit is None else case.unit.analysis
-    status, admission, wait = status_of(case, analysis, findings), _kueue_admission(case), Wait()
+    status, admission, wait = status_of(case, analysis, findings), _kueue_admission(case), WaitSummary()
     if case.level and case.record is not None and not is_finished_or_remote(case):
         has_nodes = status.verdict is VerdictKind.WAITING_ON_BINDING
         wait = (
-            wait_of(case.cluster, case.state, case.record, has_nodes=True)
+            summarize_wait(case.cluster, case.state, case.record, has_nodes=True)
             if has_nodes
             else case.cached(wait_history_of_case)
         )

@@ -23,7 +23,7 @@ from ganger.domain.findings.phrase import Audience, Phrase, join_phrases
 from ganger.domain.findings.shown import JobCounts, ShownAdmission, render_finding, render_warnings
 from ganger.domain.kube.wording import HIDDEN
 from ganger.domain.quota.answers import Admission
-from ganger.history.wait import Wait
+from ganger.history.wait import WaitSummary
 from ganger.why.answer.explanation import AppliedRules, Explanation, SchedulerVerdict
 from ganger.why.answer.shown_remedies import helpful_changes
 from ganger.why.case.warnings import ObjectWarning
@@ -100,7 +100,7 @@ class Conclusions:
     outlook: Outlook | UnsetType = UNSET
     comparison: Comparison = Comparison()
     admission: Admission | None = None
-    wait: Wait = field(default_factory=Wait)
+    wait: WaitSummary = field(default_factory=WaitSummary)
     before: "Conclusions | None" = None
     titles: dict[str, str] = field(default_factory=dict)
 

@@ -24,7 +24,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.kube.wording import by_count, count_noun, ordinal
 from ganger.domain.state.deadlines import latest_end
 from ganger.domain.state.objects import Pod
-from ganger.history.wait import Wait, wait_of
+from ganger.history.wait import WaitSummary, summarize_wait
 from ganger.why.case.case import Case
 from ganger.why.case.kueue.lookup import queued_workload
 from ganger.why.checks.awaited.ending_jobs import (
@@ -206,9 +206,9 @@ def _with_deadline_warning(case: Case, wait: Remedy) -> Remedy:
     )
 
 
-def wait_history_of_case(case: Case) -> Wait:
+def wait_history_of_case(case: Case) -> WaitSummary:
     """Return the wait of the job's Pod or group, with those that have overtaken it."""
-    return Wait() if case.record is None else wait_of(case.cluster, case.state, case.record)
+    return WaitSummary() if case.record is None else summarize_wait(case.cluster, case.state, case.record)
 
 
 def _describe_overtakers(case: Case, main: Finding) -> str:

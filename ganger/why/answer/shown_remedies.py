@@ -11,7 +11,7 @@ from ganger.domain.findings.phrase import Audience, Ref, refs_in
 from ganger.domain.kube.ages import format_duration
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun, format_gpus, gpu_noun
-from ganger.history.wait import MOST_LISTED
+from ganger.history.wait import MAX_LISTED_JOBS
 from ganger.why.answer.explanation import HelpfulChange
 
 
@@ -38,7 +38,7 @@ def _to_helpful_change(remedy: Remedy, audience: Audience) -> HelpfulChange:
         loses=tuple(each for each in remedy.loses if audience.sees(each.subject)),
         gains=tuple(filter(audience.sees, remedy.gains)),
         others=_describe_side_effects(remedy, audience),
-        rivals=tuple(map(audience.mask_subject, remedy.rivals[:MOST_LISTED])),
+        rivals=tuple(map(audience.mask_subject, remedy.rivals[:MAX_LISTED_JOBS])),
         caveat=audience.render(remedy.caveat),
         then_waits=remedy.then_waits,
         for_job=remedy.for_job or UNSET,

@@ -5,7 +5,7 @@ from dataclasses import replace
 
 from msgspec import structs
 
-from ganger.advising.not_judged import in_words
+from ganger.advising.not_judged import describe_unjudged_factor
 from ganger.advising.unjudged_reasons import kind_of_reason
 from ganger.domain.describing.figures import CauseKind, Gate, LogMoment, VerdictKind
 from ganger.domain.describing.next_try import describe_shortfall
@@ -186,7 +186,7 @@ def _not_refused_status(
             )
     elif unit.standing is SchedulingState.FITS and (reasons := reported.unjudged_reasons):
         kind, pods = kind_of_reason(reasons[0]), tuple(pod.name for pod in unit.pods)
-        guess = (f"probably {in_words(kind.value)}: {', '.join(reasons)}",)
+        guess = (f"probably {describe_unjudged_factor(kind.value)}: {', '.join(reasons)}",)
         cause = RootCause(kind=kind, path=(unit.record.subject,), clauses=(guess,), pods=pods)
         return replace(status, cause=cause)
     return status

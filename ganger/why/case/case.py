@@ -6,7 +6,7 @@ from functools import cached_property
 from itertools import chain
 from typing import Any, Final, TypeVar, cast
 
-from ganger.advising.scheduler_verdicts import Refusal
+from ganger.advising.scheduler_verdicts import SchedulerRefusal
 from ganger.domain.errors import Refused
 from ganger.domain.findings.edits import Edit, RecreateObjects
 from ganger.domain.findings.finding import Quoted
@@ -85,7 +85,7 @@ class Case:
         )
 
     @property
-    def refusal(self) -> Refusal | None:
+    def refusal(self) -> SchedulerRefusal | None:
         """Return why another scheduler or a queue refuses `record`; None if none reports that."""
         return None if self.unit is None else self.unit.reported.refusal
 

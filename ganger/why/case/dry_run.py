@@ -5,11 +5,11 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from ganger.advising.not_judged import UNREAD_GROUP, UNREAD_NODES, topology_alias, unread_fields
+from ganger.advising.not_judged import UNREAD_GROUP, UNREAD_NODES, find_topology_alias, unjudged_gang_fields
 from ganger.advising.scheduler_verdicts import (
-    messages_about,
+    refusal_messages,
 )
-from ganger.advising.unread_objects import unread_nodes, was_read
+from ganger.advising.unread_objects import unread_nodes, was_ever_in_log
 from ganger.domain.describing.figures import format_subject
 from ganger.domain.state.queue import Lane
 from ganger.why.case.past_cluster import PastCluster
@@ -87,7 +87,7 @@ class DryRunCycle:
         found = self.refusal_analysis if opinion is self.opinion else self._analyze_opinion(opinion)
         messages = [
             *self.reported.messages,
-            *(messages_about(self.cluster, self.state, self.group) if self.group else ()),
+            *(refusal_messages(self.cluster, self.state, self.group) if self.group else ()),
         ]
         is_word_for_word = bool(found.summary) and any(each.startswith(found.summary) for each in messages)
         return is_word_for_word or is_same_cause(found.cause, messages)
@@ -102,7 +102,12 @@ class DryRunCycle:
             lacks_group = (
                 entity is not None and entity.gate is not None and entity.gate.lane is Lane.INCOMPLETE
             )
-            if entity and lacks_group and self.reported.refusal and not was_read(cluster, state, entity.name):
+            if (
+                entity
+                and lacks_group
+                and self.reported.refusal
+                and not was_ever_in_log(cluster, state, entity.name)
+            ):
                 return UnknownReason(
                     f"{format_subject(entity.name)} was not read. Save the groups, too", (UNREAD_GROUP,)
                 )
@@ -111,7 +116,7 @@ class DryRunCycle:
             return UnknownReason(nodes.text, (UNREAD_NODES,))
         if self.opinion.judged or self.reported.system is None:
             return None
-        if level := topology_alias(state, self.reported.system, self.group):
+        if level := find_topology_alias(state, self.reported.system, self.group):
             kind = self.reported.system.topology_aliases
             text = f"no node has the label {level}, but a {kind}, which is not read, may have it as an alias"
             return UnknownReason(text, (kind,))
@@ -123,7 +128,7 @@ class DryRunCycle:
         if not self.state.others_decide:
             return False
         return bool(
-            unread_fields(self.state, self.unit.manifest_of, self.group, self.unit.pods, all_fit=False)
+            unjudged_gang_fields(self.state, self.unit.manifest_of, self.group, self.unit.pods, all_fit=False)
         )
 
     @property
@@ -132,7 +137,9 @@ class DryRunCycle:
         if not self.state.others_decide:
             return None
         all_fit = self.opinion is not None and self.opinion.decision.binds_all
-        names = unread_fields(self.state, self.unit.manifest_of, self.group, self.unit.pods, all_fit=all_fit)
+        names = unjudged_gang_fields(
+            self.state, self.unit.manifest_of, self.group, self.unit.pods, all_fit=all_fit
+        )
         names = [each for each in names if self.opinion is None or each not in self.opinion.judged]
         return (
             UnknownReason(f"it does not model {' and '.join(names)}, which may decide", tuple(names))

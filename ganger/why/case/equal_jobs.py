@@ -10,7 +10,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import astuple, replace
 
-from ganger.advising.scheduler_verdicts import HasManifests, is_labelled
+from ganger.advising.scheduler_verdicts import HasManifests, is_declared_by_labels
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.log.events import GroupAttempted
 from ganger.domain.scheduling.gpu.avoided_nodes import refusals_of
@@ -70,7 +70,7 @@ def _all_pods_wait(case: Case, unit: SchedulingUnit, manifests: HasManifests) ->
         return not job.groups
     if group.kind != POD_GROUP.name or group.parent or group.followers or group.task_minimums:
         return False
-    return job.groups == (group,) and (not group.foreign or is_labelled(manifests, group))
+    return job.groups == (group,) and (not group.foreign or is_declared_by_labels(manifests, group))
 
 
 def _waits_in_kueue(case: Case, unit: SchedulingUnit) -> bool:

@@ -1,6 +1,6 @@
 """The cluster's names for the groups that ganger makes of other systems' gangs, and for their minimum."""
 
-from ganger.advising.scheduler_verdicts import system_of
+from ganger.advising.scheduler_verdicts import gang_system_adapter
 from ganger.domain.findings.phrase import Phrase, Ref
 from ganger.domain.state.objects import POD_GROUP, Group
 from ganger.why.case.case import Case
@@ -9,7 +9,7 @@ from ganger.why.case.case import Case
 def third_party_object_of(case: Case, group: Group) -> Ref | None:
     """The object of another system that `group` is, or is a subgroup of; None if there is no such object."""
     root = case.state.forest.ancestor_chain(group.kind, group.key).root or group
-    system = system_of(case.trial(), root)
+    system = gang_system_adapter(case.trial(), root)
     if system is None or not system.kinds:
         return None
     return Ref(min(system.kinds)[1], root.namespace, _original_object_name(case, root))

@@ -8,7 +8,7 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from ganger.advising.scheduler_verdicts import is_labelled, system_of
+from ganger.advising.scheduler_verdicts import gang_system_adapter, is_declared_by_labels
 from ganger.domain.findings.commands import kubectl_delete, kubectl_replace_fields, kubectl_set_field
 from ganger.domain.findings.edits import ChangeObject, DeleteObject, Edit, Manifest
 from ganger.domain.findings.finding import Remedy
@@ -138,7 +138,7 @@ def lower_at_source_remedy(case: Case, remedy: Remedy) -> Remedy | None:
     words = ("lower ", *where, f" from {group.min_count} to {remedy.after}")
     if _has_owner(case, group):
         return replace(remedy, phrase=(*words, ", and submit it again"))
-    whole, system = third_party_object_of(case, group), system_of(case.trial(), group)
+    whole, system = third_party_object_of(case, group), gang_system_adapter(case.trial(), group)
     if whole is not None and system is not None and group.parent is None and group.kind == POD_GROUP:
         size, api = int(remedy.after or 0), min(system.kinds)[0]
         return replace(
@@ -153,7 +153,7 @@ def describe_minimum_source(case: Case, group: Group) -> Phrase:
     if top is not None and _minimum_from_label(case, group, top):
         return ("the label min-available of ", top.ref)
     if can_lower_group_minimum(case, group.subject):
-        if is_labelled(case.trial(), group):
+        if is_declared_by_labels(case.trial(), group):
             return ("the label min-available of its Pods",)
         return minimum_field_phrase(case, group)
     if top is not None and annotations_of(case, group).get(KAI_MINIMUM) == str(group.min_count):
@@ -191,7 +191,7 @@ def _lower_label_remedy(case: Case, remedy: Remedy) -> Remedy | None:
 def _minimum_from_label(case: Case, group: Group, top: JobPart) -> int:
     """The minimum in the templates of `top`, if that of `group` comes from there; else 0."""
     label = max(map(_role_label_minimum, top.facts.roles if top.facts else ()), default=0)
-    return label if group.min_count <= label and is_labelled(case.trial(), group) else 0
+    return label if group.min_count <= label and is_declared_by_labels(case.trial(), group) else 0
 
 
 def _role_label_minimum(role: PodRole) -> int:
@@ -231,7 +231,7 @@ def can_lower_group_minimum(case: Case, subject: str) -> bool:
 
 
 def _is_minimum_the_job_size(case: Case, group: Group) -> bool:
-    system = system_of(case.trial(), group)
+    system = gang_system_adapter(case.trial(), group)
     return system is not None and system.minimum_is_size
 
 

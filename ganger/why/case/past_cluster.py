@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.advising.unread_objects import was_read
+from ganger.advising.unread_objects import was_ever_in_log
 from ganger.domain.describing.figures import LogMoment
 from ganger.domain.errors import NotFound
 from ganger.domain.kube.kinds import NODE, Kind, not_found_error
@@ -18,8 +18,8 @@ from ganger.domain.log.scheduler_version import RULES, parse_rules_revision
 from ganger.domain.state.objects import POD_GROUP, Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import is_forbidden, lacks_other_namespaces, readable_namespaces
-from ganger.history.history import BOUND, NODE_DECIDED, attempt_in, newest_of
-from ganger.history.lookup.find import found_in, namespaces_with
+from ganger.history.history import BOUND_EVENT_TYPES, NODE_ASSIGNMENT_TYPES, attempt_in, newest_event_of
+from ganger.history.lookup.find import found_in_clause, namespaces_with_name
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT
 from ganger.why.explaining.analysis import Analysis
@@ -128,7 +128,7 @@ class PastCluster:
             return frozenset()
         pods = [record] if isinstance(record, Pod) else state.bound_below(record.kind, record.key)
         missing = {pod.node for pod in pods if pod.node is not None} - state.node_records.keys()
-        return frozenset(node for node in missing if not was_read(self.cluster, state, f"Node/{node}"))
+        return frozenset(node for node in missing if not was_ever_in_log(self.cluster, state, f"Node/{node}"))
 
     def analyze_absent_object(self, kind: Kind, key: str) -> "tuple[Analysis, PastCluster | None]":
         """Analyze an object that the State lacks; also return the cluster it last had. Raises NotFound."""
@@ -155,7 +155,7 @@ class PastCluster:
         event = self.cluster.event(stored.position).payload
         assert isinstance(event, PodEvicted)
         if not is_marked and (
-            not event.released or self._newest_event(NODE_DECIDED, subject, after=stored.position)
+            not event.released or self._newest_event(NODE_ASSIGNMENT_TYPES, subject, after=stored.position)
         ):
             return None
         return Evicted(
@@ -191,14 +191,14 @@ class PastCluster:
         """The attempt that bound `pod`: the first event of the batch."""
         if pod.node is None or self.state.others_decide:
             return None
-        bound = self._newest_event(NODE_DECIDED, pod.subject, after=pod.arrival)
+        bound = self._newest_event(NODE_ASSIGNMENT_TYPES, pod.subject, after=pod.arrival)
         return None if bound is None else decode_line(bound.line).batch
 
     def _binding_event(self, pod: Pod) -> StoredEvent | None:
         """The binding of `pod`; None if it has no node or was created on it."""
         if pod.bound_to is None:
             return None
-        return self._newest_event(BOUND, pod.subject, after=pod.arrival)
+        return self._newest_event(BOUND_EVENT_TYPES, pod.subject, after=pod.arrival)
 
     def _last_attempt_position(self, group: Group) -> int | None:
         """The last attempt of a group without waiting members: the one that bound its newest Pod."""
@@ -217,7 +217,7 @@ class PastCluster:
         self, event_type: str | tuple[str, ...], subject: str, *, after: int = 0
     ) -> StoredEvent | None:
         """The newest event of a type among those that concern `subject`."""
-        return newest_of(self.cluster.log, event_type, subject, after=after, until=self.state.position)
+        return newest_event_of(self.cluster.log, event_type, subject, after=after, until=self.state.position)
 
     def _analyze_deleted_object(self, kind: Kind, key: str) -> "tuple[Analysis, PastCluster]":
         gone = self._newest_event(f"{kind.name}Deleted", f"{kind.name}/{key}")
@@ -258,8 +258,8 @@ class PastCluster:
             if waiting:
                 verbs = by_count(len(waiting), "refers to it and waits", "refer to it and wait")
                 yield f"{format_pod_names(waiting)} {verbs}"
-        if elsewhere := namespaces_with(self.state, kind, key.rpartition("/")[2]):
-            yield found_in(elsewhere)
+        if elsewhere := namespaces_with_name(self.state, kind, key.rpartition("/")[2]):
+            yield found_in_clause(elsewhere)
 
 
 def _placement_time_key(pod: Pod) -> tuple[int, int]:

@@ -12,7 +12,7 @@ from typing import NamedTuple
 from msgspec import Raw
 from msgspec.structs import replace
 
-from ganger.advising.scheduler_verdicts import is_labelled
+from ganger.advising.scheduler_verdicts import is_declared_by_labels
 from ganger.domain.findings.edits import Manifest
 from ganger.domain.kube.kinds import POD_GROUP
 from ganger.domain.kube.policy import GpuPolicy
@@ -146,7 +146,7 @@ class _JobPlanner:
         self._is_job, self._top = is_about_job(case), case.job.parts[0] if case.job.parts else None
         keys = (key for root in case.job.groups for key in case.state.leaves_of(root.kind, root.key))
         self._leaves = [case.state.groups[key] for key in keys if key in case.state.groups]
-        if len(self._leaves) > 1 and any(is_labelled(self._trial, leaf) for leaf in self._leaves):
+        if len(self._leaves) > 1 and any(is_declared_by_labels(self._trial, leaf) for leaf in self._leaves):
             # The labels go before the Workload that Kueue has for the same Pods, which leaves that one empty.
             with_pods = [leaf for leaf in self._leaves if case.state.members_of(leaf.key).created_count]
             self._leaves = with_pods or self._leaves

@@ -6,13 +6,13 @@ from typing import TYPE_CHECKING
 
 from ganger.advising.scheduler_verdicts import (
     HasManifests,
-    Refusal,
+    SchedulerRefusal,
+    find_scheduler_refusal,
+    gang_system_adapter,
     is_admitted,
-    messages_about,
-    refusal_of,
-    system_of,
+    refusal_messages,
 )
-from ganger.advising.unjudged_reasons import left_to_extender, unjudged_reasons_for
+from ganger.advising.unjudged_reasons import extender_managed_resources, unjudged_reasons_for
 from ganger.domain.describing.figures import CauseKind, Gate
 from ganger.domain.describing.setbacks import parse_binding_refusal, parse_event_pause_end, parse_pause_end
 from ganger.domain.findings.finding import Quoted
@@ -40,12 +40,16 @@ class SchedulerReports:
         self.unit, self.cluster, self.state, self.group = unit, unit.cluster, unit.state, unit.group
 
     @cached_property
-    def last_refusal(self) -> Refusal | None:
+    def last_refusal(self) -> SchedulerRefusal | None:
         """Return the last refusal in the log. On a copy, it is about the cluster without the change."""
-        return refusal_of(self.cluster, self.state, self.unit.record) if self.state.others_decide else None
+        return (
+            find_scheduler_refusal(self.cluster, self.state, self.unit.record)
+            if self.state.others_decide
+            else None
+        )
 
     @property
-    def refusal(self) -> Refusal | None:
+    def refusal(self) -> SchedulerRefusal | None:
         return None if self.unit.is_fork else self.last_refusal
 
     @property
@@ -55,7 +59,7 @@ class SchedulerReports:
     @cached_property
     def messages(self) -> list[str]:
         """Return all current messages on why the unit, or a member, does not start."""
-        return [] if self.refusal is None else messages_about(self.cluster, self.state, self.unit.record)
+        return [] if self.refusal is None else refusal_messages(self.cluster, self.state, self.unit.record)
 
     @property
     def mentions_held_nodes(self) -> bool:
@@ -129,7 +133,7 @@ class SchedulerReports:
     @cached_property
     def system(self) -> "Adapter | None":
         """The adapter for the system of the group; None if that is Kubernetes, or there is no group."""
-        return system_of(self._manifests, self.group)
+        return gang_system_adapter(self._manifests, self.group)
 
     @cached_property
     def admitted(self) -> bool | None:
@@ -160,7 +164,7 @@ class SchedulerReports:
         """Return True if a system gates the gang only because the cluster is full."""
         if self.gating_system is None or self.group is None:
             return False
-        messages = messages_about(self.cluster, self.state, self.group)
+        messages = refusal_messages(self.cluster, self.state, self.group)
         if self.gating_system.schedules:
             return causes_in_messages(messages) == {CauseKind.RESOURCES}
         sign = self.gating_system.no_room
@@ -184,7 +188,11 @@ class SchedulerReports:
     @cached_property
     def left_to_extender(self) -> tuple[str, ...]:
         """Its resources that no node lists, and that an extender of its scheduler seems to hand out."""
-        return left_to_extender(self.state, self.unit.pods, self.messages) if self.state.others_decide else ()
+        return (
+            extender_managed_resources(self.state, self.unit.pods, self.messages)
+            if self.state.others_decide
+            else ()
+        )
 
     @property
     def has_only_scheduling_gates(self) -> bool:

@@ -7,7 +7,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS
-from ganger.advising.unjudged_reasons import known_reasons
+from ganger.advising.unjudged_reasons import sanitized_reasons
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Stage, Topic
@@ -88,7 +88,7 @@ def _refusal_finding(case: Case, doubt: Finding) -> Finding | None:
         else ()
     )
     summary = (*pods, f" by {said.by}") if pods else (f"{said.by} refuses it",)
-    reasons = known_reasons(said.message, unit.pods)
+    reasons = sanitized_reasons(said.message, unit.pods)
     says = f"says: {', '.join(reasons)}" if reasons else "gives the reason in its message"
     return replace(
         _reported_finding(doubt.stage, summary, (f"{said.by} {says}",), _next_step_text(reasons)), said=said

@@ -8,8 +8,8 @@ from typing import TypeAlias
 from msgspec.structs import replace
 
 from ganger.advising.not_judged import QUOTA
-from ganger.advising.unread_kinds import how_to_get
-from ganger.advising.unread_objects import NO_PODS, has_read_pods
+from ganger.advising.unread_kinds import unread_kinds_hint
+from ganger.advising.unread_objects import NO_PODS_MESSAGE, has_read_pods
 from ganger.domain.findings.codes import NOT_READ, Code
 from ganger.domain.findings.finding import Effect, Finding, Stage, Topic
 from ganger.domain.findings.headline import sort_headline_first
@@ -91,7 +91,7 @@ def _pods_not_read_finding(case: Case) -> Finding:
         status=Effect.UNKNOWN,
         topic=Topic.PODS_NOT_READ,
         summary=("cannot tell whether it has Pods",),
-        clauses=((NO_PODS,),) if is_forbidden(case.state, POD) else ((NO_PODS,), (save,)),
+        clauses=((NO_PODS_MESSAGE,),) if is_forbidden(case.state, POD) else ((NO_PODS_MESSAGE,), (save,)),
     )
 
 
@@ -144,7 +144,7 @@ def _unread_kinds_findings(case: Case, stage: Stage, checks: Iterable[Check]) ->
             code=stage + NOT_READ,
             status=Effect.UNKNOWN,
             summary=(f"{kinds} were not {'all ' if has_some else ''}read",),
-            clauses=((how_to_get(case.state, unread),),),
+            clauses=((unread_kinds_hint(case.state, unread),),),
         )
 
 

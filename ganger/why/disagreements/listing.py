@@ -6,9 +6,9 @@ from itertools import chain, takewhile
 import msgspec
 
 from ganger.advising.adviser import finding_digest
-from ganger.advising.logged_advice import advice_in
-from ganger.advising.scheduler_verdicts import messages_about, refusal_of
-from ganger.advising.second_scheduler import ATTEMPT_TOLD_WITHIN_US, SecondScheduler
+from ganger.advising.logged_advice import decode_advice
+from ganger.advising.scheduler_verdicts import find_scheduler_refusal, refusal_messages
+from ganger.advising.second_scheduler import ATTEMPT_WINDOW_US, SecondScheduler
 from ganger.advising.unjudged_reasons import unjudged_reasons_for
 from ganger.domain.describing.advice import advice_on_binding
 from ganger.domain.describing.event_summaries import describe_advice
@@ -97,7 +97,7 @@ def _differing_advice(cluster: Cluster, first: int, last: int) -> Iterator[Advis
     found: Iterable[Advised]
     if _is_recorded(cluster):
         logged = cluster.log.history(DIFFERING_ADVICE, after=first, newest_first=True)
-        found = chain(map(advice_in, logged), _advice_surviving_prune(cluster, first))
+        found = chain(map(decode_advice, logged), _advice_surviving_prune(cluster, first))
     else:
         made = {finding_digest(each): each for each in _compute_advice(cluster) if each.agreement == DIFFERS}
         found = sorted(made.values(), key=lambda advice: -advice.snapshot)
@@ -109,10 +109,12 @@ def _advice_surviving_prune(cluster: Cluster, first: int) -> Iterator[Advised]:
     begins = cluster.log.begins_after()
     if first > begins:
         return
-    logged = map(advice_in, cluster.log.history(DIFFERING_ADVICE))
+    logged = map(decode_advice, cluster.log.history(DIFFERING_ADVICE))
     entities = {advice.entity for advice in takewhile(lambda advice: advice.snapshot < begins, logged)}
     if entities:
-        again = map(SecondScheduler(cluster, first_state(cluster.log)).on_listed, sorted(entities))
+        again = map(
+            SecondScheduler(cluster, first_state(cluster.log)).advise_on_listed_refusal, sorted(entities)
+        )
         yield from (advice for advice in again if advice is not None and advice.agreement == DIFFERS)
 
 
@@ -127,11 +129,11 @@ def _is_recorded(cluster: Cluster) -> bool:
 def _compute_advice(cluster: Cluster) -> Iterator[Advised]:
     if is_single_moment(cluster.state):
         scheduler = SecondScheduler(cluster, cluster.state_at(cluster.position))
-        yield from filter(None, map(scheduler.on_listed, scheduler.refused()))
+        yield from filter(None, map(scheduler.advise_on_listed_refusal, scheduler.refused_entity_names()))
         return
     scheduler = SecondScheduler(cluster, first_state(cluster.log))
     events = (EVENT_READER.decode_event(stored.type, stored.line) for stored in cluster.log.read())
-    yield from filter(None, scheduler.follow(events))
+    yield from filter(None, scheduler.advise_on_events(events))
 
 
 def _confirmed_disagreement(cluster: Cluster, advice: Advised) -> SchedulerDisagreement | None:
@@ -162,12 +164,12 @@ def _confirm_refusal(cluster: Cluster, state: State, advice: Advised) -> tuple[s
     """
     record = record_of(state, *advice.entity.split("/", 1))
     assert isinstance(record, Pod | Group)
-    refusal = refusal_of(cluster, state, record)
+    refusal = find_scheduler_refusal(cluster, state, record)
     if refusal is None:
         return None
-    later = state if advice.listed else _state_at_time(cluster, advice.at + ATTEMPT_TOLD_WITHIN_US)
+    later = state if advice.listed else _state_at_time(cluster, advice.at + ATTEMPT_WINDOW_US)
     pods = [state.pods[place.pod] for place in advice.places]
-    if unjudged_reasons_for(state, pods, messages_about(cluster, later, record)):
+    if unjudged_reasons_for(state, pods, refusal_messages(cluster, later, record)):
         return None
     soon = state if advice.listed else _state_at_time(cluster, advice.at + SECOND)
     if DryRunScheduler(cluster, advice.entity, advice.at).confirms_refusal(

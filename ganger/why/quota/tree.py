@@ -10,7 +10,7 @@ from ganger.domain.errors import NotFound
 from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import forbidden_resources
-from ganger.history.gaps import not_watched_at
+from ganger.history.gaps import describe_gaps_at
 from ganger.why.quota.listing import QueuesOfSystem, QuotaJob, QuotaListing, QuotaQueue
 from ganger.worker.cluster import Cluster
 
@@ -41,7 +41,7 @@ def build_quota_listing(cluster: Cluster, state: State, now: int) -> QuotaListin
         time=rfc3339_micro(now),
         queues=tuple(_in_tree_order(queues)),
         notes=tuple(notes),
-        not_watched=(state.observed is not None and not_watched_at(cluster.log, now)) or UNSET,
+        not_watched=(state.observed is not None and describe_gaps_at(cluster.log, now)) or UNSET,
     )
 
 

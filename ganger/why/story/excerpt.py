@@ -10,8 +10,8 @@ from ganger.domain.errors import NotFound
 from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.kinds import COMPOSITE_POD_GROUP, find_kind, not_found_error
 from ganger.domain.kube.wording import first_few
-from ganger.history.history import Entry, entries, events_of, gap_entries
-from ganger.history.lives import Life, events_below, lives_of, subject_in_log
+from ganger.history.history import HistoryEntry, gap_entries, stored_events_of, to_history_entries
+from ganger.history.lives import ObjectLife, descendant_group_events, split_into_lives, subject_in_log
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
@@ -57,14 +57,23 @@ class Excerpt:
         return [self.ref.subject for _ in self.cluster.log.history(self.ref.subject, limit=1)]
 
     @cached_property
-    def lives(self) -> list[Life]:
+    def lives(self) -> list[ObjectLife]:
         """Return the lives of the object up to `until`, with earlier events and those of its groups."""
         events = self._events_of_name(0, self.last_position)
         if self.ref.kind == COMPOSITE_POD_GROUP.name:
             events = iter(
-                sorted({*events, *events_below(self.cluster.log, self.ref.subject, self.last_position)})
+                sorted(
+                    {
+                        *events,
+                        *descendant_group_events(self.cluster.log, self.ref.subject, self.last_position),
+                    }
+                )
             )
-        return [each for each in lives_of(events, subject_in_log(self.ref)) if self.uid in (None, each.uid)]
+        return [
+            each
+            for each in split_into_lives(events, subject_in_log(self.ref))
+            if self.uid in (None, each.uid)
+        ]
 
     def require_existing(self) -> Self:
         """The excerpt itself. Raises NotFound if the log never had `ref`, or not with `uid`."""
@@ -94,20 +103,20 @@ class Excerpt:
     def _events_of_name(self, after: int, last: int, limit: int | None = None) -> Iterator[StoredEvent]:
         log, kind = self.cluster.log, find_kind(self.ref.kind)
         if kind is not None:
-            return events_of(log, kind, self.ref.key, after=after, until=last, limit=limit)
+            return stored_events_of(log, kind, self.ref.key, after=after, until=last, limit=limit)
         found = {event.position: event for _, event in log.histories(self.subjects, until=last)}
         return (found[position] for position in sorted(found) if position > after)
 
-    def gaps(self) -> list[Entry]:
+    def gaps(self) -> list[HistoryEntry]:
         """The gaps of a record in its time. Each is at the position where it began, which can be earlier."""
         if self.cluster.state.observed is None or not self.subjects:
             return []
         since, until = (None if edge is None else edge.at for edge in (self.since, self.until))
         return list(gap_entries(self.cluster, self.subjects[0], since, until))
 
-    def entries(self) -> Iterator[Entry]:
+    def entries(self) -> Iterator[HistoryEntry]:
         """Yield the events and gaps in words, oldest first."""
-        own = entries(self.events(), self.ref.subject, self.cluster.event, self.cluster)
+        own = to_history_entries(self.events(), self.ref.subject, self.cluster.event, self.cluster)
         return heapq.merge(own, self.gaps(), key=lambda entry: entry.position)
 
     @cached_property

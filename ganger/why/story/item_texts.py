@@ -14,8 +14,8 @@ from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.times import SECOND, rfc3339, rfc3339_micro
 from ganger.domain.kube.wording import count_noun, first_few
 from ganger.domain.log import events as ev
-from ganger.history.lives import Life
-from ganger.history.read_changes import Turn
+from ganger.history.lives import ObjectLife
+from ganger.history.read_changes import LifecycleChange
 from ganger.why.story.items import StoryItem
 from ganger.why.story.past_job import MAX_MOMENTS, PastJob, first_blocking_finding
 from ganger.why.story.rivals import Rivals
@@ -32,13 +32,17 @@ _LONGEST_REACTION_US: Final = 300 * SECOND
 
 
 def build_story_item(
-    step: StoryStep, life: Life, past: PastJob, audience: Audience, on_rivals: Callable[[Rivals], None]
+    step: StoryStep, life: ObjectLife, past: PastJob, audience: Audience, on_rivals: Callable[[Rivals], None]
 ) -> StoryItem:
     times, subject = [step, *step.repeats], past.excerpt.ref.subject
     runs = [run for each in times for run in each.runs]
     shown = step.main_run if step.stage is not None else runs[0].merged_with(runs[1:])
-    words = past.titles.in_text(shown.describe(subject, audience.sees), audience.namespace, audience.sees)
-    has_findings = step.stage is not None or (shown.is_rejection and shown.turn is not Turn.EVICTED)
+    words = past.titles.replace_kinds_in(
+        shown.describe(subject, audience.sees), audience.namespace, audience.sees
+    )
+    has_findings = step.stage is not None or (
+        shown.is_rejection and shown.turn is not LifecycleChange.EVICTED
+    )
     findings, details = past.findings_of(step) if has_findings else None, ""
     if step.stage is not None:
         cause, rivals = first_blocking_finding(findings or []), Rivals(is_cut_off=len(times) > MAX_MOMENTS)

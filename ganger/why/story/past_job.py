@@ -11,7 +11,7 @@ from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.read_scope import is_single_moment
 from ganger.history.group_titles import GroupTitles
-from ganger.history.lives import Life
+from ganger.history.lives import ObjectLife
 from ganger.store.chain import StoredEvent
 from ganger.why.case.case import SCHEDULED_KINDS, Case
 from ganger.why.checks.runner import findings_of
@@ -42,7 +42,7 @@ class PastJob:
         self._moments: set[int] = set()
         self._steps: dict[int, tuple[list[EventRun], list[StoryStep]]] = {}
 
-    def steps_of(self, life: Life, after: int) -> tuple[list[EventRun], list[StoryStep]]:
+    def steps_of(self, life: ObjectLife, after: int) -> tuple[list[EventRun], list[StoryStep]]:
         """Return the runs and the steps of `life` after a position."""
         excerpt, events = self.excerpt, [each for each in life.events if each.position > after]
         if not events:

@@ -29,8 +29,8 @@ from ganger.domain.log.envelope import decode_line
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import TERMINAL_PHASES
 from ganger.domain.state.stored_manifests import read_group
-from ganger.history.history import attempt_in, ends_pod, phase_in
-from ganger.history.read_changes import ReadChange, ReadChanges, Turn
+from ganger.history.history import attempt_in, event_ends_pod, pod_phase_in
+from ganger.history.read_changes import LifecycleChange, ReadChange, ReadChangeDescriber
 from ganger.store.chain import StoredEvent
 from ganger.worker.cluster import Cluster
 
@@ -137,10 +137,10 @@ class EventRun:
         return first.reason if isinstance(first, ev.VerdictObserved) else ""
 
     @property
-    def turn(self) -> Turn | None:
+    def turn(self) -> LifecycleChange | None:
         match self.payloads[0]:
             case ev.PodEvicted() | ev.VerdictObserved(condition="DisruptionTarget", status="True"):
-                return None if self.is_called_off else Turn.EVICTED
+                return None if self.is_called_off else LifecycleChange.EVICTED
             case _:
                 return None if self.change is None else self.change.turn
 
@@ -154,7 +154,7 @@ class EventRun:
         """Return True if the run adds nothing to the events around it."""
         match first := self.payloads[0]:
             case ev.PodUpdated():
-                return not any(phase_in(each) in ("Succeeded", "Failed") for each in self._pod_updates)
+                return not any(pod_phase_in(each) in ("Succeeded", "Failed") for each in self._pod_updates)
             case ev.VerdictObserved(condition="DisruptionTarget"):
                 return first.status != "True"
             case ev.VerdictObserved():
@@ -164,14 +164,19 @@ class EventRun:
             case ev.Advised() | ev.PodAssumed() | ev.PodNominated() | ev.Updated():
                 return self.new_minimum is None
             case _:
-                return self.turn in (Turn.MINOR, Turn.RECOVERED)
+                return self.turn in (LifecycleChange.MINOR, LifecycleChange.RECOVERED)
 
     @property
     def is_loss(self) -> bool:
         """Whether it deletes or ends the job, or some of its Pods or groups."""
         first = self.payloads[0]
         is_marked = isinstance(first, ev.PodUpdated | ev.Updated) and first.deletion is not None
-        return is_marked or ends_pod(first) or isinstance(first, ev.Deleted) or self.turn is Turn.ENDED
+        return (
+            is_marked
+            or event_ends_pod(first)
+            or isinstance(first, ev.Deleted)
+            or self.turn is LifecycleChange.ENDED
+        )
 
     @property
     def is_counted(self) -> bool:
@@ -182,19 +187,19 @@ class EventRun:
     def is_routine(self) -> bool:
         """Whether it comes with each start or end of a job, so that it needs no line of its own again."""
         is_of_parts = isinstance(self.payloads[0], ev.PodAdded | ev.PodDeleted | ev.Added | ev.Deleted)
-        return is_of_parts or self.turn is Turn.RESUMED
+        return is_of_parts or self.turn is LifecycleChange.RESUMED
 
     @cached_property
     def similarity_key(self) -> Hashable:
         """Return a key that is equal for runs that differ only in numbers and names."""
         first = self.payloads[0]
-        if self.turn is not None and self.turn is not Turn.ENDED:
+        if self.turn is not None and self.turn is not LifecycleChange.ENDED:
             return self.first.type, self.turn
         if self.change is None and not self.is_rejection:
             return (
                 self.first.type,
                 self.is_of_subject,
-                isinstance(first, ev.PodUpdated) and phase_in(self._pod_updates[-1]),
+                isinstance(first, ev.PodUpdated) and pod_phase_in(self._pod_updates[-1]),
             )
         words = summarize_event(first, "", self.found) if self.change is None else self.change.text
         if self.found is not None:
@@ -269,7 +274,7 @@ class EventRun:
 
     def _describe_phases(self) -> str:
         last = {
-            pod: "being deleted" if each.deletion else phase_in(each)
+            pod: "being deleted" if each.deletion else pod_phase_in(each)
             for pod, each in zip(self.objects, self.payloads, strict=True)
             if isinstance(each, ev.PodUpdated)
         }
@@ -283,7 +288,7 @@ class EventRun:
 def group_into_runs(cluster: Cluster, events: Iterable[StoredEvent], subject: str) -> list[EventRun]:
     """Group the `events` of the history of `subject` into runs, ordered by their first event."""
     findings_at = cache(lambda position: attempt_in(cluster.event(position)))
-    changes, is_observed = ReadChanges(subject, cluster), cluster.state.observed is not None
+    changes, is_observed = ReadChangeDescriber(subject, cluster), cluster.state.observed is not None
     runs: list[EventRun] = []
     in_batch: dict[Hashable, EventRun] = {}
     in_row: dict[Hashable, tuple[Hashable, EventRun]] = {}
@@ -302,7 +307,7 @@ def group_into_runs(cluster: Cluster, events: Iterable[StoredEvent], subject: st
         found = None
         if isinstance(payload, ev.GroupAttempted):
             found = payload if payload.same_as is None else findings_at(payload.same_as)
-        change, about = changes.of(payload, stored), _object_of(payload)
+        change, about = changes.describe(payload, stored), _object_of(payload)
         source, result = _repeat_keys(payload, found, change)
         earlier, alike = (
             in_row.get(source),
@@ -362,7 +367,7 @@ def _object_of(payload: ev.Payload) -> str:
 def _pod_changes(payload: ev.Payload, stored: StoredEvent) -> list[PodChange]:
     stage: str | None
     match payload:
-        case ev.PodAdded() | ev.PodUpdated() if (phase := phase_in(payload)) in TERMINAL_PHASES:
+        case ev.PodAdded() | ev.PodUpdated() if (phase := pod_phase_in(payload)) in TERMINAL_PHASES:
             stage = SUCCEEDED if phase == SUCCEEDED else None
         case ev.PodAdded(node=None) | ev.BindingFailed():
             stage = PENDING
@@ -428,5 +433,5 @@ class Generations:
 
 def _is_loss(payload: ev.Payload) -> bool:
     if isinstance(payload, ev.PodUpdated):
-        return payload.deletion is not None or phase_in(payload) == "Failed"
+        return payload.deletion is not None or pod_phase_in(payload) == "Failed"
     return isinstance(payload, ev.PodDeleted)

@@ -19,7 +19,7 @@ from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Finding, Stage
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
-from ganger.history.read_changes import Turn
+from ganger.history.read_changes import LifecycleChange
 from ganger.store.chain import StoredEvent
 from ganger.why.story.runs import ON_NODE, PAUSE_US, PENDING, EventRun
 
@@ -30,8 +30,8 @@ _DELETED: Final = "it was deleted"
 _OTHER_CAUSE: Final = "the cause changed"
 """What can end a wait, among others."""
 
-_ENDINGS: Final = {Turn.EVICTED: "it was evicted", Turn.ENDED: "it ended"}
-_RELEASES: Final = {Turn.ADMITTED: ADMITTED, Turn.RESUMED: "it was resumed"}
+_ENDINGS: Final = {LifecycleChange.EVICTED: "it was evicted", LifecycleChange.ENDED: "it ended"}
+_RELEASES: Final = {LifecycleChange.ADMITTED: ADMITTED, LifecycleChange.RESUMED: "it was resumed"}
 
 
 class CauseFinder(Protocol):
@@ -92,7 +92,7 @@ def build_steps(
         if run.first == deletion:
             maker.end_wait(run.first, _DELETED)
         maker.add_run(run)
-        has_ended |= run.first == deletion or run.turn is Turn.ENDED
+        has_ended |= run.first == deletion or run.turn is LifecycleChange.ENDED
         if not has_ended and (following is not None or not is_cut):
             maker.note_pause(run, following)
     return _fold_repetitions(maker.steps)
@@ -126,7 +126,7 @@ class _StepMaker:
             announcement = steps.pop()
             if steps and steps[-1].end is announcement.first and run.turn is not None:
                 steps[-1].ending = _ENDINGS[run.turn]
-        is_blocked = run.is_rejection and run.turn not in (Turn.EVICTED, Turn.ENDED)
+        is_blocked = run.is_rejection and run.turn not in (LifecycleChange.EVICTED, LifecycleChange.ENDED)
         cause = self._causes.cause_of(run) if is_blocked else None
         if cause is not None or run.is_refusal:
             self._add_rejection(run, cause)
@@ -188,20 +188,20 @@ _GATES: Final = (Code.SCHEDULING_MINIMUM, Code.SCHEDULING_GATES, Code.SCHEDULING
 def _only_carries_out(before: StoryStep, run: EventRun) -> bool:
     """Whether `run` only carries out the admission or the eviction `before` it."""
     main = before.main_run
-    if main.turn is not Turn.EVICTED:
-        return main.turn is Turn.ADMITTED and run.turn is Turn.RESUMED
+    if main.turn is not LifecycleChange.EVICTED:
+        return main.turn is LifecycleChange.ADMITTED and run.turn is LifecycleChange.RESUMED
     if not isinstance(run.payloads[0], ev.PodDeleted):
-        return run.turn is Turn.EVICTED and not run.preemptors
+        return run.turn is LifecycleChange.EVICTED and not run.preemptors
     victims = {pod for each in before.runs for pod in each.objects}
     return main.change is not None or victims.issuperset(run.objects)
 
 
 def _only_announces(before: StoryStep, run: EventRun) -> bool:
     """Return True if `before` only announces the eviction or success that `run` reports better."""
-    if run.turn is Turn.EVICTED:
+    if run.turn is LifecycleChange.EVICTED:
         return before.stage is not None and _is_premature(before, run)
     has_succeeded = before.key == ("PodUpdated", False, "Succeeded")
-    return run.turn is Turn.ENDED and not run.is_rejection and has_succeeded
+    return run.turn is LifecycleChange.ENDED and not run.is_rejection and has_succeeded
 
 
 def _is_premature(wait: StoryStep, run: EventRun) -> bool:
@@ -229,7 +229,7 @@ def _wait_ending_text(stage: Stage | None, run: EventRun, has_pending: bool) -> 
             return _DELETED if run.is_of_subject else "a group of it was deleted"
         case ev.VerdictObserved(status="True", condition=condition):
             return ADMITTED if is_early and condition != "DisruptionTarget" else None
-        case _ if run.turn is Turn.RECOVERED:
+        case _ if run.turn is LifecycleChange.RECOVERED:
             return "the trouble was over" if stage is Stage.STARTUP else None
         case _:
             return (

@@ -11,8 +11,8 @@ from ganger.domain.kube.ages import format_two_units
 from ganger.domain.kube.kinds import find_kind
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.domain.kube.wording import count_noun
-from ganger.history.lives import Life
-from ganger.history.read_changes import Turn
+from ganger.history.lives import ObjectLife
+from ganger.history.read_changes import LifecycleChange
 from ganger.why.case.case import SCHEDULED_KINDS
 from ganger.why.story.excerpt import Excerpt
 from ganger.why.story.item_texts import build_story_item
@@ -44,7 +44,7 @@ def build_story_page(
     `on_rivals` gets those of each wait, also the ones that the reader does not see.
     """
     past, audience = PastJob(excerpt), Audience(excerpt.ref.namespace, sees)
-    every: dict[int, tuple[StoryStep, Life] | StoryItem] = {}
+    every: dict[int, tuple[StoryStep, ObjectLife] | StoryItem] = {}
 
     def page_positions() -> list[int]:
         positions = (each for each in every if each > after and (before is None or each < before))
@@ -76,7 +76,7 @@ def _gap_items(past: PastJob) -> Iterator[StoryItem]:
     gaps, lives = past.excerpt.gaps(), past.excerpt.lives
     if gaps and lives:
         runs, steps = past.steps_of(lives[-1], past.excerpt.begins_after)
-        if steps and steps[-1].main_run.turn is Turn.ENDED:
+        if steps and steps[-1].main_run.turn is LifecycleChange.ENDED:
             gaps = [gap for gap in gaps if gap.position <= runs[-1].first.position]
     for alike in filter(None, (gaps[:-1], gaps[-1:])):
         gap, more = alike[0], f" ({count_noun(len(alike) - 1, 'more gap')})" if alike[1:] else ""
@@ -107,7 +107,7 @@ def _story_summary(past: PastJob) -> str | None:
 
 
 def _summary_of_life(
-    life: Life, runs: Sequence[EventRun], steps: Sequence[StoryStep], now: int, *, is_gang: bool
+    life: ObjectLife, runs: Sequence[EventRun], steps: Sequence[StoryStep], now: int, *, is_gang: bool
 ) -> str:
     """Return a sentence such as `waited 9d19h, and ran for 3m5s`. The story ends at the time `now`."""
     waited = ran = partly = starts = 0
@@ -160,7 +160,7 @@ def _describe_wait_and_run(waited: int, ran: int, starts: int, *, is_running: bo
 
 
 def _level_changes(
-    life: Life, runs: Sequence[EventRun], steps: Sequence[StoryStep]
+    life: ObjectLife, runs: Sequence[EventRun], steps: Sequence[StoryStep]
 ) -> Iterator[tuple[int, str, int]]:
     """Yield the times at which the number of Pods of a stage, the number of waits, or minCount changes."""
     stages: dict[str, str | None] = {}

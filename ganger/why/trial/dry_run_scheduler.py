@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple
 from msgspec.structs import replace
 
 from ganger.advising.logged_advice import last_advice
-from ganger.advising.scheduler_verdicts import Refusal
+from ganger.advising.scheduler_verdicts import SchedulerRefusal
 from ganger.advising.second_scheduler import first_verdict_of_attempt
 from ganger.domain.describing.event_summaries import describe_fitting_pods
 from ganger.domain.kube.times import SECOND
@@ -187,7 +187,9 @@ class DryRunScheduler:
         attempted = trial.assume([decision.attempt])  # alone: no Pod is evicted
         return Opinion(state, attempted.state, decision)
 
-    def confirms_refusal(self, state: State, refusal: Refusal, *, listed: bool = False) -> bool | None:
+    def confirms_refusal(
+        self, state: State, refusal: SchedulerRefusal, *, listed: bool = False
+    ) -> bool | None:
         """Whether ganger refuses it, or part of it, on what there was at the `refusal` of a scheduler.
 
         `state` is the present one. None if it was not there, or if that moment was pruned and has no advice.
@@ -210,7 +212,7 @@ class DryRunScheduler:
             return self._last_advice_refuses(state)
         return answer or any(self._may_be_tried(then) and self._refuses(then) for then in seen) or answer
 
-    def _refused_when_recorded(self, state: State, refusal: Refusal) -> bool:
+    def _refused_when_recorded(self, state: State, refusal: SchedulerRefusal) -> bool:
         """Whether ganger refuses all its present members on a State near `refusal`.
 
         A recorder which catches up gives advice only at the end. Room can have become free by then.
@@ -245,7 +247,7 @@ class DryRunScheduler:
             return not opinion.decision.binds_all
         return None if self._entity_in(state) is None else True  # it lacks members
 
-    def _states_at_refusal(self, state: State, refusal: Refusal) -> Iterator[State]:
+    def _states_at_refusal(self, state: State, refusal: SchedulerRefusal) -> Iterator[State]:
         """The States that the scheduler may have seen, the likeliest first.
 
         It writes its verdict a moment after it has decided, and what it decides about others at the same
@@ -275,7 +277,7 @@ class DryRunScheduler:
         if group is not None:
             yield cluster.state_at(first_verdict_of_attempt(cluster, subject, refusal.position))
 
-    def _without_later_nodes(self, state: State, refusal: Refusal) -> State:
+    def _without_later_nodes(self, state: State, refusal: SchedulerRefusal) -> State:
         """Return `state` without the nodes created after `refusal`: a list shows only a later moment."""
         later = [node for node in state.node_records.values() if node.created_us > refusal.at]
         gone = [NodeDeleted(key=node.key, uid=node.uid) for node in later]

@@ -4,7 +4,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from ganger.advising.unread_kinds import about_unread, unread_kinds
+from ganger.advising.unread_kinds import describe_unread_kinds, unread_kinds
 from ganger.advising.unread_objects import unread_nodes
 from ganger.domain.kube.readable_amounts import format_amount_pair, gpus_first_key
 from ganger.domain.kube.resources import parse_amounts
@@ -70,7 +70,7 @@ def _unjudged_claims_reason(cluster: Cluster, state: State, group: Group, opinio
         return f"{fits}, but {volume}"
     pods = [opinion.before.pods[place.pod] for place in opinion.decision.bindings]
     unread = unread_kinds(opinion.before, pods)
-    return f"{fits}, but its claims may decide. {about_unread(state, unread)}" if unread else ""
+    return f"{fits}, but its claims may decide. {describe_unread_kinds(state, unread)}" if unread else ""
 
 
 def _fits_without_taints(opinion: Opinion) -> bool:

@@ -7,7 +7,11 @@ from typing import Any, NamedTuple
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from ganger.advising.scheduler_verdicts import admission_of, refusal_of, system_of
+from ganger.advising.scheduler_verdicts import (
+    find_scheduler_refusal,
+    gang_system_adapter,
+    last_admission_verdict,
+)
 from ganger.domain.describing.queue_listing import (
     BINDING,
     QueuedEntity,
@@ -29,7 +33,7 @@ from ganger.domain.state.queue import Lane
 from ganger.domain.state.state import State
 from ganger.domain.workloads.gang_systems.adapter import Adapter
 from ganger.domain.workloads.read_scope import is_single_moment
-from ganger.history.gaps import not_watched_at
+from ganger.history.gaps import describe_gaps_at
 from ganger.why.case.case import Case
 from ganger.why.checks.registry import checks_of
 from ganger.why.explaining.members_that_differ import cause_of_difference
@@ -57,17 +61,17 @@ def gated_gangs(cluster: Cluster, state: State) -> Iterator[GatedGang]:
             continue
         if not with_pods.isdisjoint(state.leaves_of(group.kind, group.key)):
             continue
-        system = system_of(cluster, group)
-        admission = admission_of(cluster, state, group)
+        system = gang_system_adapter(cluster, group)
+        admission = last_admission_verdict(cluster, state, group)
         if system is None or admission is None or admission.status != "False":
             continue
-        refusal = refusal_of(cluster, state, group)
+        refusal = find_scheduler_refusal(cluster, state, group)
         yield GatedGang(group, system, admission if refusal is None else refusal.words)
 
 
 def observed_queue(cluster: Cluster, state: State, now: int) -> QueueListing:
     """Return the queue of `state` at `now` (microseconds). Gangs without Pods end the gated lane."""
-    listing = replace(list_queue(state, now), not_watched=not_watched_at(cluster.log, now) or UNSET)
+    listing = replace(list_queue(state, now), not_watched=describe_gaps_at(cluster.log, now) or UNSET)
     rows = list(listing.waiters)
     if not cluster.log.is_fork():
         rows = [_with_observed_lane(state, row) for row in rows]

@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator
 
 from msgspec import UNSET
 
-from ganger.advising.unread_objects import NO_PODS, has_read_pods
+from ganger.advising.unread_objects import NO_PODS_MESSAGE, has_read_pods
 from ganger.domain.describing.figures import LogMoment, ObjectRef
 from ganger.domain.findings.finding import Finding
 from ganger.domain.findings.phrase import Audience, Ref, sees_all
@@ -21,7 +21,7 @@ from ganger.domain.workloads.jobs.registry import readers_in
 from ganger.domain.workloads.other_kinds import job_kinds_in
 from ganger.domain.workloads.read_kinds.objects import is_kind_read
 from ganger.domain.workloads.read_scope import is_forbidden, recorded_namespaces
-from ganger.history.gaps import not_watched_at
+from ganger.history.gaps import describe_gaps_at
 from ganger.history.lookup.jobs import all_jobs
 from ganger.history.times.moments import Moment
 from ganger.why.answer.outlook import with_outlook
@@ -81,11 +81,11 @@ def overview_at(
         lacks=(
             *([_unchecked_jobs_note(limit.refused)] if limit.refused else ()),
             *_incompleteness_notes(state, namespace, recorded),
-            *(() if has_pods else (f"{NO_PODS}. So a job that is not listed may wait, too",)),
+            *(() if has_pods else (f"{NO_PODS_MESSAGE}. So a job that is not listed may wait, too",)),
         ),
         has_read_pods=has_pods,
         is_restricted=is_forbidden(state, POD),
-        not_watched=(state.observed is not None and not_watched_at(cluster.log, now)) or UNSET,
+        not_watched=(state.observed is not None and describe_gaps_at(cluster.log, now)) or UNSET,
         not_looked_at=_unread_kinds_note(state, namespace, recorded) if state.observed and has_pods else "",
     )
 

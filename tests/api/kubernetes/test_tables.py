@@ -4,8 +4,8 @@ from typing import Any
 import pytest
 
 from ganger.api.kubernetes.resource import all_resources
-from ganger.tables.printer_columns import table_of
-from ganger.tables.table_facts import Facts
+from ganger.tables.printer_columns import build_table
+from ganger.tables.table_facts import TableFacts
 from support.objects.build import composite, group, node, pod
 from support.running.api_world import CORE, GROUPS, NODES, PODS, Api
 
@@ -105,7 +105,7 @@ def test_what_rows_say(full: Api, path: str, rows: list[str]) -> None:
 
 def test_every_kind_has_columns() -> None:
     for resource in all_resources():
-        assert table_of(resource.kind.name, (), Facts(now=0)).headers
+        assert build_table(resource.kind.name, (), TableFacts(now=0)).headers
 
 
 def test_one_object_is_one_row(full: Api) -> None:

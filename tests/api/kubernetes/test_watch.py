@@ -18,7 +18,7 @@ from ganger.domain.kube.kinds import KINDS, POD
 from ganger.domain.log.upcasters import draft_event
 from ganger.domain.state.conditions import with_current_condition
 from ganger.domain.state.state import State
-from ganger.history.changes import Changes, ObjectVersions
+from ganger.history.changes import ChangeReader, ObjectVersions
 from ganger.store.engine import Store
 from ganger.store.errors import StoreLocked, StoreUnavailable
 from ganger.store.log import EventLog
@@ -319,9 +319,9 @@ def test_who_comes_while_the_last_one_leaves_misses_nothing(
     live: Live, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     held, go_on = threading.Event(), threading.Event()
-    read = Changes.read
+    read = ChangeReader.read
 
-    def held_up(changes: Changes, limit: int) -> list[ObjectVersions]:
+    def held_up(changes: ChangeReader, limit: int) -> list[ObjectVersions]:
         if changes.position > 0:
             held.set()
             assert go_on.wait(30)
@@ -331,7 +331,7 @@ def test_who_comes_while_the_last_one_leaves_misses_nothing(
         await live.add("a")
         leaving = live.watch(0)
         assert await _names(leaving, 1) == "a"
-        monkeypatch.setattr(Changes, "read", held_up)
+        monkeypatch.setattr(ChangeReader, "read", held_up)
         last = asyncio.ensure_future(_names(leaving, 1))
         await live.add("b")
         assert await asyncio.to_thread(held.wait, 30)
@@ -351,16 +351,16 @@ def test_a_watch_loses_nothing_while_the_store_cannot_be_read(
 ) -> None:
     """Each reading fails twice, when it has gone on in the log but has not told of it."""
     monkeypatch.setattr("ganger.api.kubernetes.watch_stream.RETRY_S", 0.0)
-    read, outages = Changes.read, [StoreUnavailable("lost"), StoreLocked("held")]
+    read, outages = ChangeReader.read, [StoreUnavailable("lost"), StoreLocked("held")]
 
-    def fail(changes: Changes, limit: int) -> list[ObjectVersions]:
+    def fail(changes: ChangeReader, limit: int) -> list[ObjectVersions]:
         found = read(changes, limit)
         if found and failures:
             raise failures.pop()
         return found
 
     failures = outages.copy()
-    monkeypatch.setattr(Changes, "read", fail)
+    monkeypatch.setattr(ChangeReader, "read", fail)
 
     async def run() -> None:
         await live.add("a", "b")

@@ -12,8 +12,8 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.kube.times import SECOND
 from ganger.record.progress import RecorderProgress
 from ganger.replay.exporting.retention import prune
-from ganger.report.projection import projection_of
-from ganger.report.report import report_of
+from ganger.report.projection import build_projection
+from ganger.report.report import build_report
 from ganger.store.errors import StoreUnavailable
 from ganger.worker.cycle_worker import Worker
 from support.objects.build import group, node, pod
@@ -66,8 +66,8 @@ def test_they_agree_with_the_report(busy):
     _pass(busy, 3600)
     busy.served.cluster.apply([node("last")])  # the log now reaches to the end of that hour
     assert _scrape(busy.client) == (gpus, waits)
-    projection = projection_of(busy.served.cluster)
-    total, hour = report_of(projection).total, report_of(projection, since=since)
+    projection = build_projection(busy.served.cluster)
+    total, hour = build_report(projection).total, build_report(projection, since=since)
     assert waits["count"] == total.jobs
     assert waits["sum"] == pytest.approx(total.jobs * total.wait_seconds.mean, abs=0.01)
     assert (hour.gpu_hours.allocatable, hour.gpu_hours.allocated) == (

@@ -14,7 +14,7 @@ from ganger.api.pages import job_list, quota, story
 from ganger.api.pages.paging import paginate
 from ganger.api.pages.routes import MEMBERS_PER_PAGE
 from ganger.domain.kube.times import SECOND, parse_rfc3339, rfc3339
-from ganger.report.projection import Unfinished, projection_of
+from ganger.report.projection import ProjectionStopped, build_projection
 from ganger.sources.reading.files import ReadTally, open_file_source
 from ganger.sources.reading.write_observations import write_sources_to_log
 from ganger.store.files.compression import open_archive
@@ -190,13 +190,13 @@ def test_the_lists_of_an_object_come_in_pages(api: Api) -> None:
 def test_a_stopped_projection_goes_on_to_the_same_rows(backlog: Api, tmp_path: Path) -> None:
     cluster, tries = backlog.served.cluster, 0
     with observed(tmp_path, added(*_objects())) as other:
-        whole = projection_of(other)
+        whole = build_projection(other)
     while True:
         tries += 1
         try:
-            found = projection_of(cluster, stop=lambda: True)
+            found = build_projection(cluster, stop=lambda: True)
             break
-        except Unfinished:
+        except ProjectionStopped:
             assert tries < cluster.position
     assert tries > 1
     assert (found.jobs, found.capacity) == (whole.jobs, whole.capacity)

@@ -16,7 +16,7 @@ from ganger.domain.kube.kinds import POD
 from ganger.domain.log.events import NotWatched
 from ganger.record.writer import RecordWriter
 from ganger.store.engine import open_store
-from ganger.testing.manifests import leaf
+from ganger.testing.manifests import group_with_pods
 from ganger.worker.clocks import SystemClock
 from ganger.worker.cluster import Cluster
 from support.commands.serving import TIMEOUT_S, serving
@@ -197,7 +197,7 @@ def test_only_a_page_of_the_present_is_live(api: Api, path: str) -> None:
 
 def test_a_pod_follows_the_groups_above_it_even_a_missing_one(api: Api) -> None:
     middle = composite("middle", parentCompositePodGroupName="root")
-    tree = [middle, *leaf("g", cpus=[], min_count=1, parent="middle")]
+    tree = [middle, *group_with_pods("g", cpus=[], min_count=1, parent="middle")]
     api.served.cluster.apply([*tree, pod("a", group="g"), pod("b", group="none")])
     state = api.served.cluster.state
     assert followed_subjects(state, POD, "default/a") == (

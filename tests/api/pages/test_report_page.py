@@ -11,8 +11,8 @@ from hypothesis import strategies as st
 from ganger.api.pages.report import ROWS_PER_PAGE, gpu_chart
 from ganger.domain.gpus.cards import CARD
 from ganger.domain.kube.times import SECOND, rfc3339
-from ganger.report.gpus_in_time import series_of
-from ganger.report.rows import Capacity, JobRow, Period, Projection
+from ganger.report.gpu_time_series import mean_gpu_series
+from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, Projection
 from ganger.sources.reading.files import ReadTally, open_file_source
 from ganger.sources.reading.write_observations import write_sources_to_log
 from support.objects.build import node, pod
@@ -30,7 +30,7 @@ def _page(api: Api, path: str) -> Page:
     return Page(api.client.get(path).raise_for_status().text)
 
 
-def _job(namespace: str, **periods: tuple[Period, ...]) -> JobRow:
+def _job(namespace: str, **periods: tuple[GpuPeriod, ...]) -> JobRow:
     return JobRow(namespace, "Pod", namespace, "p", "", 1, 0, **periods)
 
 
@@ -42,10 +42,10 @@ def test_a_series_has_the_mean_of_all_instants(
     drawn: list[tuple[int, int | None, int]], edges: list[int]
 ) -> None:
     periods = tuple(
-        Period(at, None if length is None else at + length, gpus * CARD) for at, length, gpus in drawn
+        GpuPeriod(at, None if length is None else at + length, gpus * CARD) for at, length, gpus in drawn
     )
     jobs = [_job(name, allocated=periods, waiting=periods) for name in ("ours", "theirs")]
-    found = series_of(Projection(0, 30, jobs, []), edges, "ours".__eq__)
+    found = mean_gpu_series(Projection(0, 30, jobs, []), edges, "ours".__eq__)
     gpus = [
         sum(p.gpus for p in periods if p.begin <= at and (p.end is None or at < p.end)) for at in range(30)
     ]
@@ -54,9 +54,9 @@ def test_a_series_has_the_mean_of_all_instants(
 
 
 def test_a_long_queue_takes_no_height_from_the_cluster_and_small_namespaces_are_one() -> None:
-    jobs = [_job(f"n{gpus}", allocated=(Period(0, None, gpus * CARD),)) for gpus in range(1, 10)]
-    jobs.append(_job("queued", waiting=(Period(0, None, 90_000 * CARD),)))
-    chart = gpu_chart(Projection(0, HOUR, jobs, [Capacity(0, 45 * CARD)]), 0, HOUR, lambda _: True)
+    jobs = [_job(f"n{gpus}", allocated=(GpuPeriod(0, None, gpus * CARD),)) for gpus in range(1, 10)]
+    jobs.append(_job("queued", waiting=(GpuPeriod(0, None, 90_000 * CARD),)))
+    chart = gpu_chart(Projection(0, HOUR, jobs, [CapacityStep(0, 45 * CARD)]), 0, HOUR, lambda _: True)
     assert chart is not None
     assert [each.name for each in chart.layers] == ["n9", "n8", "n7", "n6", "n5", "n4", "3 others"]
     assert chart.layers[-1].path == chart.allocatable == chart.waiting == "M0 7.4V7.4H100"

@@ -585,7 +585,7 @@ def test_the_recorded_messages_of_schedulers_stay_readable() -> None:
 
 
 def test_hidden_objects_do_not_use_up_a_search(api: Api, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("ganger.history.lookup.search.CANDIDATES", 2)
+    monkeypatch.setattr("ganger.history.lookup.search.MAX_SEARCH_CANDIDATES", 2)
     api.served.cluster.apply([pod("etl-nightly"), *(pod(f"etl-{each}", namespace=THEIRS) for each in "abc")])
     api.served.cluster.delete([(kind_named("pod"), "default/etl-nightly")], grace=0)
     assert api.client.get("/ui/find?object=etl", headers=READER).url.path.endswith("/etl-nightly")

@@ -7,7 +7,7 @@ import yaml
 
 from ganger.cli.console import print_note
 from ganger.domain.admission.documents import read_documents
-from ganger.tables.dumping import dump
+from ganger.tables.object_output import format_json_or_yaml
 from support.objects.build import node, pod
 
 UNSAFE = "\u202e\u2067\u200f\u2028\x9b\x85\x7f\x1b\r"
@@ -52,6 +52,6 @@ def test_further_lines_of_a_note_are_marked(capsys):
 @pytest.mark.parametrize("output", ["json", "yaml"])
 @pytest.mark.parametrize("text", [MESSAGE, "\\\u202e", "a\u2028b", "y", "N", "1e3", "0o17", "12e4567"])
 def test_what_is_printed_is_read_back(output, text):
-    printed = dump({text: text}, output)
+    printed = format_json_or_yaml({text: text}, output)
     assert not set(UNSAFE) & set(printed)
     assert read_documents(printed, "f")[0].value == yaml.safe_load(printed) == {text: text}

@@ -2,8 +2,8 @@
 
 from ganger.cli.text.replay import result_lines
 from ganger.domain.log.events import GroupAttempted
-from ganger.replay.decide_again import LoggedAttempt
-from ganger.replay.replay import BadSnapshot, ReplayResult, diverged
+from ganger.replay.decision_replayer import LoggedAttempt
+from ganger.replay.replay import BadSnapshot, ReplayResult, build_divergence
 from support.commands.cli_world import Golden
 
 ATTEMPT = LoggedAttempt(
@@ -15,7 +15,7 @@ ATTEMPT = LoggedAttempt(
 
 
 def test_a_decision_that_was_overtaken_says_by_what() -> None:
-    late = diverged(7, b'{"a":1}', None, ATTEMPT, overtaken=6)
+    late = build_divergence(7, b'{"a":1}', None, ATTEMPT, overtaken=6)
     result = ReplayResult(same=False, events=6, attempts=1, head_hash="", divergence=late)
     assert result_lines(result)[1:] == [
         (
@@ -41,7 +41,7 @@ def test_both_sides_of_a_difference_and_a_bad_snapshot(golden: Golden) -> None:
         attempts=1,
         elsewhere=2,
         head_hash="",
-        divergence=diverged(7, recorded, decided, ATTEMPT),
+        divergence=build_divergence(7, recorded, decided, ATTEMPT),
         versions=("0.0.9",),
         snapshots=3,
         bad_snapshots=(bad,),

@@ -8,7 +8,7 @@ import pytest
 from ganger.cli.text.why import render_why
 from ganger.store.engine import Store, open_store
 from support.objects.build import composite, group, node, pod
-from support.objects.trees import inner, leaf, rack, within
+from support.objects.trees import child_composite, group_with_pods, rack, topology_constraint
 from support.running.live_cluster import Live
 
 Golden = Callable[[str, str], None]
@@ -49,17 +49,17 @@ def racks(live: Live) -> None:
         )
     objects = [composite("job", 4)]
     for stage in range(4):
-        objects.append(inner(f"stage-{stage}", 10, parent="job"))
+        objects.append(child_composite(f"stage-{stage}", 10, parent="job"))
         for worker in range(10):
             count = 9 if (stage, worker) == (1, 3) else 2
             name = f"stage-{stage}-w{worker}"
-            objects += leaf(
+            objects += group_with_pods(
                 name,
                 count,
                 [4] * count,
                 parent=f"stage-{stage}",
                 pods={"containers": [_gpus(8)]},
-                **within(RACK),
+                **topology_constraint(RACK),
             )
     live.apply(*objects).settle().wait(20)
 
@@ -74,8 +74,8 @@ def greedy(live: Live) -> None:
     live.apply(
         node("n", cpu="4"),
         composite("job", 2),
-        *leaf("first", 1, [1] * 4, parent="job"),
-        *leaf("second", 2, [1, 1], parent="job"),
+        *group_with_pods("first", 1, [1] * 4, parent="job"),
+        *group_with_pods("second", 2, [1, 1], parent="job"),
     ).settle()
 
 
@@ -84,18 +84,18 @@ def started(live: Live) -> None:
     live.apply(
         *(node(f"n{index}", cpu=str(4 + index), labels={"rack": f"r{index // 3}"}) for index in range(6)),
         composite("job", 2, **rack()),
-        *leaf("first", 1, [2], parent="job"),
-        *leaf("second", 2, [1, 1], parent="job"),
+        *group_with_pods("first", 1, [2], parent="job"),
+        *group_with_pods("second", 2, [1, 1], parent="job"),
     ).settle()
 
 
 def gated(live: Live) -> None:
     live.apply(
         composite("job", 2),
-        inner("stage", 2, parent="job"),
-        *leaf("first", 1, [1], parent="stage"),
-        *leaf("second", 3, [1, 1], parent="stage"),
-        *leaf("third", 1, [1], parent="job"),
+        child_composite("stage", 2, parent="job"),
+        *group_with_pods("first", 1, [1], parent="stage"),
+        *group_with_pods("second", 3, [1, 1], parent="stage"),
+        *group_with_pods("third", 1, [1], parent="job"),
     ).settle()
 
 
@@ -130,7 +130,7 @@ def in_racks(live: Live) -> None:
     live.apply(
         *(node(f"n{index}", cpu="4", labels={"rack": f"r{index // 2}"}) for index in range(6)),
         node("old", cpu="64", labels={"rack": "r9"}, unschedulable=True),
-        *leaf("gang", 3, [3, 3, 3], **rack()),
+        *group_with_pods("gang", 3, [3, 3, 3], **rack()),
     ).settle().wait(10)
 
 

@@ -10,7 +10,7 @@ from ganger.domain.describing.event_summaries import summarize_event
 from ganger.domain.kube.kinds import CLAIM_KINDS
 from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json
-from support.objects.build import VIRTUAL_START_US, Manifest, MemoryLog, fact, group, node, pod
+from support.objects.build import VIRTUAL_START_US, Manifest, MemoryLog, event_for_manifest, group, node, pod
 from support.objects.claim_kinds import example
 
 POD = "Pod/default/a"
@@ -24,7 +24,7 @@ def raw(value: Any) -> msgspec.Raw:
 
 
 def updated(manifest: Manifest) -> ev.Payload:
-    return fact(manifest, "Updated")
+    return event_for_manifest(manifest, "Updated")
 
 
 def attempt(number: int = 1, outcome: str = "unschedulable", **fields: Any) -> ev.GroupAttempted:
@@ -68,10 +68,17 @@ UNBOUND = {
 }
 
 CASES = [
-    pytest.param(fact(pod("a")), POD, "created", id="PodAdded"),
-    pytest.param(fact(pod("a", node="n1")), POD, "created on n1", id="PodAdded on a node"),
-    pytest.param(fact(pod("a", group="trainer")), GROUP, "Pod a created", id="PodAdded to its group"),
-    pytest.param(fact(pod("a", node="n1")), NODE, "Pod default/a created on n1", id="PodAdded to its node"),
+    pytest.param(event_for_manifest(pod("a")), POD, "created", id="PodAdded"),
+    pytest.param(event_for_manifest(pod("a", node="n1")), POD, "created on n1", id="PodAdded on a node"),
+    pytest.param(
+        event_for_manifest(pod("a", group="trainer")), GROUP, "Pod a created", id="PodAdded to its group"
+    ),
+    pytest.param(
+        event_for_manifest(pod("a", node="n1")),
+        NODE,
+        "Pod default/a created on n1",
+        id="PodAdded to its node",
+    ),
     pytest.param(updated(pod("a")), POD, "changed", id="PodUpdated"),
     pytest.param(
         ev.PodUpdated(key="default/a", status=raw({"phase": "Running"})),
@@ -248,8 +255,10 @@ CASES = [
         "ganger finds: 1 Pod fits on n1 (its scheduler decided otherwise)",
         id="Advised",
     ),
-    pytest.param(fact(group("trainer", 3)), GROUP, "created: gang, minCount 3", id="PodGroupAdded"),
-    pytest.param(fact(group("trainer")), GROUP, "created: basic", id="PodGroupAdded, basic"),
+    pytest.param(
+        event_for_manifest(group("trainer", 3)), GROUP, "created: gang, minCount 3", id="PodGroupAdded"
+    ),
+    pytest.param(event_for_manifest(group("trainer")), GROUP, "created: basic", id="PodGroupAdded, basic"),
     pytest.param(updated(group("trainer", 2)), GROUP, "changed: gang, minCount 2", id="PodGroupUpdated"),
     pytest.param(
         ev.PodGroupUpdated(key="default/trainer", deletion=DELETION),
@@ -259,7 +268,7 @@ CASES = [
     ),
     pytest.param(ev.PodGroupDeleted(key="default/trainer", uid="u"), GROUP, "deleted", id="PodGroupDeleted"),
     pytest.param(
-        fact(node("n1", gpu=8)),
+        event_for_manifest(node("n1", gpu=8)),
         NODE,
         "created: cpu 8, memory 32Gi, nvidia.com/gpu 8, pods 110",
         id="NodeAdded",
@@ -275,7 +284,7 @@ CASES = [
         ev.SchedulerConfigured(), "Scheduler", "the scheduler was configured", id="SchedulerConfigured"
     ),
     *(
-        pytest.param(fact(kept(kind), change), f"{kind}/x", summary, id=f"{kind}{change}")
+        pytest.param(event_for_manifest(kept(kind), change), f"{kind}/x", summary, id=f"{kind}{change}")
         for kind in ("CompositePodGroup", "Workload", "PriorityClass", "PodDisruptionBudget", "Namespace")
         for change, summary in (("Added", "created"), ("Updated", "changed"))
     ),

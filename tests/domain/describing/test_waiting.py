@@ -5,7 +5,7 @@ import pytest
 from ganger.domain.describing.queue_listing import list_queue
 from ganger.domain.kube.times import SECOND
 from support.objects.build import VIRTUAL_START_US, Manifest, MemoryLog, composite, group, node, pod
-from support.objects.trees import leaf, rack
+from support.objects.trees import group_with_pods, rack
 
 
 def test_the_line_is_in_the_order_of_trying() -> None:
@@ -64,12 +64,12 @@ NEAR = {"podAffinity": {"requiredDuringSchedulingIgnoredDuringExecution": [
             id="members that differ",
         ),
         pytest.param(
-            [TIGHT, *leaf("g", 1, [2], **rack())],
+            [TIGHT, *group_with_pods("g", 1, [2], **rack())],
             "when a node is added or changed, or Pods on a suitable node change",
             id="a group that has to be in one domain",
         ),
         pytest.param(
-            [TIGHT, composite("t", 1), *leaf("g", 1, [2], parent="t", **rack())],
+            [TIGHT, composite("t", 1), *group_with_pods("g", 1, [2], parent="t", **rack())],
             "when any node changes, or any Pod on a node",
             id="a tree with a group that chooses a domain",
         ),

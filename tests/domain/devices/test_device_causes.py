@@ -5,8 +5,16 @@ from typing import Any
 import pytest
 
 from ganger.domain.describing.figures import Cause, CauseKind
-from ganger.history.wait import wait_in
-from ganger.testing.manifests import Manifest, composite, group, node, pod, priority_class, within
+from ganger.history.wait import wait_in_state
+from ganger.testing.manifests import (
+    Manifest,
+    composite,
+    group,
+    node,
+    pod,
+    priority_class,
+    topology_constraint,
+)
 from ganger.why.explaining.map_of_nodes import build_node_map
 from support.objects.books import MemoryCluster
 from support.objects.claim_users import GPU_CLASS, GPU_NODE, TEMPLATE, gpu_user
@@ -65,7 +73,7 @@ CASES: dict[str, list[Manifest]] = {
 ABOVE: dict[str, list[Manifest]] = {
     "Pod": [],
     "gang": [group("g", 1)],
-    "rack": [group("g", 1, **within("rack"))],
+    "rack": [group("g", 1, **topology_constraint("rack"))],
     "tree": [
         composite("top", 1),
         group(
@@ -120,7 +128,7 @@ def test_cpu_is_held_only_where_the_devices_are(count: int, expected: list[str])
     others = (pod(f"on-{name}", cpu="4", node=name) for name in ("n1", "n2"))
     own = claim("x", request(count=count)), gpu_user("p", "x", cpu="1")
     state = MemoryCluster(*GPU_NODE, node("n2"), *others, *own).settle().state
-    wait = wait_in(state, state.pods["default/p"])
+    wait = wait_in_state(state, state.pods["default/p"])
     assert wait is not None
     assert [each.subject for each in wait.holders] == expected
 
@@ -142,7 +150,7 @@ def test_a_node_of_the_map_takes_no_more_pods_than_it_has_devices() -> None:
     assert [each.takes for domain in found.domains for each in domain.nodes] == [3]
 
 
-@pytest.mark.parametrize("constraint", [{}, within("rack")], ids=["anywhere", "in one rack"])
+@pytest.mark.parametrize("constraint", [{}, topology_constraint("rack")], ids=["anywhere", "in one rack"])
 def test_the_steps_on_all_nodes_together_are_limited(constraint: Manifest) -> None:
     names = [f"n{number}" for number in range(20)]
     cluster = MemoryCluster(

@@ -10,7 +10,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.envelope import canonical_json, decode_line, encode_line
 from ganger.domain.log.events import PAYLOADS, Event, Fact, ObjectPayload, Payload, kind_of, subjects_of_event
 from ganger.domain.log.upcasters import EVENT_READER, draft_event
-from support.objects.build import fact, group, node, pod
+from support.objects.build import event_for_manifest, group, node, pod
 from support.objects.strategies import logs
 
 
@@ -48,11 +48,11 @@ def test_a_payload_is_canonical_and_reads_back_the_same(log: list[Event]) -> Non
 @pytest.mark.parametrize(
     ("payload", "expected"),
     [
-        pytest.param(fact(node("n")), ["Node/n"], id="node"),
-        pytest.param(fact(group("g", 1)), ["PodGroup/default/g"], id="group"),
-        pytest.param(fact(pod("a")), ["Pod/default/a"], id="Pod"),
+        pytest.param(event_for_manifest(node("n")), ["Node/n"], id="node"),
+        pytest.param(event_for_manifest(group("g", 1)), ["PodGroup/default/g"], id="group"),
+        pytest.param(event_for_manifest(pod("a")), ["Pod/default/a"], id="Pod"),
         pytest.param(
-            fact(pod("a", group="g", node="n")),
+            event_for_manifest(pod("a", group="g", node="n")),
             ["Node/n", "Pod/default/a", "PodGroup/default/g"],
             id="bound member",
         ),

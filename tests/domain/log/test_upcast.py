@@ -10,7 +10,7 @@ from ganger.domain.kube.profile import DEFAULT_PROFILE
 from ganger.domain.log.envelope import Draft, canonical_json, encode_line
 from ganger.domain.log.events import PAYLOADS, VERSIONS, Event, Fact, GroupAttempted, SchedulerConfigured
 from ganger.domain.log.upcasters import EVENT_READER, UPCASTERS, EventReader, draft_event
-from support.objects.build import fact, node
+from support.objects.build import event_for_manifest, node
 from support.objects.strategies import logs
 
 
@@ -168,10 +168,10 @@ def as_version_1(attempt: GroupAttempted) -> dict:
 
 
 def test_todays_lines_need_no_upcaster() -> None:
-    written = draft_event(fact(node("n")), actor="test")
+    written = draft_event(event_for_manifest(node("n")), actor="test")
     assert written.version == VERSIONS["NodeAdded"]
     event = EVENT_READER.decode_event("NodeAdded", encode_line(written, position=1, batch=1, at=0))
-    assert event.payload == fact(node("n"))
+    assert event.payload == event_for_manifest(node("n"))
 
 
 def test_every_older_version_has_an_upcaster() -> None:

@@ -11,8 +11,8 @@ from ganger.domain.kube.kinds import CLAIM_KINDS, POD, Kind
 from ganger.domain.log.events import NotUnderstood, Payload
 from ganger.domain.observing.observer import Observer
 from ganger.domain.volumes.objects import VOLUME_KIND_NAMES
-from ganger.tables.printer_columns import table_of
-from ganger.tables.table_facts import Facts
+from ganger.tables.printer_columns import build_table
+from ganger.tables.table_facts import TableFacts
 from ganger.testing.memory_cluster import MemoryCluster
 from ganger.why.disagreements.plain_manifests import volume_manifests
 from support.objects.build import Manifest, group
@@ -110,4 +110,4 @@ def test_a_damaged_object_is_refused_or_can_be_scheduled_with_and_shown(kind: Ki
                 MemoryCluster(*others).append(*instead).settle()
             elif not isinstance(payload, NotUnderstood):
                 MemoryCluster(*others).append(payload).settle()
-                table_of(kind.name, [_kept(damaged)], Facts(0))
+                build_table(kind.name, [_kept(damaged)], TableFacts(0))

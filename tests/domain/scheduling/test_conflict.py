@@ -17,7 +17,7 @@ from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import copy_state, encode_state
 from ganger.domain.state.state import State
 from support.objects.books import MemoryCluster, missed_retries
-from support.objects.build import MemoryLog, fact, group, node, pod
+from support.objects.build import MemoryLog, event_for_manifest, group, node, pod
 from support.objects.strategies import Action, actions, books, perform
 
 CHOSEN, OTHER = "n1", "n2"
@@ -58,16 +58,19 @@ def attempted(entity: str) -> ev.Payload:
 
 MINE = {"group": "default/g"}
 EVENTS = {
-    "a Pod waits": (lambda: fact(pod("new", cpu="1")), True),
-    "a new member waits": (lambda: fact(pod("g-9", group="g")), True),
-    "a Pod comes bound to a chosen node": (lambda: fact(pod("new", node=CHOSEN)), False),
-    "a Pod comes bound elsewhere": (lambda: fact(pod("new", node=OTHER)), True),
-    "a member comes bound elsewhere": (lambda: fact(pod("g-9", group="g", node=OTHER)), False),
-    "a member of the decision changes": (lambda: fact(pod("g-0", cpu="1", group="g"), "Updated"), False),
+    "a Pod waits": (lambda: event_for_manifest(pod("new", cpu="1")), True),
+    "a new member waits": (lambda: event_for_manifest(pod("g-9", group="g")), True),
+    "a Pod comes bound to a chosen node": (lambda: event_for_manifest(pod("new", node=CHOSEN)), False),
+    "a Pod comes bound elsewhere": (lambda: event_for_manifest(pod("new", node=OTHER)), True),
+    "a member comes bound elsewhere": (lambda: event_for_manifest(pod("g-9", group="g", node=OTHER)), False),
+    "a member of the decision changes": (
+        lambda: event_for_manifest(pod("g-0", cpu="1", group="g"), "Updated"),
+        False,
+    ),
     "a member of the decision is to go": (lambda: dying("g-0", **MINE), False),
     "a member of the decision goes": (lambda: gone("g-0", **MINE), False),
     "a running member changes": (
-        lambda: fact(pod("g-runs", cpu="500m", group="g", node=OTHER), "Updated"),
+        lambda: event_for_manifest(pod("g-runs", cpu="500m", group="g", node=OTHER), "Updated"),
         False,
     ),
     "a running member ends": (lambda: status("g-runs", "Failed", node=OTHER, **MINE), False),
@@ -79,13 +82,16 @@ EVENTS = {
         False,
     ),
     "another Pod changes on a chosen node": (
-        lambda: fact(pod("runs", cpu="100m", node=CHOSEN), "Updated"),
+        lambda: event_for_manifest(pod("runs", cpu="100m", node=CHOSEN), "Updated"),
         False,
     ),
     "another Pod runs on a chosen node": (lambda: status("runs", "Running", node=CHOSEN), True),
     "another Pod is to go from a chosen node": (lambda: dying("runs", node=CHOSEN), True),
     "another Pod goes from a chosen node": (lambda: gone("runs", node=CHOSEN), True),
-    "another Pod changes elsewhere": (lambda: fact(pod("far", cpu="100m", node=OTHER), "Updated"), True),
+    "another Pod changes elsewhere": (
+        lambda: event_for_manifest(pod("far", cpu="100m", node=OTHER), "Updated"),
+        True,
+    ),
     "another Pod is bound to a chosen node": (
         lambda: ev.PodBound(pod="default/alone", uid="uid-of-alone", node=CHOSEN),
         False,
@@ -98,19 +104,19 @@ EVENTS = {
         lambda: ev.PodNominated(pod="default/alone", uid="uid-of-alone", node=CHOSEN),
         True,
     ),
-    "a chosen node changes": (lambda: fact(node(CHOSEN, cpu="9"), "Updated"), False),
+    "a chosen node changes": (lambda: event_for_manifest(node(CHOSEN, cpu="9"), "Updated"), False),
     "a chosen node goes": (lambda: ev.NodeDeleted(key=CHOSEN, uid="uid-of-n1"), False),
-    "another node changes": (lambda: fact(node(OTHER, cpu="2"), "Updated"), True),
-    "another node comes": (lambda: fact(node("n3")), True),
-    "its minCount changes": (lambda: fact(group("g", 2), "Updated"), False),
+    "another node changes": (lambda: event_for_manifest(node(OTHER, cpu="2"), "Updated"), True),
+    "another node comes": (lambda: event_for_manifest(node("n3")), True),
+    "its minCount changes": (lambda: event_for_manifest(group("g", 2), "Updated"), False),
     "its group goes": (lambda: ev.PodGroupDeleted(key="default/g", uid="uid-of-g"), False),
-    "another group changes": (lambda: fact(group("other", 2), "Updated"), True),
-    "another group comes": (lambda: fact(group("third", 2)), True),
+    "another group changes": (lambda: event_for_manifest(group("other", 2), "Updated"), True),
+    "another group comes": (lambda: event_for_manifest(group("third", 2)), True),
     "the scheduler is configured": (ev.SchedulerConfigured, False),
     "another worker tried the same": (lambda: attempted("PodGroup/default/g"), False),
     "another worker tried another": (lambda: attempted("PodGroup/default/other"), True),
     "a PriorityClass comes": (
-        lambda: fact({"kind": "PriorityClass", "metadata": {"name": "high"}, "value": 5}),
+        lambda: event_for_manifest({"kind": "PriorityClass", "metadata": {"name": "high"}, "value": 5}),
         True,
     ),
 }
@@ -127,14 +133,17 @@ def test_a_gang_survives(event: Callable[[], ev.Payload], expected: bool) -> Non
 
 
 ALONE = {
-    "a Pod waits": (lambda: fact(pod("new")), True),
-    "a Pod comes bound elsewhere": (lambda: fact(pod("new", node=OTHER)), True),
-    "a Pod comes bound to its node": (lambda: fact(pod("new", node=CHOSEN)), False),
+    "a Pod waits": (lambda: event_for_manifest(pod("new")), True),
+    "a Pod comes bound elsewhere": (lambda: event_for_manifest(pod("new", node=OTHER)), True),
+    "a Pod comes bound to its node": (lambda: event_for_manifest(pod("new", node=CHOSEN)), False),
     "another Pod goes": (lambda: gone("far", node=OTHER), True),
-    "another Pod changes elsewhere": (lambda: fact(pod("far", cpu="100m", node=OTHER), "Updated"), True),
+    "another Pod changes elsewhere": (
+        lambda: event_for_manifest(pod("far", cpu="100m", node=OTHER), "Updated"),
+        True,
+    ),
     "it goes": (lambda: gone("alone"), False),
-    "it changes": (lambda: fact(pod("alone", cpu="1"), "Updated"), False),
-    "a group comes": (lambda: fact(group("third", 1)), True),
+    "it changes": (lambda: event_for_manifest(pod("alone", cpu="1"), "Updated"), False),
+    "a group comes": (lambda: event_for_manifest(group("third", 1)), True),
 }
 
 
@@ -153,7 +162,11 @@ def test_a_refusal_chose_no_node_and_survives_whatever_happens_to_nodes() -> Non
     state = MemoryLog(node(CHOSEN, cpu="1"), pod("alone", cpu="2")).state
     decision = decide(state, 0)
     assert decision is not None
-    for event in (fact(node(CHOSEN, cpu="4"), "Updated"), fact(node(OTHER)), fact(pod("new", node=CHOSEN))):
+    for event in (
+        event_for_manifest(node(CHOSEN, cpu="4"), "Updated"),
+        event_for_manifest(node(OTHER)),
+        event_for_manifest(pod("new", node=CHOSEN)),
+    ):
         assert is_still_valid(decision, Event(99, 0, event), state)
 
 

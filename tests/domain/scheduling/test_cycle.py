@@ -5,7 +5,7 @@ from ganger.domain.log import events as ev
 from ganger.domain.log.scheduler_version import SCHEDULER
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.scheduling.decision import Decision
-from support.objects.build import VIRTUAL_START_US, MemoryLog, fact, group, node, pod
+from support.objects.build import VIRTUAL_START_US, MemoryLog, event_for_manifest, group, node, pod
 
 
 def decided(story: MemoryLog) -> Decision:
@@ -128,7 +128,9 @@ def test_members_are_tried_in_the_order_in_which_they_came() -> None:
 
 def test_members_that_failed_more_often_are_tried_first() -> None:
     story = MemoryLog(node("n", cpu="1"), group("g", 1), pod("g-old", cpu="2", group="g"))
-    story.decide().append(fact(pod("g-new", cpu="2", group="g"))).append(fact(node("n", cpu="2"), "Updated"))
+    story.decide().append(event_for_manifest(pod("g-new", cpu="2", group="g"))).append(
+        event_for_manifest(node("n", cpu="2"), "Updated")
+    )
     assert bindings(decided(story.wait(2))) == {"default/g-old": "n"}
     story.state.pods["default/g-new"].attempts = 9
     assert bindings(decided(story)) == {"default/g-new": "n"}
@@ -147,7 +149,7 @@ def test_an_attempt_that_finds_the_same_says_so() -> None:
 
 def test_an_attempt_after_a_change_of_its_own_says_it_all_again() -> None:
     story = MemoryLog(node("n", cpu="1"), pod("a", cpu="2")).decide()
-    story.append(fact(pod("a", cpu="2"), "Updated"))
+    story.append(event_for_manifest(pod("a", cpu="2"), "Updated"))
     assert decided(story).attempt.same_as is None
 
 

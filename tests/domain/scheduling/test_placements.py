@@ -19,7 +19,15 @@ from ganger.domain.scheduling.placements import RunningMember, UndeterminedDomai
 from ganger.domain.scheduling.survey_domains import can_fill_domains, can_survey
 from ganger.domain.state.objects import Pod
 from support.objects.build import Manifest, MemoryLog, composite, node, pod
-from support.objects.trees import NO_VICTIMS, inner, leaf, rack, reasons, said, within
+from support.objects.trees import (
+    NO_VICTIMS,
+    child_composite,
+    group_with_pods,
+    rack,
+    reasons,
+    said,
+    topology_constraint,
+)
 
 FLAG = "pod group is unschedulable"
 
@@ -113,7 +121,7 @@ def test_a_room_within_another_is_a_room_of_its_own() -> None:
 def test_none_of_the_racks_will_do() -> None:
     story = MemoryLog(
         *in_racks(n1="r1 1", n2="r1 1", n3="r2 2", n4="4"),
-        *leaf("g", 3, [1, 1, 1], **rack()),
+        *group_with_pods("g", 3, [1, 1, 1], **rack()),
     ).decide()
     told = (
         f"{FLAG}, 0/2 placements are available, first placement status: "
@@ -127,7 +135,7 @@ def test_none_of_the_racks_will_do() -> None:
 
 
 def test_no_node_has_the_label() -> None:
-    story = MemoryLog(*in_racks(n1="1"), *leaf("g", 2, [1, 1], **rack())).decide()
+    story = MemoryLog(*in_racks(n1="1"), *group_with_pods("g", 2, [1, 1], **rack())).decide()
     assert said(story, "PodGroup/g", "Pod/g-0") == {
         "PodGroup/g": "no feasible placements found" + NO_VICTIMS,
         "Pod/g-0": "no feasible placements found",
@@ -137,7 +145,7 @@ def test_no_node_has_the_label() -> None:
 def test_members_that_run_in_two_racks() -> None:
     story = MemoryLog(
         *in_racks(n1="r1 2", n2="r2 2"),
-        *leaf("g", 1, [1], **rack()),
+        *group_with_pods("g", 1, [1], **rack()),
         pod("g-8", group="g", node="n2"),
         pod("g-9", group="g", node="n1"),
     ).decide()
@@ -151,7 +159,7 @@ def test_members_that_run_in_two_racks() -> None:
 def test_held_to_a_rack_that_is_full() -> None:
     story = MemoryLog(
         *in_racks(n1="r1 1", n2="r2 8"),
-        *leaf("g", 2, [1], **rack()),
+        *group_with_pods("g", 2, [1], **rack()),
         pod("g-9", cpu="1", group="g", node="n1"),
     ).decide()
     assert said(story, "PodGroup/g", "Pod/g-0") == {
@@ -189,8 +197,8 @@ def test_every_domain_says_what_it_lacks() -> None:
             asked=2, domain="r3", free=1, nodes=1, reason="Too many pods", resource="pods", scheduled=1
         ),
     )
-    assert findings(*nodes, *leaf("g", 2, [2, 2], **rack())) == expected
-    distinct_findings = [*leaf("g", 2, [2], **rack()), pod("g-1", cpu="2", memory="1", group="g")]
+    assert findings(*nodes, *group_with_pods("g", 2, [2, 2], **rack())) == expected
+    distinct_findings = [*group_with_pods("g", 2, [2], **rack()), pod("g-1", cpu="2", memory="1", group="g")]
     assert findings(*nodes, *distinct_findings) == expected
 
 
@@ -198,8 +206,8 @@ def test_a_composite_that_finds_no_domain_says_how_many_children_would_start() -
     found = findings(
         *in_racks(n1="r1 1", n2="r2 2"),
         composite("t", 2, **rack()),
-        *leaf("a", 1, [1], parent="t"),
-        *leaf("b", 2, [1, 1], parent="t"),
+        *group_with_pods("a", 1, [1], parent="t"),
+        *group_with_pods("b", 2, [1, 1], parent="t"),
     )
     assert [(each.domain, each.scheduled, each.reason, each.free, each.asked) for each in found] == [
         ("r1", 1, "Insufficient cpu", 1000, 3000),
@@ -215,7 +223,7 @@ def chosen(story: MemoryLog, name: str) -> str | None:
 
 
 def test_what_is_kept_of_a_choice() -> None:
-    story = MemoryLog(*in_racks(n1="r1 4", n2="r2 2"), *leaf("g", 2, [1, 1], **rack()))
+    story = MemoryLog(*in_racks(n1="r1 4", n2="r2 2"), *group_with_pods("g", 2, [1, 1], **rack()))
     decision = decide(story.state, story.now)
     assert decision is not None
     (found,) = decision.attempt.groups
@@ -233,7 +241,9 @@ def test_nominated_nodes_do_not_decide_the_rack(members: list[int], above: str |
     """After a preemption the best rack is taken, though room was made in another one."""
     trees = [] if above is None else [composite(above, 1)]
     story = MemoryLog(
-        *in_racks(n1="r1 9", n2="r2 3", n3="r1 9"), *trees, *leaf("g", 2, members, parent=above, **rack())
+        *in_racks(n1="r1 9", n2="r2 3", n3="r1 9"),
+        *trees,
+        *group_with_pods("g", 2, members, parent=above, **rack()),
     )
     assert chosen(story, "g") == "r2"
     nominate(story, "g-0", "n3")
@@ -241,7 +251,9 @@ def test_nominated_nodes_do_not_decide_the_rack(members: list[int], above: str |
 
 
 def test_the_rack_of_nominated_nodes_is_reported_if_none_will_do() -> None:
-    story = MemoryLog(*in_racks(n1="r1 1", n2="r2 1", n3="r2 1"), *leaf("g", 3, [1, 1, 1], **rack()))
+    story = MemoryLog(
+        *in_racks(n1="r1 1", n2="r2 1", n3="r2 1"), *group_with_pods("g", 3, [1, 1, 1], **rack())
+    )
     assert chosen(story, "g") == "r1"
     nominate(story, "g-0", "n3")
     assert chosen(story, "g") == "r2"
@@ -254,9 +266,9 @@ def test_a_rack_inside_a_zone() -> None:
     ]
     story = MemoryLog(
         *nodes,
-        composite("t", 2, **within("zone")),
-        *leaf("a", 2, [1, 1], parent="t", **rack()),
-        *leaf("b", 2, [1, 1], parent="t", **rack()),
+        composite("t", 2, **topology_constraint("zone")),
+        *group_with_pods("a", 2, [1, 1], parent="t", **rack()),
+        *group_with_pods("b", 2, [1, 1], parent="t", **rack()),
     )
     decision = decide(story.state, story.now)
     assert decision is not None
@@ -282,9 +294,9 @@ def test_a_child_counts_the_domains_of_its_own_placement() -> None:
     ]
     story = MemoryLog(
         *nodes,
-        composite("t", 1, **within("zone")),
-        inner("m", 1, parent="t"),
-        *leaf("a", 2, [1, 1], parent="m", **rack()),
+        composite("t", 1, **topology_constraint("zone")),
+        child_composite("m", 1, parent="t"),
+        *group_with_pods("a", 2, [1, 1], parent="m", **rack()),
     ).decide()
     assert said(story, "PodGroup/a")["PodGroup/a"].startswith(f"{FLAG}, 0/3 placements are available, ")
     assert said(story, "CompositePodGroup/m")["CompositePodGroup/m"].startswith(f"{FLAG}, 0/1 placements")
@@ -295,7 +307,7 @@ def test_a_group_in_a_rack_preempts_there() -> None:
     story = MemoryLog(
         *in_racks(n1="r1 2", n2="r2 1", n3="r2 1"),
         *(pod(f"low-{on}", cpu="1", node=on) for on in ("n1", "n2", "n3")),
-        *leaf("g", 2, [1, 1], pods={"priority": 9}, priority=9, **rack()),
+        *group_with_pods("g", 2, [1, 1], pods={"priority": 9}, priority=9, **rack()),
         pod("g-9", cpu="0", group="g", node="n2", priority=9),
     )
     decision = decide(story.state, story.now)
@@ -308,20 +320,27 @@ def test_a_group_in_a_rack_preempts_there() -> None:
 @pytest.mark.parametrize(
     ("objects", "expected"),
     [
-        pytest.param(leaf("g", 2, [1, 1], **rack()), True, id="a PodGroup of equal Pods"),
-        pytest.param(leaf("g", 2, [1, 2], **rack()), False, id="two shapes"),
+        pytest.param(group_with_pods("g", 2, [1, 1], **rack()), True, id="a PodGroup of equal Pods"),
+        pytest.param(group_with_pods("g", 2, [1, 2], **rack()), False, id="two shapes"),
         pytest.param(
-            leaf("g", 1, [1], pods={"ports": [{"containerPort": 80, "hostPort": 80}]}, **rack()),
+            group_with_pods("g", 1, [1], pods={"ports": [{"containerPort": 80, "hostPort": 80}]}, **rack()),
             False,
             id="host ports",
         ),
         pytest.param(
-            [composite("t", 1, **rack()), *leaf("a", 1, [1], parent="t"), *leaf("b", 1, [1], parent="t")],
+            [
+                composite("t", 1, **rack()),
+                *group_with_pods("a", 1, [1], parent="t"),
+                *group_with_pods("b", 1, [1], parent="t"),
+            ],
             True,
             id="a tree of equal Pods",
         ),
         pytest.param(
-            [composite("t", 1, **within("zone")), *leaf("a", 1, [1], parent="t", **rack())],
+            [
+                composite("t", 1, **topology_constraint("zone")),
+                *group_with_pods("a", 1, [1], parent="t", **rack()),
+            ],
             False,
             id="a constraint below",
         ),
@@ -346,16 +365,20 @@ def test_what_numbers_alone_can_tell(
 @pytest.mark.parametrize(
     ("nodes", "objects", "expected"),
     [
-        pytest.param({}, leaf("g", 2, [1, 2], **rack()), True, id="two shapes"),
+        pytest.param({}, group_with_pods("g", 2, [1, 2], **rack()), True, id="two shapes"),
         pytest.param(
             {"taints": [{"key": "old", "effect": "PreferNoSchedule"}]},
-            leaf("g", 2, [1, 2], **rack()),
+            group_with_pods("g", 2, [1, 2], **rack()),
             False,
             id="nodes that nobody likes",
         ),
         pytest.param(
             {},
-            [composite("t", 1, **rack()), *leaf("a", 1, [1], parent="t"), *leaf("b", 1, [2], parent="t")],
+            [
+                composite("t", 1, **rack()),
+                *group_with_pods("a", 1, [1], parent="t"),
+                *group_with_pods("b", 1, [2], parent="t"),
+            ],
             False,
             id="a tree",
         ),
@@ -381,14 +404,14 @@ def test_an_image_on_a_node_tells_nodes_apart() -> None:
     image = {"names": ["app:latest"], "sizeBytes": 500 * 2**20}
     bare, loaded = node("n1", labels={"rack": "r1"}), node("n2", labels={"rack": "r2"})
     loaded["status"]["images"] = [image]
-    story = MemoryLog(bare, *leaf("g", 1, [1, 2], **rack()))
+    story = MemoryLog(bare, *group_with_pods("g", 1, [1, 2], **rack()))
     assert can_fill_domains(branch_of(story), story.state.nodes.usage_for_cycle())
     story.add(loaded)
     assert not can_fill_domains(branch_of(story), story.state.nodes.usage_for_cycle())
 
 
 def test_a_member_with_a_nominated_node_is_not_stepped() -> None:
-    story = MemoryLog(node("n1", labels={"rack": "r1"}), *leaf("g", 1, [1, 2], **rack()))
+    story = MemoryLog(node("n1", labels={"rack": "r1"}), *group_with_pods("g", 1, [1, 2], **rack()))
     nominate(story, "g-0", "n1")
     assert not can_fill_domains(branch_of(story), story.state.nodes.usage_for_cycle())
 
@@ -404,7 +427,9 @@ def test_with_all_filters_off_a_group_lacks_nothing_but_pods() -> None:
     story = MemoryLog(*in_racks(n1="r1 1", n2="r2 1"))
     story.append(ev.SchedulerConfigured(profiles=(Profile(disabled_filters=FILTER_NAMES),)))
     story.add(
-        composite("job"), *leaf("a", 2, [1], parent="job", **rack()), *leaf("b", None, [1], parent="job")
+        composite("job"),
+        *group_with_pods("a", 2, [1], parent="job", **rack()),
+        *group_with_pods("b", None, [1], parent="job"),
     )
     story.decide()
     assert "0/2 placements are available" in said(story, "PodGroup/a")["PodGroup/a"]

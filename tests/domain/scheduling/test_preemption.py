@@ -13,7 +13,7 @@ from ganger.domain.state.queue import LastOutcome
 from ganger.worker.object_views import as_api_object
 from support.objects.books import MemoryCluster
 from support.objects.build import Manifest, composite, group, node, pod
-from support.objects.trees import inner, leaf
+from support.objects.trees import child_composite, group_with_pods
 
 FOUND = ", pod group preemption: found a placement for podgroup, preempting"
 HELD = "example.com/hold"
@@ -203,15 +203,15 @@ HIGH: Manifest = {"priorityClassName": "high"}
     ("children", "nominated"),
     [
         pytest.param(
-            leaf("m", 2, [1, 9], parent="t", pods=HIGH, **HIGH),
+            group_with_pods("m", 2, [1, 9], parent="t", pods=HIGH, **HIGH),
             ["m-0", "n-0"],
             id="in a PodGroup that fails",
         ),
         pytest.param(
             [
-                inner("m", 2, parent="t", **HIGH),
-                *leaf("m1", 1, [1], parent="m", pods=HIGH, **HIGH),
-                *leaf("m2", 1, [9], parent="m", pods=HIGH, **HIGH),
+                child_composite("m", 2, parent="t", **HIGH),
+                *group_with_pods("m1", 1, [1], parent="m", pods=HIGH, **HIGH),
+                *group_with_pods("m2", 1, [9], parent="m", pods=HIGH, **HIGH),
             ],
             ["m1-0", "n-0"],
             id="in a PodGroup that its composite pulls down",
@@ -222,7 +222,7 @@ def test_who_finds_a_place_in_vain_is_made_room_for_all_the_same(
     children: list[Manifest], nominated: list[str]
 ) -> None:
     old = [running("a", "n1", cpu="1"), running("b", "n1", cpu="1")]
-    sibling = leaf("n", 1, [1], parent="t", pods=HIGH, **HIGH)
+    sibling = group_with_pods("n", 1, [1], parent="t", pods=HIGH, **HIGH)
     book = after(node("n1", cpu="2"), *old, composite("t", None, **HIGH), *children, *sibling)
     book.cycle()
     assert evicted(book) == ["a", "b"]

@@ -5,7 +5,7 @@ import pytest
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.scheduling.cycle import decide
-from support.objects.build import Manifest, MemoryLog, fact, node, pod
+from support.objects.build import Manifest, MemoryLog, event_for_manifest, node, pod
 
 REPELS = {
     "podAntiAffinity": {
@@ -28,23 +28,27 @@ def bound(name: str, uid: str | None = None) -> ev.Payload:
 @pytest.mark.parametrize(
     ("world", "payload", "expected"),
     [
-        pytest.param(RULED, fact(ELSEWHERE), False, id="a Pod comes to another node"),
-        pytest.param(PLAIN, fact(ELSEWHERE), True, id="without rules it does not matter"),
-        pytest.param(PLAIN, fact(pod("q", node="n2", affinity=REPELS)), False, id="it brings rules"),
-        pytest.param(RULED, fact(pod("q")), True, id="a Pod comes and waits"),
+        pytest.param(RULED, event_for_manifest(ELSEWHERE), False, id="a Pod comes to another node"),
+        pytest.param(PLAIN, event_for_manifest(ELSEWHERE), True, id="without rules it does not matter"),
+        pytest.param(
+            PLAIN, event_for_manifest(pod("q", node="n2", affinity=REPELS)), False, id="it brings rules"
+        ),
+        pytest.param(RULED, event_for_manifest(pod("q")), True, id="a Pod comes and waits"),
         pytest.param(WITH_OTHERS, bound("kind"), True, id="another worker binds a Pod without rules"),
         pytest.param(WITH_OTHERS, bound("rude"), False, id="another worker binds a Pod with rules"),
         pytest.param(WITH_OTHERS, bound("new"), False, id="another worker binds a Pod that came since"),
         pytest.param(
             WITH_OTHERS, bound("kind", uid="other"), False, id="another worker binds a Pod made again since"
         ),
-        pytest.param(RULED, fact(ELSEWHERE, "Updated"), False, id="a Pod elsewhere is relabelled"),
+        pytest.param(
+            RULED, event_for_manifest(ELSEWHERE, "Updated"), False, id="a Pod elsewhere is relabelled"
+        ),
         pytest.param(RULED, ev.PodDeleted(key="default/q", uid="u", node="n2"), False, id="one goes"),
         pytest.param(RULED, ev.PodDeleted(key="default/q", uid="u"), True, id="one goes that waited"),
-        pytest.param(RULED, fact(node("n3")), False, id="a node comes"),
-        pytest.param(PLAIN, fact(node("n3")), True, id="a node comes, without rules"),
-        pytest.param(RULED, fact(NAMESPACE), False, id="a namespace comes"),
-        pytest.param(PLAIN, fact(NAMESPACE), True, id="a namespace comes, without rules"),
+        pytest.param(RULED, event_for_manifest(node("n3")), False, id="a node comes"),
+        pytest.param(PLAIN, event_for_manifest(node("n3")), True, id="a node comes, without rules"),
+        pytest.param(RULED, event_for_manifest(NAMESPACE), False, id="a namespace comes"),
+        pytest.param(PLAIN, event_for_manifest(NAMESPACE), True, id="a namespace comes, without rules"),
     ],
 )
 def test_stands(world: list[Manifest], payload: ev.Payload, expected: bool) -> None:

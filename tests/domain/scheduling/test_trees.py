@@ -14,8 +14,17 @@ from ganger.domain.log import events as ev
 from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.scheduling.cycle import decide
 from support.objects.books import missed_retries
-from support.objects.build import Manifest, MemoryLog, composite, fact, group, node, pod
-from support.objects.trees import NO_VICTIMS, WRAP, inner, leaf, rack, reasons, said, within
+from support.objects.build import Manifest, MemoryLog, composite, event_for_manifest, group, node, pod
+from support.objects.trees import (
+    NO_VICTIMS,
+    WRAP,
+    child_composite,
+    group_with_pods,
+    rack,
+    reasons,
+    said,
+    topology_constraint,
+)
 
 FLAG = "pod group is unschedulable"
 
@@ -25,9 +34,9 @@ def farm(min_groups: int) -> MemoryLog:
     return MemoryLog(
         node("n", cpu="5"),
         composite("farm", min_groups),
-        *leaf("east", 3, [2, 2, 2], parent="farm"),
-        *leaf("spare", 1, [8], parent="farm"),
-        *leaf("west", 2, [1, 1], parent="farm"),
+        *group_with_pods("east", 3, [2, 2, 2], parent="farm"),
+        *group_with_pods("spare", 1, [8], parent="farm"),
+        *group_with_pods("west", 2, [1, 1], parent="farm"),
     )
 
 
@@ -72,8 +81,8 @@ def test_a_child_that_fits_goes_down_with_its_parent() -> None:
     story = MemoryLog(
         node("n", cpu="3"),
         composite("pair", 2),
-        *leaf("a", 2, [1, 1], parent="pair"),
-        *leaf("b", 2, [2, 2], parent="pair"),
+        *group_with_pods("a", 2, [1, 1], parent="pair"),
+        *group_with_pods("b", 2, [2, 2], parent="pair"),
     ).decide()
     needs = WRAP + "minGroupCount (2) cannot be satisfied: 1 scheduled, 0 remaining"
     own = WRAP + "minCount (2) cannot be satisfied: 0 scheduled, 1 remaining"
@@ -94,11 +103,11 @@ def three_levels() -> MemoryLog:
     return MemoryLog(
         node("n", cpu="4"),
         composite("top", 2),
-        inner("mid-a", 2, parent="top"),
-        *leaf("a1", 2, [1, 1], parent="mid-a"),
-        *leaf("a2", 2, [9, 9], parent="mid-a"),
-        inner("mid-b", 1, parent="top"),
-        *leaf("b1", 1, [1], parent="mid-b"),
+        child_composite("mid-a", 2, parent="top"),
+        *group_with_pods("a1", 2, [1, 1], parent="mid-a"),
+        *group_with_pods("a2", 2, [9, 9], parent="mid-a"),
+        child_composite("mid-b", 1, parent="top"),
+        *group_with_pods("b1", 1, [1], parent="mid-b"),
     )
 
 
@@ -151,28 +160,42 @@ def test_an_attempt_has_one_finding_a_group_in_the_order_of_the_tree() -> None:
     ("objects", "outcome"),
     [
         pytest.param(
-            [composite("t"), *leaf("a", 1, [9], parent="t")], "unschedulable", id="basic, none fits"
+            [composite("t"), *group_with_pods("a", 1, [9], parent="t")],
+            "unschedulable",
+            id="basic, none fits",
         ),
         pytest.param(
-            [composite("t"), *leaf("a", 1, [9], parent="t"), *leaf("b", 1, [1], parent="t")],
+            [
+                composite("t"),
+                *group_with_pods("a", 1, [9], parent="t"),
+                *group_with_pods("b", 1, [1], parent="t"),
+            ],
             "scheduled",
             id="basic, one fits",
         ),
         pytest.param(
-            [composite("t", 1), *leaf("a", 1, [1], parent="t"), *leaf("b", 3, [1], parent="t")],
+            [
+                composite("t", 1),
+                *group_with_pods("a", 1, [1], parent="t"),
+                *group_with_pods("b", 3, [1], parent="t"),
+            ],
             "scheduled",
             id="a child that is not ready",
         ),
         pytest.param(
-            [composite("t", 1), *leaf("a", 1, [1], parent="t"), inner("b", 1, parent="t")],
+            [
+                composite("t", 1),
+                *group_with_pods("a", 1, [1], parent="t"),
+                child_composite("b", 1, parent="t"),
+            ],
             "scheduled",
             id="a composite without children",
         ),
         pytest.param(
             [
                 composite("t", 2),
-                *leaf("a", 1, [1], parent="t"),
-                *leaf("b", 1, [], parent="t"),
+                *group_with_pods("a", 1, [1], parent="t"),
+                *group_with_pods("b", 1, [], parent="t"),
                 pod("b-9", group="b", node="n"),
             ],
             "scheduled",
@@ -191,8 +214,8 @@ def test_a_leaf_without_pods_in_a_tree_that_fails() -> None:
     story = MemoryLog(
         node("n", cpu="1"),
         composite("t", 1),
-        *leaf("a", 1, [], parent="t"),
-        *leaf("b", 1, [9], parent="t"),
+        *group_with_pods("a", 1, [], parent="t"),
+        *group_with_pods("b", 1, [9], parent="t"),
     ).decide()
     assert said(story, "PodGroup/a") == {"PodGroup/a": f"{WRAP}{FLAG}{NO_VICTIMS}"}
 
@@ -201,19 +224,19 @@ def test_a_leaf_without_pods_in_a_tree_that_fails() -> None:
     ("objects", "text"),
     [
         pytest.param(
-            [composite("t", 1, priority=7), *leaf("a", 1, [1], parent="t", priority=3)],
+            [composite("t", 1, priority=7), *group_with_pods("a", 1, [1], parent="t", priority=3)],
             "all pod groups in a hierarchy should have the same priority as the root pod group's priority, "
             'got 3 ("default/a") and 7 ("default/t")',
             id="priority of a group",
         ),
         pytest.param(
-            [composite("t", 1), *leaf("a", 1, [1], parent="t", preemptionPolicy="Never")],
+            [composite("t", 1), *group_with_pods("a", 1, [1], parent="t", preemptionPolicy="Never")],
             "all pod groups in a hierarchy should have the same preemption policy as the root pod group's "
             'preemption policy, got Never ("default/a") and PreemptLowerPriority ("default/t")',
             id="policy of a group",
         ),
         pytest.param(
-            [composite("t", 1), *leaf("a", 1, [1], parent="t", pods={"priority": 5})],
+            [composite("t", 1), *group_with_pods("a", 1, [1], parent="t", pods={"priority": 5})],
             "all pods in a single pod group should have the same priority as the pod group's priority, "
             "got 5 and 0",
             id="priority of a Pod",
@@ -221,11 +244,11 @@ def test_a_leaf_without_pods_in_a_tree_that_fails() -> None:
         pytest.param(
             [
                 composite("l1", 1),
-                inner("l2", 1, parent="l1"),
-                inner("l3", 1, parent="l2"),
-                inner("l4", 1, parent="l3"),
-                inner("l5", 1, parent="l4"),
-                *leaf("a", 1, [1], parent="l5"),
+                child_composite("l2", 1, parent="l1"),
+                child_composite("l3", 1, parent="l2"),
+                child_composite("l4", 1, parent="l3"),
+                child_composite("l5", 1, parent="l4"),
+                *group_with_pods("a", 1, [1], parent="l5"),
             ],
             "hierarchy depth 6 exceeds maximum allowed depth 5",
             id="six levels",
@@ -244,11 +267,11 @@ def test_an_error_below_stops_the_tree_and_not_the_words_of_those_that_failed() 
     story = MemoryLog(
         *racks,
         composite("t", 1),
-        *leaf("a", 1, [9], parent="t"),
-        *leaf("b", 1, [1], parent="t", **rack()),
+        *group_with_pods("a", 1, [9], parent="t"),
+        *group_with_pods("b", 1, [1], parent="t", **rack()),
         pod("b-8", group="b", node="n1"),
         pod("b-9", group="b", node="n2"),
-        *leaf("c", 1, [1], parent="t"),
+        *group_with_pods("c", 1, [1], parent="t"),
     ).decide()
     fault = (
         "cannot determine domain for already scheduled pods: more than 1 domain found for pod group: r1, r2"
@@ -288,7 +311,9 @@ def high(name: str, cpus: list[int], **spec: object) -> list[Manifest]:
         *(
             made
             for number, cpu in enumerate(cpus)
-            for made in leaf(f"{name}-{number}", 1, [cpu], parent=name, priority=100, pods={"priority": 100})
+            for made in group_with_pods(
+                f"{name}-{number}", 1, [cpu], parent=name, priority=100, pods={"priority": 100}
+            )
         ),
     ]
 
@@ -324,10 +349,10 @@ def test_what_goes_together(top: Manifest, middle: Manifest, bottom: Manifest, v
         node("n1", cpu="4"),
         node("n2", cpu="4", unschedulable=True),
         composite("top", 1, **mode(top)),
-        inner("middle", 1, parent="top", **mode(middle)),
-        *leaf("a", 1, [], parent="middle", **mode(bottom)),
-        *leaf("b", 1, [], parent="middle"),
-        *leaf("c", 1, [], parent="top"),
+        child_composite("middle", 1, parent="top", **mode(middle)),
+        *group_with_pods("a", 1, [], parent="middle", **mode(bottom)),
+        *group_with_pods("b", 1, [], parent="middle"),
+        *group_with_pods("c", 1, [], parent="top"),
         low("a-0", "n1", "4", "a"),
         low("a-1", "n2", "1", "a"),
         low("b-0", "n2", "1", "b"),
@@ -341,7 +366,7 @@ def test_a_unit_has_the_priority_of_its_root() -> None:
     victims, _ = victims_of(
         node("n", cpu="4"),
         composite("rich", 1, priority=1000),
-        *leaf("a", 1, [], parent="rich"),
+        *group_with_pods("a", 1, [], parent="rich"),
         low("a-0", "n", "2", "a"),
         low("b", "n", "2"),
         *high("t", [2]),
@@ -356,7 +381,7 @@ def test_a_group_of_the_tree_that_changes_undoes_a_decision() -> None:
     after = story.state.position + 1
     changed = ev.Event(after, story.now, ev.CompositePodGroupUpdated(key="default/mid-a"))
     other = ev.Event(after, story.now, ev.CompositePodGroupUpdated(key="default/other"))
-    child = ev.Event(after, story.now, fact(group("z", 1, parentCompositePodGroupName="top")))
+    child = ev.Event(after, story.now, event_for_manifest(group("z", 1, parentCompositePodGroupName="top")))
     assert [is_still_valid(decision, event, story.state) for event in (changed, other, child)] == [
         False,
         True,
@@ -369,7 +394,7 @@ def test_a_node_that_holds_a_group_to_its_domain_undoes_a_decision() -> None:
         node("n1", cpu="1", labels={"rack": "r1"}),
         node("n2", cpu="4", labels={"rack": "r1"}),
         node("n3", cpu="4", labels={"rack": "r1"}),
-        *leaf("g", 1, [2], **within("rack")),
+        *group_with_pods("g", 1, [2], **topology_constraint("rack")),
         pod("g-9", cpu=1000, group="g", node="n1"),
     )
     decision = decide(story.state, story.now)
@@ -377,7 +402,7 @@ def test_a_node_that_holds_a_group_to_its_domain_undoes_a_decision() -> None:
     assert (decision.nodes, decision.domain_nodes) == ({"n2"}, {"n1"})
     after = story.state.position + 1
     relabelled = [
-        ev.Event(after, story.now, fact(node(name, labels={"rack": "r2"}), "Updated"))
+        ev.Event(after, story.now, event_for_manifest(node(name, labels={"rack": "r2"}), "Updated"))
         for name in ("n1", "n3")
     ]
     assert [is_still_valid(decision, event, story.state) for event in relabelled] == [False, True]
@@ -401,14 +426,16 @@ def test_a_pod_that_runs_in_a_new_group_of_the_tree_undoes_a_decision(
         node("n2", cpu="4", labels={"rack": "r2"}),
         composite("u", 1),
         composite("t", 1, **rack()),
-        *leaf("a", 1, [1], parent="t"),
+        *group_with_pods("a", 1, [1], parent="t"),
     )
     decision = decide(story.state, story.now)
     assert decision is not None
     assert decision.nodes == {"n1"}
     if known:
-        story.add(*leaf("late", 1, [], parent=parent))
-    put = ev.Event(story.state.position + 1, story.now, fact(pod("late-0", group="late", node="n2")))
+        story.add(*group_with_pods("late", 1, [], parent=parent))
+    put = ev.Event(
+        story.state.position + 1, story.now, event_for_manifest(pod("late-0", group="late", node="n2"))
+    )
     assert is_still_valid(decision, put, story.state) is stood
 
 
@@ -422,7 +449,11 @@ def siblings(division: str, *objects: Manifest) -> tuple[bool, dict[str, int]]:
     return decision.attempt.lean, Counter(group.rpartition("/")[2] for group in groups)
 
 
-GREEDY = [composite("t", 2), *leaf("a", 1, [1, 1, 1, 1], parent="t"), *leaf("b", 2, [1, 1, 1], parent="t")]
+GREEDY = [
+    composite("t", 2),
+    *group_with_pods("a", 1, [1, 1, 1, 1], parent="t"),
+    *group_with_pods("b", 2, [1, 1, 1], parent="t"),
+]
 
 
 @pytest.mark.parametrize(
@@ -458,8 +489,8 @@ GREEDY = [composite("t", 2), *leaf("a", 1, [1, 1, 1, 1], parent="t"), *leaf("b",
             "4",
             [
                 composite("t", 2),
-                *leaf("a", 1, [9, 1, 1, 1, 1], parent="t", **rack()),
-                *leaf("b", 2, [1, 1], parent="t", **rack()),
+                *group_with_pods("a", 1, [9, 1, 1, 1, 1], parent="t", **rack()),
+                *group_with_pods("b", 2, [1, 1], parent="t", **rack()),
             ],
             (True, {"a": 2, "b": 2}),
             id="lean: racks below, and a member that never fits",
@@ -476,11 +507,11 @@ def nested(*below: Manifest, minimum: int = 2, **constraint: Manifest) -> list[M
     """A tree whose first group is a composite that needs one of `a1`, `a2` and what is `below` it."""
     return [
         composite("t", minimum),
-        inner("a", 1, parent="t", **constraint),
-        *leaf("a1", 2, [1, 1, 1], parent="a"),
+        child_composite("a", 1, parent="t", **constraint),
+        *group_with_pods("a1", 2, [1, 1, 1], parent="a"),
         *below,
-        *leaf("a2", 2, [1, 1], parent="a"),
-        *leaf("b", 2, [1, 1], parent="t"),
+        *group_with_pods("a2", 2, [1, 1], parent="a"),
+        *group_with_pods("b", 2, [1, 1], parent="t"),
     ]
 
 
@@ -495,29 +526,29 @@ def nested(*below: Manifest, minimum: int = 2, **constraint: Manifest) -> list[M
         pytest.param("6", nested(**rack()), (True, {"a1": 2, "a2": 2, "b": 2}), id="in a rack"),
         pytest.param(
             "6",
-            nested(inner("a3", 1, parent="a"), *leaf("x", 1, [1, 1], parent="a3")),
+            nested(child_composite("a3", 1, parent="a"), *group_with_pods("x", 1, [1, 1], parent="a3")),
             (True, {"a1": 2, "a2": 2, "b": 2}),
             id="a composite beyond the minimum has no room",
         ),
         pytest.param(
             "8",
             nested(
-                inner("a3", 1, parent="a"),
-                *leaf("x", 1, [1, 1], parent="a3"),
-                *leaf("y", 1, [1], parent="a3"),
+                child_composite("a3", 1, parent="a"),
+                *group_with_pods("x", 1, [1, 1], parent="a3"),
+                *group_with_pods("y", 1, [1], parent="a3"),
             ),
             (True, {"a1": 2, "a2": 2, "b": 2, "x": 1, "y": 1}),
             id="a composite beyond the minimum goes beyond its own last",
         ),
         pytest.param(
             "5",
-            nested(*leaf("a3", 1, [], parent="a"), pod("a3-0", cpu=1000, group="a3", node="n")),
+            nested(*group_with_pods("a3", 1, [], parent="a"), pod("a3-0", cpu=1000, group="a3", node="n")),
             (True, {"a1": 2, "b": 2}),
             id="a group that runs is the one",
         ),
         pytest.param(
             "3",
-            nested(*leaf("a3", 1, [], parent="a"), pod("a3-0", cpu=1000, group="a3", node="n")),
+            nested(*group_with_pods("a3", 1, [], parent="a"), pod("a3-0", cpu=1000, group="a3", node="n")),
             (True, {"b": 2}),
             id="a group that runs is the one, and others have no room",
         ),
@@ -537,9 +568,9 @@ def test_an_error_in_a_group_that_the_lean_pass_comes_to_last_starts_nobody(abov
     """One member of `z` runs where no zone is; without it, the lean pass would start the tree."""
     objects = [
         *nested(minimum=3),
-        inner("c", 1, parent="t"),
-        *leaf("c1", 1, [1], parent="c"),
-        *leaf("z", 2, [1], parent=above, **within("zone")),
+        child_composite("c", 1, parent="t"),
+        *group_with_pods("c1", 1, [1], parent="c"),
+        *group_with_pods("z", 2, [1], parent=above, **topology_constraint("zone")),
     ]
     host, culprit = node("n", cpu="5"), pod("z-9", cpu=0, group="z", node="n")
     assert siblings("lean", host, *objects) == (True, {"a1": 2, "b": 2, "c1": 1})
@@ -553,8 +584,8 @@ def test_a_tree_of_racks_is_tried_again_when_anything_moves() -> None:
         node("n2", cpu="3", labels={"rack": "r2"}),
         pod("x", cpu="2", node="n1"),
         composite("t", 2),
-        *leaf("a", 2, [1, 1], parent="t", **rack()),
-        *leaf("b", 4, [1, 1, 1, 1], parent="t", **rack()),
+        *group_with_pods("a", 2, [1, 1], parent="t", **rack()),
+        *group_with_pods("b", 4, [1, 1, 1, 1], parent="t", **rack()),
     ).decide()
     assert "1 scheduled, 0 remaining" in said(story, "CompositePodGroup/t")["CompositePodGroup/t"]
     story.wait(5).decide().add(pod("y", cpu="1", node="n2")).decide()
@@ -585,8 +616,8 @@ def test_what_is_in_use_on_a_node_that_nobody_could_have_decides_about_racks(
         other,
         *([] if comes else [pod("x", cpu=on_it, node="c")]),
         composite("t", 2),
-        *leaf("a", 1, [1], parent="t", **rack()),
-        *leaf("b", 1, [4], parent="t", **rack()),
+        *group_with_pods("a", 1, [1], parent="t", **rack()),
+        *group_with_pods("b", 1, [4], parent="t", **rack()),
     ).decide()
     assert "bound" not in said(story, "Pod/a-0", "Pod/b-0").values()
     story.wait(60).decide()
@@ -610,7 +641,7 @@ def test_nobody_who_chooses_racks_sleeps_where_another_choice_would_do(seed: int
     tree = [composite("t", 2)]
     for name in "ab":
         cores = [random.choice((1, 2, 3, 4))] * random.choice((1, 2))
-        tree += leaf(name, random.choice((1, 2)), cores, parent="t", **rack())
+        tree += group_with_pods(name, random.choice((1, 2)), cores, parent="t", **rack())
     story = MemoryLog(*hosts, *tree).decide()
     on: dict[str, str] = {}
     for number in range(12):
@@ -628,10 +659,12 @@ def test_an_error_about_domains_is_tried_again_when_a_node_changes() -> None:
     story = MemoryLog(
         node("n1", cpu="2", labels={"rack": "r1"}),
         node("n2", cpu="2", labels={"rack": "r2"}),
-        *leaf("g", 1, [1], **rack()),
+        *group_with_pods("g", 1, [1], **rack()),
         pod("g-8", group="g", node="n1"),
         pod("g-9", group="g", node="n2"),
     ).decide()
     assert reasons(story) == {"SchedulerError"}
-    story.wait(5).decide().append(fact(node("n2", cpu="2", labels={"rack": "r1"}), "Updated")).decide()
+    story.wait(5).decide().append(
+        event_for_manifest(node("n2", cpu="2", labels={"rack": "r1"}), "Updated")
+    ).decide()
     assert said(story, "Pod/g-0") == {"Pod/g-0": "bound"}

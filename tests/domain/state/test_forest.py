@@ -15,7 +15,7 @@ from ganger.domain.state.queue import Lane
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from ganger.domain.state.state import State
-from support.objects.build import VIRTUAL_START_US, MemoryLog, composite, fact, group, node, pod
+from support.objects.build import VIRTUAL_START_US, MemoryLog, composite, event_for_manifest, group, node, pod
 from support.objects.strategies import ForestStep, forests, take_step
 
 
@@ -161,7 +161,7 @@ def test_a_ring_does_not_keep_itself_ready(length: int) -> None:
     story = MemoryLog(*line(length), pod("g-0", group="g"))
     whole_line = ready_groups()
     assert len(whole_line) == length + 1
-    story.append(fact(composite("l1", 1, **under(f"l{length}")), "Updated"))
+    story.append(event_for_manifest(composite("l1", 1, **under(f"l{length}")), "Updated"))
     story.append(ev.PodDeleted(key="default/g-0", uid="uid-of-g-0", group="default/g", node=None))
     assert ready_groups() == set()
     story.add(pod("g-1", group="g"))
@@ -328,7 +328,7 @@ def test_readiness_goes_up_and_down_again() -> None:
     assert hold_of(story) == [QUORUM]  # what has ended counts for nothing
     story.add(node("n"), pod("b-2", group="b", node="n"))
     assert QUORUM not in hold_of(story)
-    story.append(fact(group("a", 3, **under("mid")), "Updated"))
+    story.append(event_for_manifest(group("a", 3, **under("mid")), "Updated"))
     assert hold_of(story) == [QUORUM]
 
 
@@ -403,7 +403,7 @@ def test_a_pod_costs_the_depth_of_its_tree_and_not_its_width() -> None:
                 group(f"g{number}", 1 if number else 2, **under("mid")),
                 pod(f"g{number}-0", group=f"g{number}"),
             )
-        new = fact(pod("late", group="g0"))
+        new = event_for_manifest(pod("late", group="g0"))
         return calls_of(lambda: story.append(new))
 
     assert cost(40) == cost(4)

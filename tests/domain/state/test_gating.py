@@ -5,7 +5,7 @@ import pytest
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.queue import Lane, QueueGate
-from support.objects.build import MemoryLog, composite, fact, group, node, pod
+from support.objects.build import MemoryLog, composite, event_for_manifest, group, node, pod
 
 QUORUM = QueueGate(
     Lane.GATED, "GangScheduling", "waiting for minCount pods from a gang to appear in scheduling queue"
@@ -141,15 +141,21 @@ def test_a_member_that_is_being_deleted_counts_for_the_gate_and_is_skipped_by_th
 @pytest.mark.parametrize(
     ("before", "change"),
     [
-        pytest.param([group("g", 2), *members(1)], fact(pod("g-9", group="g")), id="a member comes"),
         pytest.param(
-            [group("g", 2), *members(1)], fact(pod("g-9", group="g", node="n")), id="a member comes bound"
+            [group("g", 2), *members(1)], event_for_manifest(pod("g-9", group="g")), id="a member comes"
         ),
-        pytest.param([group("g", 2), *members(1)], fact(group("g", 1), "Updated"), id="minCount lowered"),
-        pytest.param(members(1), fact(group("g", 1)), id="the group comes"),
+        pytest.param(
+            [group("g", 2), *members(1)],
+            event_for_manifest(pod("g-9", group="g", node="n")),
+            id="a member comes bound",
+        ),
+        pytest.param(
+            [group("g", 2), *members(1)], event_for_manifest(group("g", 1), "Updated"), id="minCount lowered"
+        ),
+        pytest.param(members(1), event_for_manifest(group("g", 1)), id="the group comes"),
         pytest.param(
             [group("g", 1), pod("g-0", group="g", gates=["a/b"])],
-            fact(pod("g-0", group="g"), "Updated"),
+            event_for_manifest(pod("g-0", group="g"), "Updated"),
             id="gates go",
         ),
     ],
@@ -171,11 +177,14 @@ def test_what_lets_go_of_a_group(before: list[dict], change: ev.Payload) -> None
             id="a member goes",
         ),
         pytest.param(
-            [group("g", 2), *members(2)], fact(group("g", 3), "Updated"), QUORUM, id="minCount raised"
+            [group("g", 2), *members(2)],
+            event_for_manifest(group("g", 3), "Updated"),
+            QUORUM,
+            id="minCount raised",
         ),
         pytest.param(
             [group("g", 2), *members(2)],
-            fact(pod("g-9", group="g", gates=["a/b"])),
+            event_for_manifest(pod("g-9", group="g", gates=["a/b"])),
             gates("a/b"),
             id="a gated member comes",
         ),

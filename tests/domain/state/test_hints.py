@@ -21,7 +21,7 @@ from ganger.domain.nodes.node_table import NodeTable
 from ganger.domain.nodes.plugins.registry import FILTER_NAMES
 from ganger.domain.state.snapshots.codec import decode_state, encode_state
 from support.objects.books import missed_retries
-from support.objects.build import Manifest, MemoryLog, fact, group, node, pod
+from support.objects.build import Manifest, MemoryLog, event_for_manifest, group, node, pod
 from support.objects.clusters import NODES, PODS, named
 
 REQUIRED = "requiredDuringSchedulingIgnoredDuringExecution"
@@ -63,7 +63,7 @@ def gone(name: str, on: str | None = "n") -> ev.Payload:
 
 
 def now(manifest: Manifest) -> ev.Payload:
-    return fact(manifest, "Updated")
+    return event_for_manifest(manifest, "Updated")
 
 
 def gang(size: int, least: int | None = None, **given: Any) -> list[Manifest]:
@@ -98,7 +98,7 @@ HALF_OF_A_UNIT = [
     leaving(pod("u-0", cpu="4", group="u", priority=-1, node="n")),
 ]
 """Whoever needs the room of u-0 finds it deleted by a user, and is nominated to its node."""
-OTHER_HALF = fact(pod("u-1", group="u", priority=-1, node="m"))
+OTHER_HALF = event_for_manifest(pod("u-1", group="u", priority=-1, node="m"))
 
 ROWS = [
     # What leaves a node
@@ -200,14 +200,18 @@ ROWS = [
         id="a nominated Pod goes",
     ),
     # What comes to a node
-    pytest.param(PACKED, SINGLE, fact(pod("new", cpu="1", node="n")), False, id="a Pod comes"),
+    pytest.param(PACKED, SINGLE, event_for_manifest(pod("new", cpu="1", node="n")), False, id="a Pod comes"),
     pytest.param(
-        [node("n", cpu="4")], TWO_SIZES, fact(pod("new", node="n")), True, id="one that moves a choice"
+        [node("n", cpu="4")],
+        TWO_SIZES,
+        event_for_manifest(pod("new", node="n")),
+        True,
+        id="one that moves a choice",
     ),
     pytest.param(
         [node("n", cpu="4"), node("m", cpu="2")],
         TWO_SIZES,
-        fact(pod("new", node="m")),
+        event_for_manifest(pod("new", node="m")),
         False,
         id="one on a node that no member could have",
     ),
@@ -216,7 +220,11 @@ ROWS = [
     ),
     pytest.param(HALF_OF_A_UNIT, SINGLE, OTHER_HALF, False, id="one that a Pod would evict with that"),
     pytest.param(
-        HALF_OF_A_UNIT, gang(2, cpu="2"), fact(pod("x", priority=-1, node="m")), False, id="one that stays"
+        HALF_OF_A_UNIT,
+        gang(2, cpu="2"),
+        event_for_manifest(pod("x", priority=-1, node="m")),
+        False,
+        id="one that stays",
     ),
     # What becomes of a Pod there
     pytest.param(PACKED, SINGLE, now(web("busy", cpu="2", node="n")), False, id="a Pod is relabelled"),
@@ -228,12 +236,26 @@ ROWS = [
         PACKED, TWO_SIZES, now(web("busy", cpu="2", node="n")), False, id="a gang does not see labels"
     ),
     # Nodes
-    pytest.param(PACKED, SINGLE, fact(node("m", cpu="4")), True, id="a node comes"),
-    pytest.param(PACKED, SINGLE, fact(node("m", cpu="3")), False, id="one comes that is too small"),
-    pytest.param(PACKED, SINGLE, fact(node("m", taints=TAINT)), False, id="one comes that is tainted"),
-    pytest.param(PACKED, SINGLE, fact(node("m", unschedulable=True)), False, id="one comes that is cordoned"),
+    pytest.param(PACKED, SINGLE, event_for_manifest(node("m", cpu="4")), True, id="a node comes"),
     pytest.param(
-        PACKED, [pod("p", cpu="4", **ON_SSD)], fact(node("m")), False, id="one comes without the label"
+        PACKED, SINGLE, event_for_manifest(node("m", cpu="3")), False, id="one comes that is too small"
+    ),
+    pytest.param(
+        PACKED, SINGLE, event_for_manifest(node("m", taints=TAINT)), False, id="one comes that is tainted"
+    ),
+    pytest.param(
+        PACKED,
+        SINGLE,
+        event_for_manifest(node("m", unschedulable=True)),
+        False,
+        id="one comes that is cordoned",
+    ),
+    pytest.param(
+        PACKED,
+        [pod("p", cpu="4", **ON_SSD)],
+        event_for_manifest(node("m")),
+        False,
+        id="one comes without the label",
     ),
     pytest.param(PACKED, SINGLE, now(node("n", cpu="4")), False, id="a node says the same again"),
     pytest.param(PACKED, SINGLE, now(node("n", cpu="4", labels={"a": "b"})), False, id="a node gets a label"),
@@ -249,12 +271,16 @@ ROWS = [
     pytest.param(PACKED, SINGLE, ev.NodeDeleted(key="n", uid="uid-of-n"), False, id="a node goes"),
     # Rules about other Pods
     pytest.param(
-        [node("n")], [pod("p", **NEAR_WEB)], fact(web("w", node="n")), True, id="one to be near comes"
+        [node("n")],
+        [pod("p", **NEAR_WEB)],
+        event_for_manifest(web("w", node="n")),
+        True,
+        id="one to be near comes",
     ),
     pytest.param(
         [node("n")],
         [pod("p", **NEAR_WEB)],
-        fact(web("w", "db", node="n")),
+        event_for_manifest(web("w", "db", node="n")),
         False,
         id="one of no interest comes",
     ),
@@ -293,20 +319,28 @@ ROWS = [
         True,
         id="one that keeps it away goes",
     ),
-    pytest.param([], SINGLE, fact(node("n", cpu="1")), True, id="the first node comes, too small"),
-    pytest.param([], gang(2), fact(node("n", taints=TAINT)), True, id="the first node comes, tainted"),
     pytest.param(
-        [node("m", cpu="1")], SINGLE, fact(node("n", cpu="1")), False, id="another node comes, too small"
+        [], SINGLE, event_for_manifest(node("n", cpu="1")), True, id="the first node comes, too small"
+    ),
+    pytest.param(
+        [], gang(2), event_for_manifest(node("n", taints=TAINT)), True, id="the first node comes, tainted"
+    ),
+    pytest.param(
+        [node("m", cpu="1")],
+        SINGLE,
+        event_for_manifest(node("n", cpu="1")),
+        False,
+        id="another node comes, too small",
     ),
     # Budgets, groups
     pytest.param(
         PACKED,
         SINGLE,
-        fact({"kind": "PodDisruptionBudget", "metadata": {"name": "b"}}),
+        event_for_manifest({"kind": "PodDisruptionBudget", "metadata": {"name": "b"}}),
         False,
         id="a budget comes",
     ),
-    pytest.param(PACKED, SINGLE, fact(group("other", 1)), False, id="a group comes"),
+    pytest.param(PACKED, SINGLE, event_for_manifest(group("other", 1)), False, id="a group comes"),
     pytest.param(
         [*PACKED, group("other", 1), pod("o-0", node="n", group="other")],
         SINGLE,
@@ -381,11 +415,13 @@ USELESS: dict[str, Callable[[int], ev.Payload]] = {
     "a Pod is relabelled": lambda n: now(web(f"k-{n}", f"v{n}", cpu=100, node="full")),
     "a Pod leaves where only gpus lack": lambda n: gone(f"f-{n}", "full"),
     "a node says the same again": lambda n: now(node("small", cpu="1", labels=RIGHT)),
-    "a useless node comes": lambda n: fact(node(f"new-{n}", taints=TAINT)),
-    "a Pod waits": lambda n: fact(pod(f"gated-{n}", gates=["x/y"])),
+    "a useless node comes": lambda n: event_for_manifest(node(f"new-{n}", taints=TAINT)),
+    "a Pod waits": lambda n: event_for_manifest(pod(f"gated-{n}", gates=["x/y"])),
     "a Pod runs": lambda n: ev.PodUpdated(key=f"default/k-{n}", node="full", status=RUNS),
-    "a Pod comes": lambda n: fact(pod(f"came-{n}", node="full")),
-    "a budget comes": lambda n: fact({"kind": "PodDisruptionBudget", "metadata": {"name": f"b{n}"}}),
+    "a Pod comes": lambda n: event_for_manifest(pod(f"came-{n}", node="full")),
+    "a budget comes": lambda n: event_for_manifest(
+        {"kind": "PodDisruptionBudget", "metadata": {"name": f"b{n}"}}
+    ),
 }
 
 
@@ -463,7 +499,9 @@ class Town:
             taints=draw.choice([TAINT, SOFT_TAINT, []]) if odd else [],
             unschedulable=odd and draw.random() < 0.3,
         )
-        self.story.append(fact(made, "Updated" if name in self.story.state.node_records else "Added"))
+        self.story.append(
+            event_for_manifest(made, "Updated" if name in self.story.state.node_records else "Added")
+        )
 
     def _drop_node(self) -> None:
         records = self.story.state.node_records

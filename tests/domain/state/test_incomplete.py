@@ -9,7 +9,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.conditions import with_current_condition
 from ganger.domain.state.objects import StatusCondition
-from support.objects.build import VIRTUAL_START_US, MemoryLog, composite, fact, group, node, pod
+from support.objects.build import VIRTUAL_START_US, MemoryLog, composite, event_for_manifest, group, node, pod
 
 SILENCE = 300 * SECOND
 
@@ -102,7 +102,7 @@ def test_what_was_said_is_not_taken_back_but_overtaken() -> None:
     ("change", "message"),
     [
         pytest.param(
-            [fact(composite("c", **under("c"))), fact(group("g", **under("c")))],
+            [event_for_manifest(composite("c", **under("c"))), event_for_manifest(group("g", **under("c")))],
             "cycle detected in hierarchy: g -> c -> c",
             id="the group comes, into a ring",
         ),
@@ -120,7 +120,7 @@ def test_what_was_said_is_not_taken_back_but_overtaken() -> None:
             id="an older member is bound",
         ),
         pytest.param(
-            [fact(pod("r", group="g", gates=["a/b"]))],
+            [event_for_manifest(pod("r", group="g", gates=["a/b"]))],
             "pod group default/g not found in workload forest",
             id="a gated member holds all of them",
         ),

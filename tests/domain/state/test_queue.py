@@ -14,7 +14,7 @@ from ganger.domain.state.backoff import backoff_end_time, backoff_us
 from ganger.domain.state.queue import ChangeKind, Entity, Lane, LastOutcome, Queue
 from ganger.domain.state.snapshots.codec import copy_state
 from support.objects.books import MemoryCluster, missed_retries
-from support.objects.build import MemoryLog, fact, group, key_of, node, pod
+from support.objects.build import MemoryLog, event_for_manifest, group, key_of, node, pod
 from support.objects.strategies import books
 
 GANG = "PodGroup/default/g"
@@ -81,7 +81,7 @@ def dues(story: MemoryLog, name: str, rounds: int) -> list[int]:
         story.decide()
         entity = story.state.queue.entities[name]
         found.append((entity.due_us - story.now) // SECOND)
-        story.append(fact(node("small", cpu="1", pods=111 + number), "Updated"))
+        story.append(event_for_manifest(node("small", cpu="1", pods=111 + number), "Updated"))
         story.wait(entity.due_us // SECOND - story.now // SECOND)
     return found
 
@@ -108,7 +108,7 @@ def test_a_success_ends_the_backoff_and_the_counting() -> None:
     )
     story.decide()
     assert story.state.queue.entities[GANG].unschedulable == 1
-    story.append(fact(node("big", cpu="1"))).wait(2)
+    story.append(event_for_manifest(node("big", cpu="1"))).wait(2)
     first = decide(story.state, story.now)
     assert first is not None
     story.append(*first.payloads)
@@ -123,7 +123,7 @@ def test_an_error_counts_for_itself() -> None:
         node("small", cpu="1"), group("g", 2), *[pod(f"g-{n}", cpu="1", group="g") for n in range(2)]
     )
     dues(story, GANG, 2)
-    story.append(fact(pod("g-bad", cpu="1", group="g", priority=7))).decide()
+    story.append(event_for_manifest(pod("g-bad", cpu="1", group="g", priority=7))).decide()
     entity = story.state.queue.entities[GANG]
     assert (entity.unschedulable, entity.errors, entity.verdict) == (2, 1, LastOutcome.ERROR)
     assert entity.due_us == story.now + 2 * SECOND
@@ -345,7 +345,7 @@ GROUPS = ALL - {"a Pod"}
 def busy_ends() -> ev.Payload:
     ended = pod("busy", cpu="1", node="n")
     ended["status"] = {"phase": "Succeeded"}
-    return fact(ended, "Updated")
+    return event_for_manifest(ended, "Updated")
 
 
 def busy_begins_to_end() -> ev.Payload:
@@ -356,22 +356,30 @@ def busy_begins_to_end() -> ev.Payload:
 @pytest.mark.parametrize(
     ("change", "wakes"),
     [
-        pytest.param(lambda: fact(node("new", cpu="8")), REFUSED, id="a node comes"),
-        pytest.param(lambda: fact(node("new", cpu="1")), SOME, id="a node comes that is too small"),
-        pytest.param(lambda: fact(node("m", cpu="8"), "Updated"), REFUSED, id="a node changes"),
-        pytest.param(lambda: fact(node("m", cpu="4"), "Updated"), NO_PODS, id="a node stays too small"),
+        pytest.param(lambda: event_for_manifest(node("new", cpu="8")), REFUSED, id="a node comes"),
+        pytest.param(
+            lambda: event_for_manifest(node("new", cpu="1")), SOME, id="a node comes that is too small"
+        ),
+        pytest.param(lambda: event_for_manifest(node("m", cpu="8"), "Updated"), REFUSED, id="a node changes"),
+        pytest.param(
+            lambda: event_for_manifest(node("m", cpu="4"), "Updated"), NO_PODS, id="a node stays too small"
+        ),
         pytest.param(lambda: deleted(node("m")), SOME, id="a node goes"),
         pytest.param(lambda: deleted(pod("busy"), node="n"), REFUSED, id="a Pod leaves its node"),
         pytest.param(busy_ends, REFUSED, id="a Pod ends"),
         pytest.param(busy_begins_to_end, NO_PODS, id="a Pod begins to end"),
-        pytest.param(lambda: fact(pod("extra", cpu="1", node="n")), SOME, id="a Pod comes bound"),
-        pytest.param(lambda: fact(pod("extra", cpu="1", node="m")), NO_PODS, id="a Pod comes to no use"),
-        pytest.param(lambda: fact(pod("q", cpu="9")), NO_PODS, id="another Pod waits"),
+        pytest.param(
+            lambda: event_for_manifest(pod("extra", cpu="1", node="n")), SOME, id="a Pod comes bound"
+        ),
+        pytest.param(
+            lambda: event_for_manifest(pod("extra", cpu="1", node="m")), NO_PODS, id="a Pod comes to no use"
+        ),
+        pytest.param(lambda: event_for_manifest(pod("q", cpu="9")), NO_PODS, id="another Pod waits"),
         pytest.param(lambda: deleted(pod("waits")), NO_PODS, id="a waiting Pod goes"),
-        pytest.param(lambda: fact(pod("g-9", cpu="8", group="g")), GROUPS, id="a member comes"),
+        pytest.param(lambda: event_for_manifest(pod("g-9", cpu="8", group="g")), GROUPS, id="a member comes"),
         pytest.param(lambda: deleted(pod("g-0"), group="default/g"), GROUPS, id="a member goes"),
-        pytest.param(lambda: fact(group("g", 1), "Updated"), GROUPS, id="minCount changes"),
-        pytest.param(lambda: fact(group("other", 1)), NO_PODS, id="another group comes"),
+        pytest.param(lambda: event_for_manifest(group("g", 1), "Updated"), GROUPS, id="minCount changes"),
+        pytest.param(lambda: event_for_manifest(group("other", 1)), NO_PODS, id="another group comes"),
         pytest.param(ev.SchedulerConfigured, REFUSED, id="configuration"),
     ],
 )

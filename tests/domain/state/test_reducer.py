@@ -15,7 +15,7 @@ from ganger.domain.state.objects import StatusCondition
 from ganger.domain.state.queue import Lane, LastOutcome
 from ganger.domain.state.reducer import REDUCERS, fold
 from ganger.domain.state.state import State
-from support.objects.build import VIRTUAL_START_US, MemoryLog, fact, group, node, pod
+from support.objects.build import VIRTUAL_START_US, MemoryLog, event_for_manifest, group, node, pod
 
 GANG = "PodGroup/default/g"
 
@@ -65,28 +65,38 @@ def other_uid(manifest: dict) -> dict:
 @pytest.mark.parametrize(
     ("payload", "text"),
     [
-        pytest.param(lambda: fact(pod("a")), "Pod default/a exists already", id="a Pod twice"),
-        pytest.param(lambda: fact(node("n")), "Node n exists already", id="a node twice"),
-        pytest.param(lambda: fact(group("g", 1)), "PodGroup default/g exists already", id="a group twice"),
-        pytest.param(lambda: fact(NAMESPACE), "Namespace prod exists already", id="a namespace twice"),
-        pytest.param(lambda: fact(pod("x"), "Updated"), "there is no Pod default/x", id="no such Pod"),
-        pytest.param(lambda: status("x", "{}"), "there is no Pod default/x", id="status of no such Pod"),
-        pytest.param(lambda: fact(node("x"), "Updated"), "there is no Node x", id="no such node"),
+        pytest.param(lambda: event_for_manifest(pod("a")), "Pod default/a exists already", id="a Pod twice"),
+        pytest.param(lambda: event_for_manifest(node("n")), "Node n exists already", id="a node twice"),
         pytest.param(
-            lambda: fact(group("x", 1), "Updated"), "there is no PodGroup default/x", id="no such group"
+            lambda: event_for_manifest(group("g", 1)), "PodGroup default/g exists already", id="a group twice"
         ),
         pytest.param(
-            lambda: fact({"kind": "Namespace", "metadata": {"name": "x"}}, "Updated"),
+            lambda: event_for_manifest(NAMESPACE), "Namespace prod exists already", id="a namespace twice"
+        ),
+        pytest.param(
+            lambda: event_for_manifest(pod("x"), "Updated"), "there is no Pod default/x", id="no such Pod"
+        ),
+        pytest.param(lambda: status("x", "{}"), "there is no Pod default/x", id="status of no such Pod"),
+        pytest.param(
+            lambda: event_for_manifest(node("x"), "Updated"), "there is no Node x", id="no such node"
+        ),
+        pytest.param(
+            lambda: event_for_manifest(group("x", 1), "Updated"),
+            "there is no PodGroup default/x",
+            id="no such group",
+        ),
+        pytest.param(
+            lambda: event_for_manifest({"kind": "Namespace", "metadata": {"name": "x"}}, "Updated"),
             "there is no Namespace x",
             id="no such namespace",
         ),
         pytest.param(
-            lambda: fact(other_uid(pod("a")), "Updated"),
+            lambda: event_for_manifest(other_uid(pod("a")), "Updated"),
             "has uid uid-of-a, not another",
             id="another Pod's update",
         ),
         pytest.param(
-            lambda: fact(other_uid(group("g", 1)), "Updated"),
+            lambda: event_for_manifest(other_uid(group("g", 1)), "Updated"),
             "has uid uid-of-g, not another",
             id="another group's update",
         ),
@@ -158,7 +168,7 @@ NAMESPACE = {"kind": "Namespace", "metadata": {"name": "prod"}}
 def test_positions_follow_each_other(position: int) -> None:
     story = MemoryLog(node("a"), node("b"))
     with pytest.raises(CorruptLog, match=f"position {position}: follows position 2"):
-        fold(story.state, [Event(position, VIRTUAL_START_US, fact(node("c")))])
+        fold(story.state, [Event(position, VIRTUAL_START_US, event_for_manifest(node("c")))])
 
 
 # Conditions
@@ -341,7 +351,7 @@ def test_gates_are_gone_with_the_update_that_removes_them() -> None:
         node("n"), group("g", 2), pod("g-0", group="g"), pod("g-1", group="g", gates=["x/y"])
     ).decide()
     assert story.state.pods["default/g-0"].node is None
-    story.append(fact(pod("g-1", group="g"), "Updated"))
+    story.append(event_for_manifest(pod("g-1", group="g"), "Updated"))
     assert story.state.members_of("default/g").gated == {}
     story.decide()
     assert {each.node for each in story.state.pods.values()} == {"n"}
@@ -351,9 +361,9 @@ def test_a_lowered_minimum_is_felt_at_once_and_a_raised_one_too() -> None:
     story = MemoryLog(
         node("n", cpu="2"), group("g", 3), *[pod(f"g-{n}", cpu="1", group="g") for n in range(3)]
     ).decide()
-    story.append(fact(group("g", 2), "Updated")).wait(2).decide()
+    story.append(event_for_manifest(group("g", 2), "Updated")).wait(2).decide()
     assert sum(each.node is not None for each in story.state.pods.values()) == 2
-    story.append(fact(group("g", 9), "Updated"))
+    story.append(event_for_manifest(group("g", 9), "Updated"))
     assert story.state.queue.entities[GANG].gate is not None
 
 
@@ -410,7 +420,7 @@ def test_kinds_that_are_only_kept() -> None:
     story = MemoryLog(NAMESPACE, priority_class)
     assert story.state.other_objects["Namespace"]["prod"].uid == "uid-of-prod"
     assert story.state.priority_classes["high"].value == 7
-    story.append(fact({**priority_class, "value": 8}, "Updated"))
+    story.append(event_for_manifest({**priority_class, "value": 8}, "Updated"))
     assert story.state.priority_classes["high"].value == 8
     assert story.state.other_objects["PriorityClass"]["high"].revision == 3
     story.append(ev.PriorityClassUpdated(key="high", deletion=ev.Deletion(at=1, grace=0)))

@@ -13,7 +13,7 @@ from ganger.domain.scheduling.cycle import decide
 from ganger.domain.state.queue import Lane, LastOutcome
 from ganger.domain.state.snapshots.codec import copy_state, decode_state, encode_state
 from ganger.domain.state.state import State
-from support.objects.build import Manifest, MemoryLog, fact, group, key_of, node, pod
+from support.objects.build import Manifest, MemoryLog, event_for_manifest, group, key_of, node, pod
 
 ZONE = "topology.kubernetes.io/zone"
 HOST = "kubernetes.io/hostname"
@@ -43,7 +43,7 @@ def in_zone(name: str, zone: str, **given: Any) -> Manifest:
 
 
 def changed(manifest: Manifest) -> ev.Payload:
-    return fact(manifest, "Updated")
+    return event_for_manifest(manifest, "Updated")
 
 
 def removed(manifest: Manifest) -> ev.Payload:
@@ -90,7 +90,7 @@ GUARD = pod(
         pytest.param(
             [in_zone("n1", "a")],
             pod("p", **NEAR_WEB),
-            fact(labelled(pod("web", node="n1"), app="web")),
+            event_for_manifest(labelled(pod("web", node="n1"), app="web")),
             id="a Pod to be near is bound",
         ),
         pytest.param(
@@ -168,7 +168,7 @@ GUARD = pod(
         pytest.param(
             [in_zone("n1", "a"), in_zone("n2", "b", cpu="0"), WEB],
             labelled(pod("p", cpu=1, **EVENLY), app="web"),
-            fact(labelled(pod("more", node="n2"), app="web")),
+            event_for_manifest(labelled(pod("more", node="n2"), app="web")),
             id="a Pod fills the emptier zone",
         ),
         pytest.param(
@@ -223,7 +223,7 @@ class Town:
         name = f"n{self._draw.randrange(4)}"
         zone = self._draw.choice(["a", "b", None])
         made = node(name, cpu=self._draw.choice(["1", "2"]), labels={} if zone is None else {ZONE: zone})
-        self.story.append(fact(made, "Updated" if name in self._nodes else "Added"))
+        self.story.append(event_for_manifest(made, "Updated" if name in self._nodes else "Added"))
         self._nodes[name] = made
 
     def _drop_node(self) -> None:
@@ -236,7 +236,7 @@ class Town:
             self.story.append(removed(self._namespaces.pop(name)))
             return
         made = namespace(name, **self._draw.choice([{}, {"team": "x"}]))
-        self.story.append(fact(made, "Updated" if name in self._namespaces else "Added"))
+        self.story.append(event_for_manifest(made, "Updated" if name in self._namespaces else "Added"))
         self._namespaces[name] = made
 
     def _new_pod(self, **given: Any) -> Manifest:

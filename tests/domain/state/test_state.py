@@ -20,7 +20,7 @@ from ganger.domain.state.snapshots.codec import FORMAT, copy_state, decode_state
 from ganger.domain.state.snapshots.columns import PodColumns
 from ganger.domain.state.state import State
 from support.objects.books import MemoryCluster
-from support.objects.build import MemoryLog, fact, group, node, pod
+from support.objects.build import MemoryLog, event_for_manifest, group, node, pod
 from support.objects.strategies import books, logs
 
 
@@ -131,8 +131,8 @@ def test_a_copy_goes_its_own_way(book: MemoryCluster, random: Random) -> None:
     before = encode_state(book.state)
     copy = copy_state(book.state)
     position = copy.position
-    fold(copy, [Event(position + 1, book.now, fact(pod(f"new-{random.random()}", node="n0")))])
-    fold(copy, [Event(position + 2, book.now, fact(node("new")))])
+    fold(copy, [Event(position + 1, book.now, event_for_manifest(pod(f"new-{random.random()}", node="n0")))])
+    fold(copy, [Event(position + 2, book.now, event_for_manifest(node("new")))])
     assert encode_state(book.state) == before
     assert encode_state(copy) != before
 

@@ -7,7 +7,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.domain.state.objects import StatusCondition
 from ganger.domain.state.queue import LastOutcome
-from support.objects.build import VIRTUAL_START_US, MemoryLog, composite, fact, group, node, pod
+from support.objects.build import VIRTUAL_START_US, MemoryLog, composite, event_for_manifest, group, node, pod
 
 ROOT = "CompositePodGroup/default/root"
 
@@ -130,11 +130,16 @@ def test_members_of_all_groups_count_the_attempts_they_were_in() -> None:
     "change",
     [
         *(
-            pytest.param(fact(group(name, 1, **under("root")), "Updated"), id=f"{name} is updated")
+            pytest.param(
+                event_for_manifest(group(name, 1, **under("root")), "Updated"), id=f"{name} is updated"
+            )
             for name in "ab"
         ),
-        pytest.param(fact(group("c", 1, **under("root"))), id="a PodGroup without Pods comes"),
-        pytest.param(fact(composite("more", 1, **under("inner"))), id="a composite without children comes"),
+        pytest.param(event_for_manifest(group("c", 1, **under("root"))), id="a PodGroup without Pods comes"),
+        pytest.param(
+            event_for_manifest(composite("more", 1, **under("inner"))),
+            id="a composite without children comes",
+        ),
         pytest.param(
             ev.CompositePodGroupDeleted(key="default/inner", uid="uid-of-inner"),
             id="a composite without children goes",

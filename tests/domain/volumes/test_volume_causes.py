@@ -5,7 +5,7 @@ import pytest
 from ganger.domain.describing.figures import CauseKind
 from ganger.domain.volumes.facts import SELECTED_NODE
 from ganger.domain.volumes.topology import ZONE
-from ganger.testing.manifests import Manifest, group, pod, priority_class, within
+from ganger.testing.manifests import Manifest, group, pod, priority_class, topology_constraint
 from support.objects.books import MemoryCluster
 from support.objects.volumes import (
     DRIVER,
@@ -115,7 +115,7 @@ CASES: dict[str, list[Manifest]] = {
     "volume pv-y) is in zone b": [
         *disk("x", "a"),
         *disk("y", "b"),
-        group("g", 2, **within(ZONE)),
+        group("g", 2, **topology_constraint(ZONE)),
         *gang("x", "y")[1:],
     ],
 }

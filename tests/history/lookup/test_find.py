@@ -6,8 +6,8 @@ from typing import Any
 import pytest
 
 from ganger.domain.errors import NotFound
-from ganger.history.lookup.made_by import made_by
-from ganger.history.lookup.named_like import named_like
+from ganger.history.lookup.made_by import find_made_by_workload
+from ganger.history.lookup.named_like import find_by_partial_name
 from support.objects.build import group, node, pod
 from support.running.observed import added, observed, recorded
 
@@ -64,7 +64,7 @@ MADE = [
 )
 def test_what_a_workload_has_made(tmp_path: Path, workload: str, name: str, found: list[str]) -> None:
     with observed(tmp_path, added(*MADE)) as cluster:
-        made = made_by(cluster, cluster.state, workload, name, "default")
+        made = find_made_by_workload(cluster, cluster.state, workload, name, "default")
     assert [f"{each.kind.name}/{each.key}" for each in made] == found
 
 
@@ -77,15 +77,15 @@ def test_what_a_workload_has_made(tmp_path: Path, workload: str, name: str, foun
 )
 def test_a_workload_without_pods(tmp_path: Path, name: str, told: str) -> None:
     with observed(tmp_path, added(*MADE)) as cluster, pytest.raises(NotFound, match=told):
-        made_by(cluster, cluster.state, "job", name, "default")
+        find_made_by_workload(cluster, cluster.state, "job", name, "default")
 
 
 def test_a_workload_in_another_namespace(tmp_path: Path) -> None:
     with observed(tmp_path, added(*MADE)) as cluster:
-        (found,) = made_by(cluster, cluster.state, "job", "far", "default")
+        (found,) = find_made_by_workload(cluster, cluster.state, "job", "far", "default")
         assert found.key == "research/far-a"
         with pytest.raises(NotFound, match=r"job/far; found in namespace research$"):
-            made_by(cluster, cluster.state, "job", "far", "default", only=True)
+            find_made_by_workload(cluster, cluster.state, "job", "far", "default", only=True)
 
 
 def test_the_members_of_a_group_that_was_not_read(tmp_path: Path) -> None:
@@ -93,12 +93,12 @@ def test_the_members_of_a_group_that_was_not_read(tmp_path: Path) -> None:
     with observed(tmp_path, added(*members)) as cluster:
         told = r"'llama' is 12 Pods of PodGroup default/llama, .*: save the PodGroups, too$"
         with pytest.raises(NotFound, match=told):
-            named_like(cluster, cluster.state, "llama", "default")
+            find_by_partial_name(cluster, cluster.state, "llama", "default")
 
 
 def test_what_waits_comes_first(tmp_path: Path) -> None:
     with observed(tmp_path, recorded("jobset/no-room-for-one")[:35]) as cluster:
-        first, *others = made_by(cluster, cluster.state, "jobset", "train", "default")
+        first, *others = find_made_by_workload(cluster, cluster.state, "jobset", "train", "default")
         assert cluster.state.pods[first.key].node is None
         assert all(cluster.state.pods[each.key].node for each in others)
 
@@ -115,17 +115,17 @@ def test_what_waits_comes_first(tmp_path: Path) -> None:
 )
 def test_a_part_of_a_name(tmp_path: Path, text: str, found: str) -> None:
     with observed(tmp_path, added(*MADE)) as cluster:
-        (like,) = named_like(cluster, cluster.state, text, "default")
+        (like,) = find_by_partial_name(cluster, cluster.state, text, "default")
     assert f"{like.kind.name}/{like.key}" == found
 
 
 def test_the_name_of_a_workload_without_its_kind(tmp_path: Path) -> None:
     with observed(tmp_path, recorded("jobset/no-room-for-one")[:35]) as cluster:
-        first, *others = named_like(cluster, cluster.state, "train", "default")
+        first, *others = find_by_partial_name(cluster, cluster.state, "train", "default")
         assert cluster.state.pods[first.key].node is None
         assert len(others) == 3
         with pytest.raises(NotFound, match="'workers' can be "):
-            named_like(cluster, cluster.state, "workers", "default")
+            find_by_partial_name(cluster, cluster.state, "workers", "default")
 
 
 @pytest.mark.parametrize(
@@ -138,4 +138,4 @@ def test_the_name_of_a_workload_without_its_kind(tmp_path: Path) -> None:
 )
 def test_no_one_object(tmp_path: Path, text: str, told: str) -> None:
     with observed(tmp_path, added(*MADE)) as cluster, pytest.raises(NotFound, match=told):
-        named_like(cluster, cluster.state, text, "default")
+        find_by_partial_name(cluster, cluster.state, text, "default")

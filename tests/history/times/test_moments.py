@@ -4,7 +4,7 @@ import pytest
 
 from ganger.domain.errors import Expired
 from ganger.domain.kube.times import SECOND
-from ganger.history.times.moments import moment_of
+from ganger.history.times.moments import resolve_moment
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -38,13 +38,13 @@ def cluster(sqlite_store: Store) -> Cluster:
     ],
 )
 def test_what_a_text_names(text: str, position: int, now: int, cluster: Cluster) -> None:
-    assert moment_of(cluster, text) == (position, now)
+    assert resolve_moment(cluster, text) == (position, now)
 
 
 def test_only_the_start_of_a_range_can_be_before_the_log_begins(cluster: Cluster) -> None:
     with pytest.raises(Expired, match="-1d is before the log begins, at 2026-01-01T00:00:00"):
-        moment_of(cluster, "-1d")
-    assert moment_of(cluster, "-1d", may_precede=True) == (0, VIRTUAL_START_US - 22 * HOUR)
+        resolve_moment(cluster, "-1d")
+    assert resolve_moment(cluster, "-1d", may_precede=True) == (0, VIRTUAL_START_US - 22 * HOUR)
 
 
 @pytest.mark.parametrize(
@@ -52,11 +52,11 @@ def test_only_the_start_of_a_range_can_be_before_the_log_begins(cluster: Cluster
 )
 def test_what_names_no_moment(text: str, cluster: Cluster) -> None:
     with pytest.raises(ValueError, match=r"position \(120\)"):
-        moment_of(cluster, text)
+        resolve_moment(cluster, text)
 
 
 def test_the_future_is_not_in_the_log(cluster: Cluster) -> None:
     with pytest.raises(Expired, match=f"position {2**70} is in the future: the log ends at 3"):
-        moment_of(cluster, str(2**70))
+        resolve_moment(cluster, str(2**70))
     with pytest.raises(Expired, match="position 4 is in the future: the log ends at 3"):
-        moment_of(cluster, "4")
+        resolve_moment(cluster, "4")

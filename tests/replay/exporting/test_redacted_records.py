@@ -9,7 +9,7 @@ from ganger.domain.log.events import KindListed, PodUpdated
 from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.redaction.rebuilt_state import can_be_rebuilt
 from ganger.domain.state.snapshots.codec import encode_state
-from ganger.replay.exporting.log_window import carried_positions, start_of_batch
+from ganger.replay.exporting.log_window import batch_boundary_before, carried_positions
 from ganger.replay.exporting.redact import redact_log
 from ganger.replay.exporting.retention import prune
 from ganger.replay.replay import StoredLog, replay
@@ -35,7 +35,7 @@ def _shared(cluster: Cluster, name: str, codes: dict[str, str], after: int = 0) 
 def _check_prunes(cluster: Cluster, *, step: int) -> None:
     codes: dict[str, str] = {}
     whole = _shared(cluster, "whole", codes)
-    last = start_of_batch(cluster.log, cluster.state.position - 1)
+    last = batch_boundary_before(cluster.log, cluster.state.position - 1)
     for cut in range(step, last + 1, step):
         prune(cluster, cut)
         for after in (0, last):

@@ -25,8 +25,8 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.observing.observer import Observation, Observer
 from ganger.domain.state.reducer import fold
 from ganger.domain.state.state import State
-from ganger.history.history import history
-from ganger.history.times.moments import moment_of
+from ganger.history.history import object_history
+from ganger.history.times.moments import resolve_moment
 from ganger.sources.reading.audit_logs import open_audit_log
 from ganger.sources.reading.files import ReadTally, open_file_source
 from ganger.sources.reading.write_observations import write_sources_to_log
@@ -167,7 +167,7 @@ def test_history_and_why_answer_as_for_the_watch(sqlite_store: Store, path: Path
         said, seen = (
             Counter(
                 entry.summary
-                for entry in history(each, kind, key)
+                for entry in object_history(each, kind, key)
                 if "says: Preempted: " not in entry.summary
             )
             for each in (by_log, by_watch)
@@ -186,7 +186,12 @@ def test_why_answers_for_past_times_as_for_the_watch(sqlite_store: Store, second
         imported(sqlite_store, "watch", watch_beside(path)),
     )
     told = [
-        why(each, POD_GROUP, "default/llm", position=moment_of(each, f"2026-12-17T07:47:{second}Z").position)
+        why(
+            each,
+            POD_GROUP,
+            "default/llm",
+            position=resolve_moment(each, f"2026-12-17T07:47:{second}Z").position,
+        )
         for each in (by_log, by_watch)
     ]
     assert told[0].verdict == told[1].verdict

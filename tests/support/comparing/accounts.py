@@ -1,4 +1,6 @@
-"""What `why`, `why -A`, `report --by job`, `timeline` and the metrics say of the jobs of one cluster."""
+"""What `why`, `why -A`, `report --by job`, `build_timeline` and the metrics say of the jobs of one
+cluster.
+"""
 
 import asyncio
 from collections import Counter
@@ -18,11 +20,11 @@ from ganger.domain.workloads.read_kinds.pod_status import stored_trouble_status
 from ganger.domain.workloads.read_scope import SNAPSHOT_SOURCES
 from ganger.domain.workloads.reporters.kubelet import container_reports
 from ganger.history.lookup.jobs import all_jobs, job_of
-from ganger.history.timeline import LEAST_POINTS, timeline
-from ganger.report.filing import REPEATING
-from ganger.report.gpus_in_time import with_gpus
-from ganger.report.projection import projection_of
-from ganger.report.report import report_of
+from ganger.history.timeline import MIN_POINTS, build_timeline
+from ganger.report.gpu_time_series import timeline_with_gpus
+from ganger.report.job_index import JOB_CREATOR_KINDS
+from ganger.report.projection import build_projection
+from ganger.report.report import build_report
 from ganger.report.totals import ReportGroup
 from ganger.why.case.case import Case
 from ganger.why.case.job_gpus import gpus_per_pod
@@ -54,7 +56,9 @@ class Job(NamedTuple):
 def jobs_of(cluster: Cluster) -> list[Job]:
     state, now = copy_state(cluster.state), cluster.clock.now()
     listed = {each.job.subject: each for each in overview_at(cluster, None, None).items}
-    groups = sorted(report_of(projection_of(cluster), by="job").groups, key=lambda each: str(each.created))
+    groups = sorted(
+        build_report(build_projection(cluster), by="job").groups, key=lambda each: str(each.created)
+    )
     rows = {Ref(str(each.kind).partition(".")[0], str(each.namespace), each.name): each for each in groups}
     cases = (Case(cluster, state, now, ref) for ref in all_jobs(cluster, state, None))
     return [Job(case, listed.get(case.ref.subject), rows.get(case.ref)) for case in cases]
@@ -103,7 +107,7 @@ def _is_no_run(case: Case) -> bool:
     """The Jobs of a CronJob have the rows, and so have jobs that share a gang. A service can be at zero."""
     job = case.job
     shares_gang = not job.parts and any(job_of(case.cluster, case.state, pod) != case.ref for pod in job.pods)
-    return case.ref.kind in REPEATING or shares_gang or (job.wanted == 0 and not job.pods)
+    return case.ref.kind in JOB_CREATOR_KINDS or shares_gang or (job.wanted == 0 and not job.pods)
 
 
 def _may_have_other_size(case: Case, row: ReportGroup) -> bool:
@@ -183,7 +187,11 @@ def _counts_more_pods(case: Case) -> bool:
 
 def _of_sums(cluster: Cluster, jobs: list[Job]) -> Iterator[str]:
     metrics = metrics_of(cluster)
-    last = with_gpus(cluster, timeline(cluster, points=LEAST_POINTS), is_asked=True).moments[-1].gpus
+    last = (
+        timeline_with_gpus(cluster, build_timeline(cluster, points=MIN_POINTS), is_asked=True)
+        .moments[-1]
+        .gpus
+    )
     on_nodes = total_gpus(each for job in jobs for each in gpus_per_pod(job.case, job.case.job.bound))
     unstarted = sum(job.listed.exact_gpus for job in jobs if job.listed)
     figures = {

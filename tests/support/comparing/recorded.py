@@ -2,8 +2,8 @@
 
 A recording is compared batch by batch: whatever its makers did at once, then everything that followed
 until nothing moved. What Kubernetes leaves to chance is not compared: nodes among equal ones, uids,
-times, the number of attempts. Texts are compared after `as_ganger`, and those of trees and of groups
-with a constraint after `loose` on both sides.
+times, the number of attempts. Texts are compared after `to_ganger_wording`, and those of trees and of groups
+with a constraint after `strip_tree_wording` on both sides.
 """
 
 import re
@@ -19,8 +19,8 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import Event, PodEvicted
 from ganger.domain.state.queue import INCOMPLETE_REPORT_US
 from ganger.domain.state.state import State
-from ganger.history.kube_events import as_core, recent_events
-from ganger.simulate.scenarios import loose, translated
+from ganger.history.kube_events import as_core_v1_event, recent_events
+from ganger.simulate.scenarios import normalize_message, strip_tree_wording
 from ganger.store.engine import Store
 from ganger.worker.clocks import VirtualClock
 from ganger.worker.cluster import Cluster
@@ -143,7 +143,7 @@ class Ganger:
 
     def events(self) -> list[Manifest]:
         """The Kubernetes Events of all that happened, in `v1`."""
-        return [as_core(event) for event in recent_events(self.cluster, now=self.clock.now())]
+        return [as_core_v1_event(event) for event in recent_events(self.cluster, now=self.clock.now())]
 
     def _follow(self, state: State, events: Sequence[Event]) -> None:
         for event in events:
@@ -193,11 +193,11 @@ def condition(body: Manifest, name: str) -> Said | None:
 def _translated(said: Said | None, *, plain: bool) -> Said | None:
     if said is None:
         return None
-    return Said(said.status, said.reason, translated(said.message, plain=plain))
+    return Said(said.status, said.reason, normalize_message(said.message, plain=plain))
 
 
 def _loosened(said: Said | None, *, plain: bool) -> Said | None:
-    return said if said is None or plain else Said(said.status, said.reason, loose(said.message))
+    return said if said is None or plain else Said(said.status, said.reason, strip_tree_wording(said.message))
 
 
 def _key(body: Manifest) -> str:
@@ -249,7 +249,7 @@ def heard(events: Iterable[Manifest], plain: Container[str]) -> set[Heard]:
                 type=event["type"],
                 reason=event["reason"],
                 action=event["action"],
-                note=_free(translated(event["message"], plain=pod in plain)),
+                note=_free(normalize_message(event["message"], plain=pod in plain)),
                 related="" if related is None else f"{related['kind']}/{related['name']}",
             )
         )

@@ -2,7 +2,7 @@
 
 from ganger.testing.manifests import GPU, Manifest, composite, group, key_of, node, pod
 from ganger.testing.memory_log import MemoryLog as MemoryLog
-from ganger.testing.memory_log import fact
+from ganger.testing.memory_log import event_for_manifest
 from ganger.worker.clocks import VIRTUAL_START_US
 
 __all__ = [
@@ -11,7 +11,7 @@ __all__ = [
     "Manifest",
     "MemoryLog",
     "composite",
-    "fact",
+    "event_for_manifest",
     "group",
     "key_of",
     "node",

@@ -14,8 +14,8 @@ from hypothesis import strategies as st
 
 from ganger.domain.kube.times import SECOND, rfc3339
 from ganger.testing.actions import TOLERATION
-from ganger.testing.manifests import GPU, group, node, pod, within
-from ganger.testing.strategies import CLASSES, DEDICATED
+from ganger.testing.manifests import GPU, group, node, pod, topology_constraint
+from ganger.testing.strategies import CLASSES, DEDICATED_TAINT
 from support.objects.job_objects import owned
 from support.objects.small_clusters import RACK
 
@@ -139,7 +139,7 @@ class BusyCluster:
             size, in_rack = POOLS[pool], self._random.choice([1, 2, 4])
             for number in range(self._random.randint(2, 10)):
                 name, labels = f"{pool}-n{number}", {POOL: pool, RACK: f"{pool}-r{number // in_rack}"}
-                taints = [DEDICATED] if pool == self._tainted else []
+                taints = [DEDICATED_TAINT] if pool == self._tainted else []
                 self._add(node(name, cpu=str(size["cpu"]), gpu=size[GPU], labels=labels, taints=taints))
                 self.nodes[name], self._free[name] = labels, Counter(size)
 
@@ -227,7 +227,7 @@ class BusyCluster:
         if job.is_urgent:
             priority = {"priority": 100, "priorityClassName": "calm", "preemptionPolicy": "Never"}
         if job.is_gang:
-            rack = within(RACK) if job.needs_rack else {}
+            rack = topology_constraint(RACK) if job.needs_rack else {}
             owned(self._add(group(job.name, job.pods, namespace=job.team, **priority, **rack)), owner)
         refusal = self._condition("PodScheduled", "False", "Unschedulable")
         self._refusals.append((job, refusal))
@@ -285,7 +285,7 @@ class BusyCluster:
 
     def _add_queues(self):
         for pool in self._pools:
-            taints = {"nodeTaints": [DEDICATED]} if pool == self._tainted else {}
+            taints = {"nodeTaints": [DEDICATED_TAINT]} if pool == self._tainted else {}
             self._new(KUEUE, "ResourceFlavor", pool, spec={"nodeLabels": {POOL: pool}, **taints})
         for team in TEAMS:
             flavors = [{"name": pool, "resources": _quotas(self.quota[team, pool])} for pool in self._pools]

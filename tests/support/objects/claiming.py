@@ -10,12 +10,12 @@ from ganger.testing.manifests import (
     Manifest,
     composite,
     configuration,
+    group_with_pods,
     key_of,
-    leaf,
     node,
     pod,
     priority_class,
-    within,
+    topology_constraint,
 )
 from support.objects.devices import claim, device, pool, request, resource
 
@@ -125,12 +125,12 @@ def _job(random: Random, name: str) -> list[Manifest]:
     rank: Manifest = random.choice([{}, {"priorityClassName": "high"}])
 
     def where() -> Manifest:
-        return rank | random.choice([{}, {}, within(ZONE)])
+        return rank | random.choice([{}, {}, topology_constraint(ZONE)])
 
     def gang(name: str, parent: str | None = None) -> list[Manifest]:
         cpus = random.choices([1, 2], k=random.randint(1, 3))
         shared = {"resourceClaims": OWN_GPU} if random.random() < 0.2 else {}
-        return leaf(
+        return group_with_pods(
             name,
             random.randint(1, len(cpus)),
             cpus,

@@ -45,7 +45,7 @@ class GpuCluster(MemoryCluster):
         """All that is due within so many seconds, each thing at its time."""
         end = self.now + seconds * SECOND
         while True:
-            self.let_nodes_act().decide()
+            self.run_kubelet_and_controllers().decide()
             moments = (
                 self.kubelet.next_due(self.state),
                 next_decision_time(self.state, self.now),
@@ -63,7 +63,7 @@ class GpuCluster(MemoryCluster):
         return self
 
     def end(self, name, phase="Failed"):
-        batch = self._batch()
+        batch = self._new_batch()
         batch.set_pod_status(f"default/{name}", {"phase": phase})
         self.append(*batch.payloads)
         return self.run(0)

@@ -12,7 +12,7 @@ from ganger.domain.errors import Refused
 from ganger.domain.kube.times import rfc3339
 from ganger.testing.actions import TOLERATION
 from ganger.testing.manifests import priority_class
-from ganger.testing.strategies import DEDICATED, DISLIKED, ZONE
+from ganger.testing.strategies import DEDICATED_TAINT, PREFER_NO_SCHEDULE_TAINT, ZONE
 from support.objects.books import MemoryCluster
 from support.objects.build import Manifest, composite, group, node, pod
 
@@ -153,7 +153,7 @@ class SmallCluster:
             gpu=random.choice((None, None, 1, 2)),
             pods=random.choice((2, 4, 110, 110)),
             labels=labels,
-            taints=random.choice(([], [], [], [], [DEDICATED], [DISLIKED])),
+            taints=random.choice(([], [], [], [], [DEDICATED_TAINT], [PREFER_NO_SCHEDULE_TAINT])),
             unschedulable=random.random() < 0.06,
         )
         if random.random() < 0.2:

@@ -11,7 +11,7 @@ from ganger.testing.actions import Action, perform
 from ganger.testing.manifests import priority_class
 from ganger.testing.strategies import CLASSES, GROUPS, actions, node_manifests
 from support.objects.books import MemoryCluster
-from support.objects.build import Manifest, MemoryLog, composite, fact, group, pod
+from support.objects.build import Manifest, MemoryLog, composite, event_for_manifest, group, pod
 
 __all__ = [
     "CLASSES",
@@ -87,19 +87,19 @@ def take_step(story: MemoryLog, step: ForestStep, uid: str) -> None:
         else:
             gates = ["a/b"] if step.goes and not step.bound else []
             made = pod(step.name, group=of, node="n" if step.bound else None, gates=gates)
-            story.append(fact(_named(made, uid, step.born)))
+            story.append(event_for_manifest(_named(made, uid, step.born)))
         return
     known = story.state.groups_of(step.kind).get(key)
     parent = {"parentCompositePodGroupName": step.parent} if step.parent else {}
     build = composite if step.kind == "CompositePodGroup" else group
     if known is None:
-        story.append(fact(_named(build(step.name, step.need, **parent), uid, step.born)))
+        story.append(event_for_manifest(_named(build(step.name, step.need, **parent), uid, step.born)))
     elif step.goes:
         story.append(ev.PAYLOADS[f"{step.kind}Deleted"](key=key, uid=known.uid))
     elif step.kind == "PodGroup" and known.policy == "gang":
         same = {"parentCompositePodGroupName": known.parent} if known.parent else {}
         changed = group(step.name, step.need or 1, **same)
-        story.append(fact(_named(changed, known.uid, step.born), "Updated"))
+        story.append(event_for_manifest(_named(changed, known.uid, step.born), "Updated"))
 
 
 def _named(manifest: Manifest, uid: str, born: int) -> Manifest:

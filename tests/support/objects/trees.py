@@ -1,9 +1,18 @@
 """Trees of groups for tests, and what they say once they have been decided."""
 
-from ganger.testing.manifests import inner, leaf, within
+from ganger.testing.manifests import child_composite, group_with_pods, topology_constraint
 from support.objects.build import Manifest, MemoryLog
 
-__all__ = ["NO_VICTIMS", "WRAP", "inner", "leaf", "rack", "reasons", "said", "within"]
+__all__ = [
+    "NO_VICTIMS",
+    "WRAP",
+    "child_composite",
+    "group_with_pods",
+    "rack",
+    "reasons",
+    "said",
+    "topology_constraint",
+]
 
 WRAP = "pod group is unschedulable, 0/1 placements are available, first placement status: "
 NO_VICTIMS = ", pod group preemption: No preemption victims found for incoming preemptor"
@@ -11,7 +20,7 @@ NO_VICTIMS = ", pod group preemption: No preemption victims found for incoming p
 
 def rack() -> Manifest:
     """A topology constraint on the label `rack`."""
-    return within("rack")
+    return topology_constraint("rack")
 
 
 def said(story: MemoryLog, *names: str) -> dict[str, str]:

@@ -7,7 +7,7 @@ from ganger.domain.state import reducer, requeueing
 from ganger.domain.state.gating import BELOW_MINIMUM
 from ganger.domain.state.queue import Entity
 from ganger.domain.state.snapshots.columns import Distinct, PodColumns
-from ganger.replay import decide_again
+from ganger.replay import decision_replayer
 from ganger.worker import atomic_commit
 
 
@@ -50,7 +50,7 @@ def youngest_first(patch):
 
 
 def _commit_check(patch, check):
-    for module in (atomic_commit, decide_again):
+    for module in (atomic_commit, decision_replayer):
         patch.setattr(module, "still_holds", check)
 
 

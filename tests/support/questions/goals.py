@@ -6,9 +6,9 @@ from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
 from ganger.cli.policies import default_policy_config
-from ganger.plan.load import load_of_trace, without_misfits
-from ganger.plan.node_pool import nodes_of, pool_like
-from ganger.plan.plan import Planner, Unchanged
+from ganger.plan.load import drop_jobs_fitting_no_node, load_of_trace
+from ganger.plan.node_pool import nodes_for_run, pool_of_nodes_like
+from ganger.plan.plan import CapacityPlanner, UnchangedCluster
 from ganger.plan.run import run_load
 from ganger.simulate.traces import read_trace
 
@@ -38,16 +38,18 @@ def write_trace(folder, jobs):
 
 def load_of(jobs):
     with TemporaryDirectory() as folder:
-        return without_misfits(load_of_trace(read_trace(write_trace(Path(folder), jobs))))
+        return drop_jobs_fitting_no_node(load_of_trace(read_trace(write_trace(Path(folder), jobs))))
 
 
 def answer(load, goal, like="h100"):
     with ThreadPoolExecutor(1) as executor:
-        planner = Planner(load, pool_like(load, like), POLICIES, executor, goal=goal)
-        planner.search([("gpu", None)], Unchanged(load, POLICIES["gpu"]) if load.is_recorded else None)
-    return planner.plan().enough[0]
+        planner = CapacityPlanner(load, pool_of_nodes_like(load, like), POLICIES, executor, goal=goal)
+        planner.search_node_counts(
+            [("gpu", None)], UnchangedCluster(load, POLICIES["gpu"]) if load.is_recorded else None
+        )
+    return planner.build_plan().enough[0]
 
 
 def run_with(load, count):
-    nodes = nodes_of(load, pool_like(load, "h100"), count)
+    nodes = nodes_for_run(load, pool_of_nodes_like(load, "h100"), count)
     return run_load(load, nodes, POLICIES["gpu"], policy="gpu", count=count, by="namespace")

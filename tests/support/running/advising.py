@@ -3,7 +3,7 @@
 from collections.abc import Iterable
 
 from ganger.advising.adviser import Adviser
-from ganger.advising.logged_advice import advice_in
+from ganger.advising.logged_advice import decode_advice
 from ganger.domain.kube.times import SECOND
 from ganger.domain.log.events import ALL_ADVICE, Advised
 from ganger.domain.observing.observer import Observation
@@ -52,7 +52,7 @@ class Advising:
     @property
     def advice(self) -> list[Advised]:
         """All that the log has."""
-        return list(map(advice_in, self.cluster.log.history(ALL_ADVICE)))
+        return list(map(decode_advice, self.cluster.log.history(ALL_ADVICE)))
 
 
 def refused(pod: Manifest, message: str = NO_CPU) -> Manifest:

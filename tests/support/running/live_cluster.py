@@ -4,7 +4,7 @@ from itertools import count
 
 from ganger.domain.kube.kinds import kind_named
 from ganger.domain.kube.times import SECOND
-from ganger.history.history import Entry, history
+from ganger.history.history import HistoryEntry, object_history
 from ganger.store.engine import Store
 from ganger.why.answer.explanation import Explanation
 from ganger.why.question import why
@@ -64,10 +64,10 @@ class Live:
         limit: int | None = None,
         since: int | None = None,
         until: int | None = None,
-    ) -> list[Entry]:
+    ) -> list[HistoryEntry]:
         """What concerns `subject`."""
         kind, _, key = subject.partition("/")
-        found = history(
+        found = object_history(
             self.cluster, kind_named(kind), key, after=after, limit=limit, since=since, until=until
         )
         return list(found)

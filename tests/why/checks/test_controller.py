@@ -123,7 +123,8 @@ def test_a_kind_without_reader_is_found_by_its_event():
     )
     with case_of([NODE, event], "Workflow/team/train") as case:
         assert (
-            JobFinder(case.cluster, case.state, "team", only=True).of_kind("workflows", "train") == case.ref
+            JobFinder(case.cluster, case.state, "team", only=True).find_of_kind("workflows", "train")
+            == case.ref
         )
         told = why_job(case.cluster, case.ref)
     assert not told.started
@@ -135,16 +136,24 @@ def test_names_find_jobs_without_pods_and_after_deletion(tmp_path):
     there = JOB_SET, batch_job("train-w-0", by=JOB_SET), batch_job("eval-a"), batch_job("eval-b")
     with observed(tmp_path, [*added(NODE, *there, gone), {"type": "DELETED", "object": gone}]) as cluster:
         finder = JobFinder(cluster, cluster.state, "default", only=False)
-        assert finder.of_any_kind("train") == finder.of_any_kind("rai") == Ref("JobSet", "team", "train")
-        assert finder.of_kind("jobs.batch", "train-w-0") == Ref("Job", "team", "train-w-0")
-        assert finder.of_any_kind("byg") == finder.of_kind("job", "bygone") == Ref("Job", "team", "bygone")
+        assert (
+            finder.find_of_any_kind("train")
+            == finder.find_of_any_kind("rai")
+            == Ref("JobSet", "team", "train")
+        )
+        assert finder.find_of_kind("jobs.batch", "train-w-0") == Ref("Job", "team", "train-w-0")
+        assert (
+            finder.find_of_any_kind("byg")
+            == finder.find_of_kind("job", "bygone")
+            == Ref("Job", "team", "bygone")
+        )
         told = why_job(cluster, Ref("Job", "team", "bygone"))
         assert told.started is False
         assert any(code.startswith("controller.") for code, _ in codes(told))
         with pytest.raises(NotFound, match="can be job/eval-a -n team, job/eval-b -n team"):
-            finder.of_any_kind("eval")
+            finder.find_of_any_kind("eval")
         with pytest.raises(NotFound, match="similar: job/eval-"):
-            JobFinder(cluster, cluster.state, "team", only=True).of_kind("job", "eval-c")
+            JobFinder(cluster, cluster.state, "team", only=True).find_of_kind("job", "eval-c")
 
 
 def test_two_kinds_of_job_with_one_name_are_told_apart():
@@ -152,7 +161,7 @@ def test_two_kinds_of_job_with_one_name_are_told_apart():
     with case_of([batch_job(), volcano], "Job/team/train") as case:
         finder = JobFinder(case.cluster, case.state, "team", only=True)
         wanted = [
-            why_job(case.cluster, finder.of_kind(kind, "train")).job.wanted for kind in ("job", "vcjob")
+            why_job(case.cluster, finder.find_of_kind(kind, "train")).job.wanted for kind in ("job", "vcjob")
         ]
     assert wanted == [1, 3]
 

@@ -15,8 +15,8 @@ from ganger.domain.workloads.jobs.registry import READER_OF
 from ganger.domain.workloads.read_kinds.field_selection import pick_declared_fields
 from ganger.domain.workloads.validation.batch_rules import cron_time_zone_faults
 from ganger.domain.workloads.validation.manifest_faults import manifest_faults
-from ganger.whatif.applying import validate_update
-from ganger.whatif.manifest_checks import check_manifest
+from ganger.whatif.apply_manifests import validate_update
+from ganger.whatif.manifest_checks import validate_submitted_manifest
 from ganger.why.trial.editing import read_kind_for
 from support.api_servers.real_api_server import needs_assets, wait_until
 from support.api_servers.shared_planes import shared_api_server
@@ -312,7 +312,7 @@ def test_whatif_refuses_the_new_objects_that_the_server_refuses(server):
         answer = server.client.post(f"{_path_of(manifest)}?dryRun=All&fieldValidation=Strict", json=manifest)
         assert answer.is_success == (field is None), (kind, changes, answer.text)
         if answer.is_success:
-            check_manifest(answer.json())  # as `kubectl get` prints it
+            validate_submitted_manifest(answer.json())  # as `kubectl get` prints it
 
 
 def test_whatif_takes_the_schedules_that_the_server_takes(server):

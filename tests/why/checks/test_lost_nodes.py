@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from failing_cluster.kubelets import Fault
-from ganger.advising.unread_objects import gone_nodes
+from ganger.advising.unread_objects import deleted_nodes_with_pods
 from ganger.domain.findings.phrase import Ref
 from ganger.store.log import EventLog
 from ganger.testing.manifests import node, pod
@@ -67,9 +67,9 @@ def test_a_node_that_the_api_server_does_not_list_is_gone(tmp_path):
     with observed(tmp_path, added(node("n0"), RUNNING)) as cluster:
         state = cluster.state.fork()
         state.observed = replace(state.observed, source="objects")
-        assert gone_nodes(cluster, state) == set()
+        assert deleted_nodes_with_pods(cluster, state) == set()
         state.listed = {("Job.batch", "")}
-        assert gone_nodes(cluster, state) == {"n1"}
+        assert deleted_nodes_with_pods(cluster, state) == {"n1"}
 
 
 def test_a_node_that_a_recording_has_never_seen_is_not_gone(tmp_path):

@@ -11,7 +11,7 @@ from ganger.domain.log.envelope import canonical_json
 from ganger.testing.manifests import priority_class
 from support.objects.books import MemoryCluster
 from support.objects.build import VIRTUAL_START_US, MemoryLog, composite, group, node, pod
-from support.objects.trees import leaf, within
+from support.objects.trees import group_with_pods, topology_constraint
 
 GANG = "PodGroup/default/g"
 ENDED = msgspec.Raw(canonical_json({"phase": "Succeeded"}))
@@ -106,7 +106,7 @@ def beyond_the_minimum() -> MemoryLog:
 
 
 def unlabelled() -> MemoryLog:
-    return MemoryLog(node("n1"), group("g", 1, **within("rack")), *members(1)).decide()
+    return MemoryLog(node("n1"), group("g", 1, **topology_constraint("rack")), *members(1)).decide()
 
 
 def one_is_leaving() -> MemoryLog:
@@ -195,12 +195,16 @@ def test_where_there_are_no_nodes_nobody_says_why() -> None:
 def two_racks() -> MemoryLog:
     racks = [node(name, cpu="2", labels={"rack": rack}) for name, rack in (("n1", "a"), ("n2", "b"))]
     placed = [pod(f"g-{index}", group="g", node=f"n{index + 1}") for index in range(2)]
-    return MemoryLog(*racks, group("g", 2, **within("rack")), *placed, *members(1, first=2)).decide()
+    return MemoryLog(
+        *racks, group("g", 2, **topology_constraint("rack")), *placed, *members(1, first=2)
+    ).decide()
 
 
 def no_rack() -> MemoryLog:
     placed = pod("g-0", group="g", node="n1")
-    return MemoryLog(node("n1"), group("g", 1, **within("rack")), placed, *members(1, first=1)).decide()
+    return MemoryLog(
+        node("n1"), group("g", 1, **topology_constraint("rack")), placed, *members(1, first=1)
+    ).decide()
 
 
 def other_scheduler() -> MemoryLog:
@@ -255,8 +259,8 @@ def test_a_group_that_differs_from_the_root_of_its_tree_is_marked() -> None:
     story = MemoryLog(
         node("n1"),
         composite("top", 2, priority=7),
-        *leaf("one", 1, [1], parent="top", priority=7, pods={"priority": 7}),
-        *leaf("two", 1, [1], parent="top", pods={"priority": 7}),
+        *group_with_pods("one", 1, [1], parent="top", priority=7, pods={"priority": 7}),
+        *group_with_pods("two", 1, [1], parent="top", pods={"priority": 7}),
     ).decide()
     cause = story.why("PodGroup/default/one").cause
     assert cause is not None
@@ -304,8 +308,8 @@ def test_members_of_a_group_that_is_given_up_had_a_place() -> None:
     story = MemoryLog(
         node("n1", cpu="2"),
         composite("top", 2),
-        *leaf("one", 2, [1, 1], parent="top"),
-        *leaf("two", 1, [1], parent="top"),
+        *group_with_pods("one", 2, [1, 1], parent="top"),
+        *group_with_pods("two", 1, [1], parent="top"),
     ).decide()
     told = story.why("PodGroup/default/one")
     assert (told.fitted, told.untried) == (("one-0", "one-1"), ())
@@ -336,8 +340,8 @@ def test_of_a_tree_the_group_is_named_that_is_in_two_domains() -> None:
     story = MemoryLog(
         *racks,
         composite("top", 1),
-        *leaf("one", 1, [1], parent="top", **within("rack")),
-        *leaf("two", 1, [1], parent="top", **within("rack")),
+        *group_with_pods("one", 1, [1], parent="top", **topology_constraint("rack")),
+        *group_with_pods("two", 1, [1], parent="top", **topology_constraint("rack")),
         *apart,
     ).decide()
     cause = story.why("Pod/default/one-0").cause
@@ -348,7 +352,7 @@ def test_of_a_tree_the_group_is_named_that_is_in_two_domains() -> None:
 
 def test_who_does_not_count_in_the_part_that_holds_a_tree() -> None:
     foreign = pod("v", group="one", schedulerName="volcano")
-    story = MemoryLog(node("n1"), composite("top", 1), *leaf("one", 2, [1], parent="top"), foreign)
+    story = MemoryLog(node("n1"), composite("top", 1), *group_with_pods("one", 2, [1], parent="top"), foreign)
     assert because(story, "CompositePodGroup/default/top") == (
         "lacks 1 Pod; Pod v uses the scheduler volcano and does not count"
     )

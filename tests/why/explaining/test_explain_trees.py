@@ -9,9 +9,9 @@ from ganger.domain.describing.figures import TreeNode, VerdictKind
 from ganger.domain.kube.messages import NO_VICTIMS
 from ganger.domain.log import events as ev
 from ganger.why.answer.explanation import Explanation
-from support.objects.build import Manifest, MemoryLog, composite, fact, group, node, pod
+from support.objects.build import Manifest, MemoryLog, composite, event_for_manifest, group, node, pod
 from support.objects.trees import NO_VICTIMS as UNHELPED
-from support.objects.trees import WRAP, inner, leaf, rack, within
+from support.objects.trees import WRAP, child_composite, group_with_pods, rack, topology_constraint
 
 TOP = "CompositePodGroup/default/top"
 ENOUGH = "has its minimum, further members do not fit"
@@ -22,10 +22,10 @@ def tree(*nodes: Manifest, late: int = 1, need: int = 2) -> MemoryLog:
     return MemoryLog(
         *nodes,
         composite("top", 2),
-        inner("mid", need, parent="top"),
-        *leaf("first", 1, [1], parent="mid"),
-        *leaf("second", 2, [late, late], parent="mid"),
-        *leaf("third", 1, [1], parent="top"),
+        child_composite("mid", need, parent="top"),
+        *group_with_pods("first", 1, [1], parent="mid"),
+        *group_with_pods("second", 2, [late, late], parent="mid"),
+        *group_with_pods("third", 1, [1], parent="top"),
     )
 
 
@@ -39,7 +39,7 @@ def preempting() -> MemoryLog:
         node("n", cpu="2"),
         pod("low", cpu="2", node="n"),
         composite("top", 1, **high),
-        *leaf("first", 1, [1], parent="top", pods=high, **high),
+        *group_with_pods("first", 1, [1], parent="top", pods=high, **high),
     ).decide()
 
 
@@ -47,8 +47,8 @@ def left_over() -> MemoryLog:
     return MemoryLog(
         node("n", cpu="3"),
         composite("top", 1),
-        *leaf("first", 1, [1], parent="top"),
-        *leaf("second", 1, [9], parent="top"),
+        *group_with_pods("first", 1, [1], parent="top"),
+        *group_with_pods("second", 1, [9], parent="top"),
     ).decide()
 
 
@@ -124,7 +124,7 @@ def ended() -> MemoryLog:
             id="empty",
         ),
         pytest.param(
-            lambda: MemoryLog(composite("top", 1), *leaf("first", 1, [], parent="top")),
+            lambda: MemoryLog(composite("top", 1), *group_with_pods("first", 1, [], parent="top")),
             VerdictKind.GATED,
             "",
             "its groups have no Pods",
@@ -176,10 +176,10 @@ def test_a_tree_with_all_it_needs_shows_who_is_beyond_that(subject: str) -> None
     story = MemoryLog(
         node("n", cpu="3"),
         composite("top", 2),
-        *leaf("first", 1, [1], parent="top"),
-        inner("mid", 1, parent="top"),
-        *leaf("second", 1, [2, 2], parent="mid"),
-        *leaf("third", 2, [1], parent="mid"),
+        *group_with_pods("first", 1, [1], parent="top"),
+        child_composite("mid", 1, parent="top"),
+        *group_with_pods("second", 1, [2, 2], parent="mid"),
+        *group_with_pods("third", 2, [1], parent="mid"),
     )
     told = story.decide().why(subject)
     assert told.tree is not None
@@ -202,9 +202,9 @@ def test_a_tree_with_all_it_needs_shows_who_is_beyond_that(subject: str) -> None
 def test_a_held_tree_shows_the_way_to_what_is_missing() -> None:
     story = MemoryLog(
         composite("top", 2),
-        *leaf("first", 1, [1], parent="top"),
-        inner("mid", 1, parent="top"),
-        *leaf("second", 3, [1, 1], parent="mid"),
+        *group_with_pods("first", 1, [1], parent="top"),
+        child_composite("mid", 1, parent="top"),
+        *group_with_pods("second", 3, [1, 1], parent="mid"),
     )
     told = story.why("Pod/default/first-0")
     assert told.cause is not None
@@ -220,20 +220,23 @@ def test_a_held_tree_shows_the_way_to_what_is_missing() -> None:
     ("below", "path", "text"),
     [
         pytest.param(
-            [*leaf("third", 2, [1, 9], parent="mid"), *leaf("fourth", 2, [1], parent="mid")],
+            [
+                *group_with_pods("third", 2, [1, 9], parent="mid"),
+                *group_with_pods("fourth", 2, [1], parent="mid"),
+            ],
             ["top", "mid", "third"],
             "1 of the 2 Pods it needs fits, third-1 does not: it requests 9 cpu, "
             "the largest node has only 3 in total",
             id="a group below one that has enough",
         ),
         pytest.param(
-            [inner("low", 1, parent="mid"), *leaf("third", 1, [9], parent="low")],
+            [child_composite("low", 1, parent="mid"), *group_with_pods("third", 1, [9], parent="low")],
             ["top", "mid", "low", "third"],
             "it requests 9 cpu, the largest node has only 3 in total",
             id="further down",
         ),
         pytest.param(
-            leaf("third", 2, [1], parent="mid"),
+            group_with_pods("third", 2, [1], parent="mid"),
             ["top", "mid", "third"],
             "only 1 of the 2 Pods it needs can be tried",
             id="a group that lacks Pods",
@@ -244,8 +247,8 @@ def test_what_waits_below_a_tree_that_runs(below: list[Manifest], path: list[str
     story = MemoryLog(
         node("n", cpu="3"),
         composite("top", 1),
-        inner("mid", 1, parent="top"),
-        *leaf("first", 1, [1], parent="mid"),
+        child_composite("mid", 1, parent="top"),
+        *group_with_pods("first", 1, [1], parent="mid"),
         *below,
     )
     cause = story.decide().why(TOP).cause
@@ -256,13 +259,13 @@ def test_what_waits_below_a_tree_that_runs(below: list[Manifest], path: list[str
 
 DEEP = [
     composite("top", 1),
-    *leaf("side", 1, [1], parent="top"),
-    inner("mid", 1, parent="top"),
-    inner("low", 1, parent="mid"),
-    *leaf("near", 1, [1], parent="low"),
-    inner("lower", 1, parent="low"),
-    inner("last", 1, parent="lower"),
-    *leaf("far", 1, [1], parent="last"),
+    *group_with_pods("side", 1, [1], parent="top"),
+    child_composite("mid", 1, parent="top"),
+    child_composite("low", 1, parent="mid"),
+    *group_with_pods("near", 1, [1], parent="low"),
+    child_composite("lower", 1, parent="low"),
+    child_composite("last", 1, parent="lower"),
+    *group_with_pods("far", 1, [1], parent="last"),
 ]
 
 
@@ -303,7 +306,9 @@ def test_the_way_to_a_parent_that_does_not_exist(subject: str, path: list[str] |
     ("objects", "missing"),
     [
         pytest.param([], "PodGroup default/gang", id="the PodGroup"),
-        pytest.param(leaf("gang", 1, [], parent="top"), "CompositePodGroup default/top", id="its parent"),
+        pytest.param(
+            group_with_pods("gang", 1, [], parent="top"), "CompositePodGroup default/top", id="its parent"
+        ),
     ],
 )
 @pytest.mark.parametrize("subject", ["Pod/default/free", "Pod/default/gated"])
@@ -320,7 +325,7 @@ def test_a_missing_group_is_named_beside_scheduling_gates(
 
 
 def test_a_group_that_came_after_the_attempt() -> None:
-    story = refused().add(*leaf("late", 1, [1], parent="top"))
+    story = refused().add(*group_with_pods("late", 1, [1], parent="top"))
     told = story.why(TOP)
     assert told.tree is not None
     assert ("late", VerdictKind.UNSCHEDULABLE, "created after the last attempt", None) in rows(told.tree)
@@ -337,7 +342,7 @@ def in_racks(*objects: Manifest) -> Explanation:
 
 
 def test_the_domains_of_a_group() -> None:
-    told = in_racks(*leaf("gang", 4, [2, 2, 2, 2], **rack()))
+    told = in_racks(*group_with_pods("gang", 4, [2, 2, 2, 2], **rack()))
     assert told.cause is not None
     assert (
         told.cause.text
@@ -358,7 +363,7 @@ def test_the_domains_of_a_group() -> None:
     [
         pytest.param({}, "0/2 racks fit: 2 Insufficient cpu (best: a, 4 free, 6 needed)", id="all racks"),
         pytest.param(
-            within("zone"),
+            topology_constraint("zone"),
             "0/1 racks in zone z1 fit: 1 Insufficient cpu (best: a, 4 free, 6 needed)",
             id="of a zone",
         ),
@@ -370,7 +375,7 @@ def test_racks_in_a_zone_are_said_to_be_in_it(constraint: Manifest, text: str) -
             node("n1", cpu="4", labels={"rack": "a", "zone": "z1"}),
             node("n2", cpu="3", labels={"rack": "b", "zone": "z2"}),
             composite("top", 1, **constraint),
-            *leaf("gang", 2, [3, 3], parent="top", **rack()),
+            *group_with_pods("gang", 2, [3, 3], parent="top", **rack()),
         )
         .decide()
         .why(TOP)
@@ -393,7 +398,7 @@ def test_the_one_domain_that_running_members_leave() -> None:
 
 
 def test_a_domain_with_enough_in_pieces_too_small() -> None:
-    told = in_racks(*leaf("gang", 3, [3, 2, 2], **rack()))
+    told = in_racks(*group_with_pods("gang", 3, [3, 2, 2], **rack()))
     assert told.cause is not None
     assert told.cause.text == (
         "0/3 racks fit: 1 Insufficient cpu (best: c, 4 free, 7 needed), "
@@ -407,8 +412,8 @@ def test_a_composite_in_a_rack_names_leaf_resource_and_rack() -> None:
         node("n1", cpu="3", labels={"rack": "a"}),
         node("n2", cpu="4", labels={"rack": "b"}),
         composite("top", 2, **rack()),
-        *leaf("first", 2, [1, 1], parent="top"),
-        *leaf("second", 3, [1, 1, 1], parent="top"),
+        *group_with_pods("first", 2, [1, 1], parent="top"),
+        *group_with_pods("second", 3, [1, 1, 1], parent="top"),
     ).decide()
     told = story.why(TOP)
     assert told.cause is not None
@@ -423,7 +428,7 @@ def test_a_composite_in_a_rack_names_leaf_resource_and_rack() -> None:
 
 
 def test_what_is_asked_about_alone_has_no_tree() -> None:
-    story = MemoryLog(node("n"), *leaf("gang", 1, [1])).decide()
+    story = MemoryLog(node("n"), *group_with_pods("gang", 1, [1])).decide()
     told = story.why("PodGroup/default/gang")
     assert (told.tree, told.cause, told.placements) == (None, None, ())
 
@@ -431,5 +436,5 @@ def test_what_is_asked_about_alone_has_no_tree() -> None:
 def test_what_could_wake_a_refused_tree() -> None:
     told = refused().why(TOP)
     assert {"NodeAdded", "PodDeleted", "PodGroupAdded", "CompositePodGroupAdded"} <= set(told.woken_by)
-    awake = refused().wait(1).append(fact(group("other", 1))).add(node("n9")).why(TOP)
+    awake = refused().wait(1).append(event_for_manifest(group("other", 1))).add(node("n9")).why(TOP)
     assert awake.woken_by == ()

@@ -13,7 +13,7 @@ from ganger.why.explaining.map_parts import MappedNode, NodeFit, NodeMap
 from support.objects.books import MemoryCluster
 from support.objects.build import Manifest, MemoryLog, composite, group, node, pod
 from support.objects.small_clusters import play
-from support.objects.trees import inner, leaf, rack
+from support.objects.trees import child_composite, group_with_pods, rack
 
 GANG = "PodGroup/default/g"
 TREE = "CompositePodGroup/default/top"
@@ -104,10 +104,10 @@ def test_groups_that_share_a_rack_are_counted_together() -> None:
     log = MemoryLog(
         *in_racks("a1", "b1", "b2"),
         composite("top", 2),
-        inner("replica", 2, parent="top", **rack()),
-        *leaf("leader", 1, [7], parent="replica"),
-        *leaf("workers", 2, [8, 8], parent="replica"),
-        *leaf("z", 1, [1], parent="top"),
+        child_composite("replica", 2, parent="top", **rack()),
+        *group_with_pods("leader", 1, [7], parent="replica"),
+        *group_with_pods("workers", 2, [8, 8], parent="replica"),
+        *group_with_pods("z", 1, [1], parent="top"),
     )
     found = mapped(log.decide(), TREE)
     assert (found.group, found.needed, found.other_pods) == ("CompositePodGroup/default/replica", 3, 1)
@@ -134,8 +134,8 @@ def test_a_gang_that_runs_shows_where(labels: dict[str, str], expected: str | No
 
 
 def test_a_ring_of_groups_has_a_map() -> None:
-    ring = inner("top", 2, parent="up", **rack()), inner("up", 1, parent="top")
-    assert mapped(MemoryLog(node("n"), *ring, *leaf("g", 1, [1], parent="top")).decide()).fit == 1
+    ring = child_composite("top", 2, parent="up", **rack()), child_composite("up", 1, parent="top")
+    assert mapped(MemoryLog(node("n"), *ring, *group_with_pods("g", 1, [1], parent="top")).decide()).fit == 1
 
 
 @given(st.integers(0, 2**32))

@@ -7,7 +7,7 @@ from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why_job
 from support.objects.build import composite, group, node, pod
 from support.objects.gpu_cluster import GpuCluster, job, nodes
-from support.objects.trees import leaf, within
+from support.objects.trees import group_with_pods, topology_constraint
 from support.questions.asking import answer, in_log, named_case
 
 XID = {"key": "example.com/gpu-xid", "value": "79", "effect": "NoSchedule"}
@@ -21,7 +21,7 @@ UNTAINT, UNCORDON = f"kubectl taint node {BAD} example.com/gpu-xid:NoSchedule-",
 def native():
     racks = [node(f"n32-h100-{n}", gpu=8, labels={"rack": f"n32-rack{n // 2}"}) for n in range(4)]
     pods = [pod(f"train-{n}", gpu=8, group="train") for n in range(3)]
-    return [*racks, group("train", 3, **within("rack")), *pods], "PodGroup/default/train"
+    return [*racks, group("train", 3, **topology_constraint("rack")), *pods], "PodGroup/default/train"
 
 
 def under_kueue():
@@ -78,7 +78,9 @@ def test_one_repair_is_enough_where_each_of_many_racks_has_faults(policy, log):
     every = nodes(120, per_rack=4)
     for each in every[1::2][:-1]:
         each["spec"]["taints"] = [XID]
-    memory = GpuCluster(*every, policy=policy).submit(job("train", 8, 4, of_group=within("rack")))
+    memory = GpuCluster(*every, policy=policy).submit(
+        job("train", 8, 4, of_group=topology_constraint("rack"))
+    )
     told = why_job(
         in_log(memory, log), Ref.parse("PodGroup/default/train"), now=memory.now, budget=SearchBudget(12)
     )
@@ -89,9 +91,9 @@ def test_one_repair_is_enough_where_each_of_many_racks_has_faults(policy, log):
 def test_the_taint_is_named_for_a_tree_of_groups():
     rack = [node("a", labels={"rack": "r"}), node("b", labels={"rack": "r"}, taints=[XID])]
     tree = [
-        composite("top", 2, **within("rack")),
-        *leaf("x", 1, [8], parent="top"),
-        *leaf("y", 1, [8], parent="top"),
+        composite("top", 2, **topology_constraint("rack")),
+        *group_with_pods("x", 1, [8], parent="top"),
+        *group_with_pods("y", 1, [8], parent="top"),
     ]
     assert "b has the taint" in answer([*rack, *tree], "CompositePodGroup/default/top").findings[0].text
 

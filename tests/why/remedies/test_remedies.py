@@ -9,7 +9,7 @@ from ganger.domain.findings.edits import ChangeObject, DeleteObject
 from ganger.domain.findings.finding import Effect, Finding, Loss, Remedy
 from ganger.domain.findings.harm import SHRINKING_KINDS, ranked_remedies
 from ganger.domain.findings.phrase import Audience
-from ganger.whatif.applying import apply_any
+from ganger.whatif.apply_manifests import apply_to_fork
 from ganger.whatif.whatif import whatif
 from ganger.why.answer.shown_remedies import helpful_changes
 from ganger.why.case.edit_commands import kubectl_commands_for
@@ -123,7 +123,7 @@ def test_nothing_is_proved_without_a_budget(tmp_path):
 
 def tried(folder, objects, *manifests):
     with case_of(folder, *objects) as case:
-        return whatif(case.cluster, lambda fork: apply_any(fork, json.loads(json.dumps(manifests))))
+        return whatif(case.cluster, lambda fork: apply_to_fork(fork, json.loads(json.dumps(manifests))))
 
 
 IN_QUEUE = job(ONE_GPU)

@@ -12,7 +12,7 @@ from ganger.domain.kube.kinds import kind_named
 from ganger.domain.state.snapshots.codec import copy_state
 from ganger.history.times.moments import Moment
 from ganger.store.engine import Store, open_store
-from ganger.whatif.tried_help import HelpTrials
+from ganger.whatif.remedy_simulation import RemedySimulator
 from ganger.why.case.case import Case
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.counterfactuals.would_help import HelpfulChanges
@@ -20,7 +20,7 @@ from ganger.why.help_cache import HelpCache, HelpQuestion, change_names
 from ganger.why.question import findings_with_advice
 from support.objects.build import Manifest, composite, group, node, pod
 from support.objects.strategies import priority_class
-from support.objects.trees import leaf, within
+from support.objects.trees import group_with_pods, topology_constraint
 from support.questions.helping import help_for, starts
 from support.running.live_cluster import Live
 from support.suite.rounds import rounds
@@ -166,7 +166,7 @@ CASES = [
                 priority_class("train", 100),
                 node("n1"),
                 composite("top", 2, priorityClassName="train"),
-                *leaf(
+                *group_with_pods(
                     "one",
                     1,
                     [1],
@@ -174,7 +174,7 @@ CASES = [
                     priorityClassName="train",
                     pods={"priorityClassName": "train"},
                 ),
-                *leaf("two", 1, [1], parent="top", pods={"priorityClassName": "train"}),
+                *group_with_pods("two", 1, [1], parent="top", pods={"priorityClassName": "train"}),
             ]
         ),
         "CompositePodGroup/default/top",
@@ -186,7 +186,7 @@ CASES = [
             [
                 *(node(f"n{number}", cpu="2", labels={"rack": "a"}) for number in (1, 2)),
                 node("n3", cpu="2", labels={"rack": "a"}),
-                group("trainer", 2, **within("rack")),
+                group("trainer", 2, **topology_constraint("rack")),
                 *gang(2, cpu="2"),
             ],
             [node("n2", cpu="2", labels={"rack": "b"})],
@@ -244,8 +244,8 @@ CASES = [
     ),
     pytest.param(
         then(
-            [node("n1"), composite("top", 1), *leaf("one", 1, [1], parent="top")],
-            leaf("two", 2, [1], parent="top"),
+            [node("n1"), composite("top", 1), *group_with_pods("one", 1, [1], parent="top")],
+            group_with_pods("two", 2, [1], parent="top"),
         ),
         "PodGroup/default/two",
         ["create 1 more Pod for PodGroup default/two", "lower minCount of PodGroup default/two to 1"],
@@ -264,7 +264,7 @@ CASES = [
         id="a label that Pods select by",
     ),
     pytest.param(
-        then([node("n1"), node("n2"), group("trainer", 2, **within("rack")), *gang(2, cpu="6")]),
+        then([node("n1"), node("n2"), group("trainer", 2, **topology_constraint("rack")), *gang(2, cpu="6")]),
         GANG,
         [
             "label nodes n1, n2 rack=a",
@@ -328,13 +328,13 @@ CASES = [
         id="a group that is missing",
     ),
     pytest.param(
-        then([node("n1"), *leaf("one", 1, [1], parent="top")]),
+        then([node("n1"), *group_with_pods("one", 1, [1], parent="top")]),
         "PodGroup/default/one",
         ["create the missing CompositePodGroup default/top, for example with the basic policy"],
         id="a parent that is missing",
     ),
     pytest.param(
-        then([node("n1"), composite("top", 2), *leaf("one", 1, [1], parent="top")]),
+        then([node("n1"), composite("top", 2), *group_with_pods("one", 1, [1], parent="top")]),
         "CompositePodGroup/default/top",
         ["create 1 more PodGroup with 1 more Pod for PodGroup default/one-1"],
         id="a group of a tree that is missing",
@@ -344,8 +344,8 @@ CASES = [
             [
                 node("n1", cpu="3"),
                 composite("top", 2),
-                *leaf("one", 1, [1, 1, 1], parent="top"),
-                *leaf("two", 1, [1], parent="top"),
+                *group_with_pods("one", 1, [1, 1, 1], parent="top"),
+                *group_with_pods("two", 1, [1], parent="top"),
             ]
         ),
         "CompositePodGroup/default/top",
@@ -444,7 +444,7 @@ def test_each_change_can_be_tried(store: Store, make: Make, subject: str, past: 
     changes = [each for each in kept.why(question, lambda: False).explanation.would_help if each.proved]
     assert changes
     for change, name in zip(changes, change_names(changes), strict=True):
-        tried = HelpTrials(kept).tried(question, name, lambda: False)
+        tried = RemedySimulator(kept).simulate_remedy(question, name, lambda: False)
         assert (tried.change, tried.complete, tried.start_without) == (change, True, None)
         assert tried.start_with is not None, change.change
         assert tried.apply or tried.delete or tried.configuration
@@ -537,7 +537,7 @@ def crowded(draw: st.DrawFn) -> list[list[Manifest]]:
         ),
     ]
     size, rank = draw(st.integers(1, 3)), draw(priorities)
-    constraint = draw(st.sampled_from([{}, within("rack")]))
+    constraint = draw(st.sampled_from([{}, topology_constraint("rack")]))
     later = [
         group("trainer", draw(st.integers(1, 4)), **constraint, **rank),
         *(

@@ -17,7 +17,7 @@ from ganger.domain.kube.times import SECOND
 from ganger.domain.log import events as ev
 from ganger.replay.exporting.retention import prune
 from ganger.store.engine import open_store
-from ganger.testing.manifests import leaf
+from ganger.testing.manifests import group_with_pods
 from ganger.why.question import why
 from ganger.why.story.excerpt import Excerpt
 from ganger.why.story.story import build_story_page
@@ -134,8 +134,8 @@ def test_scheduling_gates_are_a_wait_also_before_the_group_exists(world):
 
 
 def test_a_composite_has_the_groups_and_pods_below_it(world):
-    world.apply(node("n"), composite("top", 2), *leaf("x", 2, [1, 1], parent="top"), wait=60)
-    world.apply(*leaf("y", 1, [1], parent="top"), *leaf("stranger", 1, [1]), wait=5)
+    world.apply(node("n"), composite("top", 2), *group_with_pods("x", 2, [1, 1], parent="top"), wait=60)
+    world.apply(*group_with_pods("y", 1, [1], parent="top"), *group_with_pods("stranger", 1, [1]), wait=5)
     assert world.texts("CompositePodGroup/default/top") == [
         "waited 1m, and has run for at least 5s",
         "created",
@@ -148,7 +148,7 @@ def test_a_composite_has_the_groups_and_pods_below_it(world):
 
 
 def test_a_deleted_composite_says_which_quorum_it_lacked(world):
-    world.apply(node("n"), composite("top", 2), *leaf("x", 1, [1], parent="top"), wait=60)
+    world.apply(node("n"), composite("top", 2), *group_with_pods("x", 1, [1], parent="top"), wait=60)
     before = why(world.cluster, COMPOSITE_POD_GROUP, "default/top").findings[0].text
     for kind, name in ((POD, "x-0"), (POD_GROUP, "x"), (COMPOSITE_POD_GROUP, "top")):
         world.delete(kind, name)

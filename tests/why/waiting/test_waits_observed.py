@@ -7,7 +7,7 @@ import pytest
 
 from ganger.domain.describing.queue_listing import list_queue
 from ganger.domain.kube.kinds import POD, POD_GROUP
-from ganger.history.timeline import timeline
+from ganger.history.timeline import build_timeline
 from ganger.why.answer.explanation import Explanation
 from ganger.why.counterfactuals.search_budget import SearchBudget
 from ganger.why.question import why
@@ -89,7 +89,7 @@ def test_a_gang_of_another_scheduler(tmp_path: Path, listed: bool, overtakers: l
 def test_over_time(tmp_path: Path) -> None:
     """Its scheduler's refusal is an attempt, and those which had the nodes are known by when they ended."""
     with observed(tmp_path, _story()) as cluster:
-        found = timeline(cluster, about=(POD_GROUP, "default/big"))
+        found = build_timeline(cluster, about=(POD_GROUP, "default/big"))
 
     last = found.moments[-1].resources["nvidia.com/gpu"]
     assert (last.allocatable, last.in_use, last.waiting) == (16, 5, 16)

@@ -4,7 +4,7 @@ import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from ganger.advising.unread_objects import gone_nodes
+from ganger.advising.unread_objects import deleted_nodes_with_pods
 from ganger.domain.findings.commands import kubectl
 from ganger.domain.findings.finding import Quoted, Remedy
 from ganger.domain.findings.phrase import Phrase, Ref, RefList
@@ -41,7 +41,7 @@ def is_node_lost(case: Case, node: str) -> bool:
 
 @once_per_state
 def _gone_nodes(state: State, cluster: Cluster) -> set[str]:
-    return gone_nodes(cluster, state)
+    return deleted_nodes_with_pods(cluster, state)
 
 
 def kubelet_reported_fault(case: Case, node: str) -> tuple[str, Quoted] | None:

@@ -13,7 +13,7 @@ from ganger.domain.log.events import ObjectGone
 from ganger.domain.workloads.jobs.reader import JobFacts, JobPart
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.reporters import kubelet
-from ganger.history.history import newest_of
+from ganger.history.history import newest_event_of
 from ganger.why.case.case import Case
 from ganger.why.checks.check import Check
 from ganger.why.checks.common.job_parts import metadata_of, top_level_facts, unfinished_parts
@@ -199,7 +199,7 @@ def job_deletion_time(case: Case) -> str | None:
     if top.manifest is not None:
         return metadata_of(top).get("deletionTimestamp")
     until = case.state.position if case.forked_at is None else case.forked_at
-    gone = newest_of(case.cluster.log, ObjectGone.__name__, top.ref.subject, after=0, until=until)
+    gone = newest_event_of(case.cluster.log, ObjectGone.__name__, top.ref.subject, after=0, until=until)
     return None if gone is None else rfc3339(gone.at)
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from typing import Final
 
-from ganger.advising.unread_kinds import how_to_get, refused_kind
+from ganger.advising.unread_kinds import find_forbidden_kind, unread_kinds_hint
 from ganger.domain.findings.codes import Code
 from ganger.domain.findings.finding import Effect, Finding, Remedy, Topic
 from ganger.domain.findings.phrase import Phrase
@@ -48,9 +48,9 @@ class NotUnderstoodCheck(Check):
         ):
             clauses: list[Phrase] = [(top.ref, f": {top.problem}")]
             if top.declared is not None and not case.has_read_kind(top.declared):
-                clauses.append((how_to_get(case.state, [top.declared.kind]),))
-            elif (refused := refused_kind(case.state, normalize_kind(top.ref.kind))) is not None:
-                clauses.append((how_to_get(case.state, [refused]),))
+                clauses.append((unread_kinds_hint(case.state, [top.declared.kind]),))
+            elif (refused := find_forbidden_kind(case.state, normalize_kind(top.ref.kind))) is not None:
+                clauses.append((unread_kinds_hint(case.state, [refused]),))
             yield Finding(
                 code="controller.ownerUnknown",
                 status=Effect.UNKNOWN,

@@ -18,7 +18,7 @@ from ganger.domain.findings.phrase import Ref
 from ganger.domain.kube.times import SECOND
 from ganger.domain.state.objects import Pod
 from ganger.history.lookup.jobs import all_jobs
-from ganger.history.wait import MOST_LISTED
+from ganger.history.wait import MAX_LISTED_JOBS
 from ganger.why.case.case import Case
 from ganger.why.checks.creation.template_check import is_creation_deferred, pods_to_create
 
@@ -116,4 +116,4 @@ def jobs_competing_for_quota(case: Case) -> list[Ref]:
     others = (
         replace(case, ref=ref, level=0) for ref in all_jobs(case.cluster, case.state, case.ref.namespace)
     )
-    return [each.ref for each in islice(filter(creates_pods, others), MOST_LISTED)]
+    return [each.ref for each in islice(filter(creates_pods, others), MAX_LISTED_JOBS)]

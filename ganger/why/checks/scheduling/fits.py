@@ -2,9 +2,9 @@
 
 from collections.abc import Iterator
 
-from ganger.advising.not_judged import UNREAD_NODES, may_decide, not_judged_for
-from ganger.advising.unjudged_reasons import are_fixed_phrases, kind_of_reason, unread_behind
-from ganger.advising.unread_kinds import about_unread, unread_kinds
+from ganger.advising.not_judged import UNREAD_NODES, may_decide_clause, unjudged_factors
+from ganger.advising.unjudged_reasons import are_fixed_phrases, kind_of_reason, unread_kinds_for_reason
+from ganger.advising.unread_kinds import describe_unread_kinds, unread_kinds
 from ganger.advising.unread_objects import unread_nodes
 from ganger.domain.describing.figures import FITS_NOW, CauseKind
 from ganger.domain.findings.codes import Code
@@ -135,7 +135,7 @@ def _doubt_about_fit(unit: SchedulingUnit, room: str) -> UnknownReason | None:
     if not state.others_decide:
         return None
     names = tuple(
-        not_judged_for(
+        unjudged_factors(
             unit.cluster,
             state,
             pods,
@@ -144,10 +144,10 @@ def _doubt_about_fit(unit: SchedulingUnit, room: str) -> UnknownReason | None:
             copy=unit.trial,
         )
     )
-    unread = [*unread_kinds(state, pods), *unread_behind(state, ", ".join(reasons))]
+    unread = [*unread_kinds(state, pods), *unread_kinds_for_reason(state, ", ".join(reasons))]
     fits, to_read = (
         f"{room} by the rules that ganger models",
-        f". {about_unread(state, unread)}" if unread else "",
+        f". {describe_unread_kinds(state, unread)}" if unread else "",
     )
     if fields := unit.dry_run.unread_fields:
         return UnknownReason(f"{fits}, but {fields.text}{to_read}", (*fields.names, *names))
@@ -155,7 +155,7 @@ def _doubt_about_fit(unit: SchedulingUnit, room: str) -> UnknownReason | None:
         names = tuple(dict.fromkeys((kind_of_reason(reasons[0]).value, *names)))
         says = f"says: {', '.join(reasons)}" if are_fixed_phrases(reasons) else "gives a reason of its own"
         return UnknownReason(f"{fits}, but its scheduler {says}{to_read}", names)
-    return UnknownReason(f"{fits}, but {may_decide(names)}{to_read}", names) if names else None
+    return UnknownReason(f"{fits}, but {may_decide_clause(names)}{to_read}", names) if names else None
 
 
 def _doubt_about_refusal(unit: SchedulingUnit) -> UnknownReason | None:

@@ -5,8 +5,8 @@ from typing import TYPE_CHECKING, Final
 
 from msgspec.structs import replace
 
-from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS, may_decide
-from ganger.advising.unread_kinds import about_unread, unread_kinds
+from ganger.advising.not_judged import UNREAD_NODES, UNREAD_PODS, may_decide_clause
+from ganger.advising.unread_kinds import describe_unread_kinds, unread_kinds
 from ganger.advising.unread_objects import unread_nodes
 from ganger.domain.describing.figures import FITS_NOW
 from ganger.domain.describing.next_try import describe_shortfall
@@ -50,7 +50,7 @@ class RoomAhead(Check):
     def run(self, case: Case) -> Iterator[Finding]:
         for found in self._findings_from_read_pods(case):
             if found.status is Effect.CLEARED and lacks_other_namespaces(case.state, for_certain=True):
-                yield _cannot_tell_finding(may_decide([UNREAD_PODS]), (UNREAD_PODS,))
+                yield _cannot_tell_finding(may_decide_clause([UNREAD_PODS]), (UNREAD_PODS,))
             else:
                 yield found
 
@@ -90,7 +90,7 @@ def _planned_room_findings(case: Case, status: Effect) -> Iterator[Finding]:
         opinion, unread = Opinion(before, before, decision), unread_kinds(before, plan.pods)
         doubts = [
             *plan.left_out,
-            *([f"its claims may decide. {about_unread(before, unread)}"] if unread else ()),
+            *([f"its claims may decide. {describe_unread_kinds(before, unread)}"] if unread else ()),
         ]
         if doubts:
             yield _cannot_tell_finding(

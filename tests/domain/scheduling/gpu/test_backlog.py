@@ -15,7 +15,7 @@ from ganger.domain.scheduling.cycle import next_decision_time
 from ganger.domain.scheduling.gpu import candidates, contenders, holds, order
 from ganger.domain.scheduling.gpu.contenders import earliest_hold_time, hold_order_key, may_hold
 from ganger.domain.state.queue import Entity
-from ganger.testing.manifests import node, within
+from ganger.testing.manifests import node, topology_constraint
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 from support.suite.rounds import rounds
 
@@ -30,7 +30,7 @@ class Backlog(GpuCluster):
     def run(self, seconds):
         end = self.now + seconds * SECOND
         while True:
-            while self.let_nodes_act().cycle():
+            while self.run_kubelet_and_controllers().cycle():
                 pass
             self.seen.append(timer := next_decision_time(self.state, self.now))
             due = min(
@@ -85,7 +85,7 @@ def random_job(random, cluster, name, sizes, namespaces, limited):
     spec = (
         random_run(random, limited, 200) | {"namespace": namespace} | (HIGH if random.random() < 0.1 else {})
     )
-    of_group = {"namespace": namespace, **(within("rack") if gpus == 4 else {})}
+    of_group = {"namespace": namespace, **(topology_constraint("rack") if gpus == 4 else {})}
     has_launcher = pods == 2 and gpus == 8
     memory, minimum = f"{random.randint(8, 17)}Gi", pods + has_launcher
     manifests = job(name, gpus, pods, memory=memory, minimum=minimum, of_group=of_group, **spec)

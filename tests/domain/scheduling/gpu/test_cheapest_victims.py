@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from ganger.domain.log import events as ev
 from ganger.domain.scheduling.gpu import cheapest_victims
-from ganger.testing.manifests import budget, composite, node, priority_class, within
+from ganger.testing.manifests import budget, composite, node, priority_class, topology_constraint
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
 from support.suite.rounds import rounds
 
@@ -104,7 +104,7 @@ def test_a_group_of_a_tree_leaves_alone_the_rack_that_is_cleared_for_another():
     for place, grace in enumerate([50, 50, 5, 5]):
         cluster.submit(running(f"j{place}", 8, [place], terminationGracePeriodSeconds=grace))
     below = {
-        **within("rack"),
+        **topology_constraint("rack"),
         "parentCompositePodGroupName": "t",
         "workloadRef": {"workloadName": "job", "templateName": "t"},
     }

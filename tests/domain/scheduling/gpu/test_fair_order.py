@@ -102,7 +102,9 @@ class CheckedCluster(GpuCluster):
     def run(self, seconds):
         """Without the other checks, which are slow."""
         end = self.now + seconds * SECOND
-        while (due := self.let_nodes_act().decide().kubelet.next_due(self.state)) is not None and due <= end:
+        while (
+            due := self.run_kubelet_and_controllers().decide().kubelet.next_due(self.state)
+        ) is not None and due <= end:
             self.now = max(self.now, due)
         self.now = end
         return self.decide()

@@ -9,7 +9,7 @@ from ganger.domain.scheduling.gpu.draining import blocking_pods_by_node
 from ganger.domain.scheduling.gpu.holds import NoHoldReason, explain_no_hold
 from ganger.domain.scheduling.gpu.reservations import active_reservations
 from ganger.domain.state.deadlines import deadline_of
-from ganger.testing.manifests import node, pod, within
+from ganger.testing.manifests import node, pod, topology_constraint
 from support.objects.claiming import using
 from support.objects.devices import claim, gpus, pool, request, resource
 from support.objects.gpu_cluster import HIGH, GpuCluster, job, nodes
@@ -40,7 +40,7 @@ def test_a_wait_under_a_stream_of_similar_jobs_does_not_grow_with_the_stream(lau
     for number in range(32 + 10 + 6 * 20):  # `holdAfter`, and `holdFactor` + 2 times the longest job
         big = [*job("big", 8, 4, minimum=4 + len(launcher)), *launcher] if number == 32 else []
         cluster.apply([*job(f"small-{number}", 4, runs=16 + number * 7 % 5), *big])
-        cluster.let_nodes_act().decide()
+        cluster.run_kubelet_and_controllers().decide()
         cluster.now += SECOND
         if cluster.nodes_of("big"):
             break
@@ -129,7 +129,7 @@ def test_a_second_gang_holds_in_a_pool_of_its_own():
 
 
 def test_a_hold_respects_a_required_rack():
-    cluster = busy().end("on-0", "Succeeded").submit(job("big", 8, 2, of_group=within("rack")))
+    cluster = busy().end("on-0", "Succeeded").submit(job("big", 8, 2, of_group=topology_constraint("rack")))
     assert cluster.run(60).held() == {"big": ("n2", "n3")}
 
 

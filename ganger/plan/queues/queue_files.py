@@ -23,12 +23,12 @@ from ganger.domain.quota.tree import QuotaTree
 from ganger.domain.workloads.jobs.manifests import Section
 from ganger.domain.workloads.queues.kueue import queues
 from ganger.domain.workloads.read_kinds.kueue import KUEUE_GROUP, KUEUE_VERSIONS
-from ganger.plan.load import CannotPlan, Load, QueueChange
-from ganger.plan.queues.configuration import Configuration
+from ganger.plan.load import CannotPlan, KueueChange, Load
+from ganger.plan.queues.configuration import KueueConfiguration
 from ganger.plan.queues.jobs import QueuedJobs
-from ganger.plan.queues.kueue_rules import rule_faults, schema_faults
-from ganger.plan.queues.limits import never_admitted
-from ganger.plan.queues.objects import objects_over_time, route
+from ganger.plan.queues.kueue_rules import cross_field_faults, schema_faults
+from ganger.plan.queues.limits import inadmissible_job_reasons
+from ganger.plan.queues.objects import quota_objects_over_time, route_workload
 
 _READERS: Final = {
     "ClusterQueue": queues.read_cluster_queue,
@@ -38,7 +38,7 @@ _READERS: Final = {
 }
 _KINDS: Final = (*_READERS, "Namespace", "Configuration")
 _CONFIG_GROUP: Final = f"config.{KUEUE_GROUP}"
-_SKIPPED: Final = {
+_SKIPPED_KINDS: Final = {
     "AdmissionCheck": "checks pass at once",
     "MultiKueueCluster": "a run has one cluster",
     "MultiKueueConfig": "a run has one cluster",
@@ -54,7 +54,7 @@ def without_queues(load: Load) -> Load:
     return replace(load, queues=(), fair_sharing=False)
 
 
-def with_queues(load: Load, path: Path) -> tuple[Load, list[str]]:
+def with_queues_from_file(load: Load, path: Path) -> tuple[Load, list[str]]:
     """`load` with the objects in `path` for its whole time, and notes on what was not used.
 
     Raises CannotPlan or BadRequest for a bad file. A job that can never be admitted, or whose flavors have no
@@ -64,50 +64,54 @@ def with_queues(load: Load, path: Path) -> tuple[Load, list[str]]:
         raise CannotPlan(f"--queues {path} would change nothing: no job is in a queue of Kueue")
     file = _QueueFile(path)
     given = [
-        QueueChange(load.begin_us, *key, canonical_json(each.value)) for key, each in file.objects.items()
+        KueueChange(load.begin_us, *key, canonical_json(each.value)) for key, each in file.objects.items()
     ]
     kept = (each for each in load.queues if (each.kind, each.key) not in file.objects)
     changes = sorted((*kept, *given), key=lambda each: each.at_us)
-    file.check_flavors({each.key for each in changes if each.kind == "ResourceFlavor" and each.manifest})
+    file.require_known_flavors(
+        {each.key for each in changes if each.kind == "ResourceFlavor" and each.manifest}
+    )
     changed = replace(load, queues=tuple(changes))
     if file.configuration is not None:
-        changed = file.configuration.applied_to(changed)
-    if hopeless := never_admitted(changed):
-        file.check_jobs(load, {n: hopeless[n] for n in sorted(hopeless.keys() - never_admitted(load).keys())})
-    if (stranded := stranded_job(changed)) and not stranded_job(load):
+        changed = file.configuration.apply_to_load(changed)
+    if hopeless := inadmissible_job_reasons(changed):
+        file.reject_inadmissible_jobs(
+            load, {n: hopeless[n] for n in sorted(hopeless.keys() - inadmissible_job_reasons(load).keys())}
+        )
+    if (stranded := first_job_without_nodes(changed)) and not first_job_without_nodes(load):
         number, flavor, reason = stranded
-        place = file.place_of(("ResourceFlavor", flavor), "spec.nodeLabels")
+        place = file.location_of(("ResourceFlavor", flavor), "spec.nodeLabels")
         raise CannotPlan(f"{place}: the job {load.jobs[number].name} can never start: {reason}")
-    return changed, list(file.notes())
+    return changed, list(file.skipped_input_notes())
 
 
 class _QueueFile:
-    """`objects` are valid, and by kind and key."""
+    """The validated objects of one `--queues` path, by kind and key."""
 
     def __init__(self, path: Path) -> None:
         self._read = QueueDocuments(path)
         self.objects: dict[tuple[str, str], Document] = {}
-        self.configuration: Configuration | None = None
+        self.configuration: KueueConfiguration | None = None
         self._configured_by: Document | None = None
         self._skipped = Counter[str]()
         for document in self._read.documents:
             try:
-                self._add(document)
+                self._validate_and_add(document)
             except ValueError as error:
-                raise self.refusal(document, str(error)) from error
+                raise self.document_error(document, str(error)) from error
         if not self.objects and self.configuration is None:
             kinds = f"{', '.join(_KINDS[:-1])} or {_KINDS[-1]}"
-            raise CannotPlan(f"--queues {path} has no {kinds}, only {self._skipped_kinds()}")
+            raise CannotPlan(f"--queues {path} has no {kinds}, only {self._describe_skipped_kinds()}")
 
-    def notes(self) -> Iterator[str]:
+    def skipped_input_notes(self) -> Iterator[str]:
         if self._skipped:
-            yield f"skipped {self._skipped_kinds()}"
+            yield f"skipped {self._describe_skipped_kinds()}"
         if self._read.unread:
             yield f"skipped files that are no manifests: {first_few(self._read.unread)}"
-        yield from self.configuration.notes() if self.configuration else ()
+        yield from self.configuration.ignored_field_notes() if self.configuration else ()
 
-    def check_flavors(self, known: set[str]) -> None:
-        """Kueue takes a queue whose flavor does not exist, but admits nothing to it."""
+    def require_known_flavors(self, known: set[str]) -> None:
+        """Reject a queue whose flavor does not exist. Kueue accepts it, but admits nothing to it."""
         for document in self.objects.values():
             for group in Section(document.value).at("spec").items_of("resourceGroups"):
                 for index, flavor in enumerate(group.items_of("flavors")):
@@ -115,9 +119,9 @@ class _QueueFile:
                         field = f"spec.resourceGroups[{group.path[-1]}].flavors[{index}].name"
                         rule = "neither this file nor the store or trace has such a ResourceFlavor; "
                         rule += "if another file has it, give the folder of both"
-                        raise self.refusal(document, str(faults.not_found(field, name, rule)))
+                        raise self.document_error(document, str(faults.not_found(field, name, rule)))
 
-    def check_jobs(self, load: Load, hopeless: Mapping[int, str]) -> None:
+    def reject_inadmissible_jobs(self, load: Load, hopeless: Mapping[int, str]) -> None:
         """Refuse the first of the jobs that are `hopeless`, at the object that its reason names."""
         for number, reason in hopeless.items():
             others = f" and {len(hopeless) - 1} more" if len(hopeless) > 1 else ""
@@ -125,20 +129,20 @@ class _QueueFile:
             if "has no quota for" in reason:
                 problem += "; add a quota, or a Configuration with resources.excludeResourcePrefixes"
             keys = ((kind, key) for kind, key in self.objects if f"{kind} {key} " in f"{reason} ")
-            raise CannotPlan(f"{self.place_of(next(keys, ('', '')))}: {problem}")
+            raise CannotPlan(f"{self.location_of(next(keys, ('', '')))}: {problem}")
 
-    def place_of(self, key: tuple[str, str], field: str = "") -> str:
-        """That of the object with this kind and key, or else of the first document."""
-        return self._read.place(self.objects.get(key, self._read.documents[0]), field)
+    def location_of(self, key: tuple[str, str], field: str = "") -> str:
+        """Return file and line of the object with this kind and key, or else of the first document."""
+        return self._read.location_of(self.objects.get(key, self._read.documents[0]), field)
 
-    def refusal(self, document: Document, problem: str) -> CannotPlan:
-        """`problem` can begin with the path of a field, whose line is then named."""
+    def document_error(self, document: Document, problem: str) -> CannotPlan:
+        """Build the error for `problem`. If that begins with a field's path, name the field's line."""
         metadata = document.value.get("metadata")
         name = metadata.get("name") if isinstance(metadata, dict) else None
         what = f"{document.value.get('kind')} {name}: " if name else ""
-        return CannotPlan(f"{self._read.place(document, problem.partition(': ')[0])}: {what}{problem}")
+        return CannotPlan(f"{self._read.location_of(document, problem.partition(': ')[0])}: {what}{problem}")
 
-    def _add(self, document: Document) -> None:
+    def _validate_and_add(self, document: Document) -> None:
         manifest = document.value
         kind, version = str(manifest.get("kind", "")), manifest.get("apiVersion", "")
         group = str(version).rpartition("/")[0]
@@ -146,11 +150,11 @@ class _QueueFile:
         is_ours = group in (KUEUE_GROUP, _CONFIG_GROUP) or (
             kind in _KINDS and (not group or "kueue" in group)
         )
-        if kind in _SKIPPED or not is_ours:
+        if kind in _SKIPPED_KINDS or not is_ours:
             self._skipped[kind] += 1
             return
         if kind not in _KINDS:
-            raise ValueError(faults.not_supported("kind", kind, (*_KINDS, *_SKIPPED)))
+            raise ValueError(faults.not_supported("kind", kind, (*_KINDS, *_SKIPPED_KINDS)))
         group = _CONFIG_GROUP if kind == "Configuration" else KUEUE_GROUP
         versions = ["v1"] if kind == "Namespace" else [f"{group}/{each}" for each in KUEUE_VERSIONS]
         if version not in versions:
@@ -159,9 +163,9 @@ class _QueueFile:
             first = self._configured_by = self._configured_by or document
             if first.value != manifest:
                 raise ValueError(
-                    f"there is another Configuration in {self._read.place(first)}; Kueue has only one"
+                    f"there is another Configuration in {self._read.location_of(first)}; Kueue has only one"
                 )
-            self.configuration = Configuration(manifest)
+            self.configuration = KueueConfiguration(manifest)
             return
         for fault in schema_faults(manifest):
             raise ValueError(fault)
@@ -171,24 +175,24 @@ class _QueueFile:
         queues.labels_in(Section(manifest).at("metadata", "labels"))
         if kind in _READERS:
             _READERS[kind](Section(manifest))
-        for fault in rule_faults(kind, manifest.get("spec", {})):
+        for fault in cross_field_faults(kind, manifest.get("spec", {})):
             raise ValueError(fault)
         first = self.objects.setdefault((kind, key), document)
-        if _meaning(first) != _meaning(document):
+        if _spec_and_labels(first) != _spec_and_labels(document):
             raise ValueError(
-                f"{faults.duplicate('metadata.name', key)}: it differs in {self._read.place(first)}"
+                f"{faults.duplicate('metadata.name', key)}: it differs in {self._read.location_of(first)}"
             )
 
-    def _skipped_kinds(self) -> str:
+    def _describe_skipped_kinds(self) -> str:
         return ", ".join(
             (f"{count} {kind}" if kind else f"{count_noun(count, 'document')} without a kind")
-            + (f" ({_SKIPPED[kind]})" if kind in _SKIPPED else "")
+            + (f" ({_SKIPPED_KINDS[kind]})" if kind in _SKIPPED_KINDS else "")
             for kind, count in sorted(self._skipped.items())
         )
 
 
-def _meaning(document: Document) -> object:
-    """Files of several teams often repeat a flavor. Such copies are one object."""
+def _spec_and_labels(document: Document) -> object:
+    """Return what must be equal in two copies of an object. Teams often repeat a flavor in their files."""
     return document.value.get("spec", {}), document.value["metadata"].get("labels", {})
 
 
@@ -196,8 +200,10 @@ def _meaning(document: Document) -> object:
 
 
 _SUFFIXES: Final = (".yaml", ".yml", ".json")
-_OF_A_QUEUE: Final = re.compile(rf"""apiVersion["']?:\s*["']?(config\.)?{re.escape(KUEUE_GROUP)}/""".encode())
-_HOLDERS: Final = ("data", "managerConfig")
+_KUEUE_API_VERSION: Final = re.compile(
+    rf"""apiVersion["']?:\s*["']?(config\.)?{re.escape(KUEUE_GROUP)}/""".encode()
+)
+_EMBEDDING_FIELDS: Final = ("data", "managerConfig")
 """The fields in which a ConfigMap, and the values of Kueue's Helm chart, have the Configuration as text."""
 
 
@@ -212,14 +218,16 @@ class QueueDocuments:
         self.unread: list[str] = []
         self._texts: dict[str, bytes] = {}
         try:
-            for file in _files_in(path) if path.is_dir() else [path]:
+            for file in _manifest_files_in(path) if path.is_dir() else [path]:
                 text = file.read_bytes()
                 try:
                     self.documents += [
-                        one for each in self._read(text, str(file)) for one in self._opened(each)
+                        one
+                        for each in self._parse_documents(text, str(file))
+                        for one in self._unwrap_configuration(each)
                     ]
                 except BadRequest:
-                    if file == path or _OF_A_QUEUE.search(text):
+                    if file == path or _KUEUE_API_VERSION.search(text):
                         raise
                     self.unread.append(str(file.relative_to(path)))
         except OSError as error:
@@ -227,7 +235,7 @@ class QueueDocuments:
         if not self.documents:
             raise CannotPlan(f"no objects found in {path}")
 
-    def place(self, document: Document, field: str = "") -> str:
+    def location_of(self, document: Document, field: str = "") -> str:
         """The file, and the line of `field` or of the nearest field above it that is there."""
         line, text = document.line, self._texts[document.source].replace(b"\t", b" ")
         here = document.source, document.index
@@ -247,24 +255,24 @@ class QueueDocuments:
                 line = start.start_mark.line + 1
         return f"{document.source}, line {line}"
 
-    def _read(self, text: bytes, source: str) -> list[Document]:
+    def _parse_documents(self, text: bytes, source: str) -> list[Document]:
         self._texts[source] = text
         return [replace(each, value=to_plain_json(each.value)) for each in read_documents(text, source)]
 
-    def _opened(self, document: Document) -> list[Document]:
+    def _unwrap_configuration(self, document: Document) -> list[Document]:
         inner: list[Document] = []
-        for field in _HOLDERS if document.value.get("kind") in ("ConfigMap", None) else ():
+        for field in _EMBEDDING_FIELDS if document.value.get("kind") in ("ConfigMap", None) else ():
             texts = document.value.get(field)
             for key, text in texts.items() if isinstance(texts, dict) else ():
-                if isinstance(text, str) and _OF_A_QUEUE.search(text.encode()):
-                    inner += self._read(
+                if isinstance(text, str) and _KUEUE_API_VERSION.search(text.encode()):
+                    inner += self._parse_documents(
                         text.encode(), f"{document.source}, line {document.line}, {field}.{key}"
                     )
         return inner or [document]
 
 
-def _files_in(folder: Path) -> Iterator[Path]:
-    """Also those of its folders, but none that is hidden."""
+def _manifest_files_in(folder: Path) -> Iterator[Path]:
+    """Yield the YAML and JSON files in `folder` and its subfolders, except hidden ones."""
     for file in sorted(folder.rglob("*")):
         is_hidden = any(part.startswith(".") for part in file.relative_to(folder).parts)
         if file.suffix.lower() in _SUFFIXES and not is_hidden and not file.is_dir():
@@ -274,47 +282,51 @@ def _files_in(folder: Path) -> Iterator[Path]:
 # The sets of queues that a plan compares: their names, and what a user must know of each.
 
 
-RECORDED: Final = "recorded"
-_NONE: Final = "none"
+RECORDED_QUEUES: Final = "recorded"
+_NO_QUEUES: Final = "none"
 
 
-def own_queues(load: Load) -> str | None:
-    """The name of the set that the load has."""
-    return RECORDED if load.queues else None
+def own_queue_set_name(load: Load) -> str | None:
+    """Return `recorded` if the load has queues, else None."""
+    return RECORDED_QUEUES if load.queues else None
 
 
-def queue_sets(load: Load, asked: Sequence[str], note: Callable[[str], None]) -> dict[str | None, Load]:
+def loads_by_queue_set(
+    load: Load, asked: Sequence[str], note: Callable[[str], None]
+) -> dict[str | None, Load]:
     """The load with each set, which is `asked` for as a path, "none" or "recorded". None names no queues.
 
     A file goes by its name, or by its path where the name could mean another set.
     """
-    taken = Counter([_NONE, RECORDED, *(Path(each).name for each in set(asked))])
+    taken = Counter([_NO_QUEUES, RECORDED_QUEUES, *(Path(each).name for each in set(asked))])
     loads: dict[str | None, Load] = {}
     of_files: dict[str | None, list[str]] = {}
     for each in dict.fromkeys(asked):
-        if each == _NONE:
+        if each == _NO_QUEUES:
             loads[None] = without_queues(load)
-        elif each == RECORDED:
-            loads[own_queues(load)] = load
+        elif each == RECORDED_QUEUES:
+            loads[own_queue_set_name(load)] = load
         else:
             name = (Path(each).name if taken[Path(each).name] == 1 else "") or each
-            loads[name], of_files[name] = with_queues(load, Path(each))
+            loads[name], of_files[name] = with_queues_from_file(load, Path(each))
     for label, changed in loads.items():
-        for sentence in chain(of_files.get(label, ()), _notes(changed, load) if changed.queues else ()):
+        for sentence in chain(
+            of_files.get(label, ()), _queue_set_notes(changed, load) if changed.queues else ()
+        ):
             note(f"queues {label}: {sentence}")
-    return {label: on_made_nodes(changed) for label, changed in loads.items()}
+    return {label: fit_flavors_to_made_nodes(changed) for label, changed in loads.items()}
 
 
-def _notes(load: Load, own: Load) -> Iterator[str]:
-    hopeless = never_admitted(load)
+def _queue_set_notes(load: Load, own: Load) -> Iterator[str]:
+    hopeless = inadmissible_job_reasons(load)
     for reason, count in Counter(hopeless.values()).items():
         job = next(load.jobs[number].name for number in hopeless if hopeless[number] == reason)
         yield f"{count_noun(count, 'job')} can never start, such as {job}: {reason}"
-    yield from flavor_notes(load)
+    yield from nodeless_flavor_notes(load)
     if load is own:
         return
-    *_, (_, objects) = objects_over_time(load)
-    if outside := sum(job.workload is None and not job.is_in_place for job in load.jobs):
+    *_, (_, objects) = quota_objects_over_time(load)
+    if outside := sum(job.workload is None and not job.is_already_running for job in load.jobs):
         yield f"quotas do not apply to {count_noun(outside, 'job')} without a queue"
     # A new ClusterQueue that is empty is often a misspelled one.
     used = {job.queue for job in load.jobs} | {each.cluster_queue for each in objects.local_queues.values()}
@@ -331,51 +343,55 @@ def _notes(load: Load, own: Load) -> Iterator[str]:
 # Which nodes have the nodeLabels of a flavor. An admitted job runs only on those nodes.
 
 
-def on_made_nodes(load: Load) -> Load:
+def fit_flavors_to_made_nodes(load: Load) -> Load:
     """`load`, in which the nodes of `--node` belong to every flavor.
 
     The flavors lose their labels, since one node cannot have two values of one label.
     """
 
-    def unlabelled(change: QueueChange) -> QueueChange:
+    def without_node_labels(change: KueueChange) -> KueueChange:
         if change.kind != "ResourceFlavor" or change.manifest is None:
             return change
         manifest = msgspec.json.decode(change.manifest)
         (manifest.get("spec") or {}).pop("nodeLabels", None)
         return replace(change, manifest=canonical_json(manifest))
 
-    return replace(load, queues=tuple(map(unlabelled, load.queues))) if load.has_made_nodes else load
+    return replace(load, queues=tuple(map(without_node_labels, load.queues))) if load.has_made_nodes else load
 
 
-def flavor_notes(load: Load) -> Iterator[str]:
-    """On the flavors of the last queues whose labels no node has."""
-    *_, (_, objects) = objects_over_time(load)
-    lacking = _without_nodes(load, objects)
+def nodeless_flavor_notes(load: Load) -> Iterator[str]:
+    """Yield a note on the flavors of the last queues whose labels no node has."""
+    *_, (_, objects) = quota_objects_over_time(load)
+    lacking = _flavors_without_nodes(load, objects)
     if lacking and load.has_made_nodes:
         yield f"the nodes of --node get the nodeLabels of ResourceFlavor {first_few(lacking.values())}"
     elif lacking:
-        yield f"{_no_node_has(lacking)}; a job that is admitted there never starts"
+        yield f"{_no_node_message(lacking)}; a job that is admitted there never starts"
 
 
-def stranded_job(load: Load) -> tuple[int, str, str] | None:
+def first_job_without_nodes(load: Load) -> tuple[int, str, str] | None:
     """The first job for which no flavor of its queue has nodes: its index, one of these flavors, and why."""
     jobs = QueuedJobs(load)
     objects = jobs.versions[-1][1]
-    if load.has_made_nodes or not (lacking := _without_nodes(load, objects)):
+    if load.has_made_nodes or not (lacking := _flavors_without_nodes(load, objects)):
         return None
     tree = QuotaTree(objects)
     for number, job in enumerate(load.jobs):
-        if job.workload is None or job.is_in_place:
+        if job.workload is None or job.is_already_running:
             continue
-        queue, _ = route(tree, workload := jobs.workload(job, number))
+        queue, _ = route_workload(tree, workload := jobs.workload_of(job, number))
         asked = {name for pods in workload.pod_sets for name, amount in pods.requests.items() if amount}
         for group in queue.groups if queue else ():
             if asked.intersection(group.resources) and lacking.keys() >= set(group.flavors):
-                return number, group.flavors[0], _no_node_has({name: lacking[name] for name in group.flavors})
+                return (
+                    number,
+                    group.flavors[0],
+                    _no_node_message({name: lacking[name] for name in group.flavors}),
+                )
     return None
 
 
-def _without_nodes(load: Load, objects: QuotaObjects) -> dict[str, str]:
+def _flavors_without_nodes(load: Load, objects: QuotaObjects) -> dict[str, str]:
     """The flavors that queues use and no node belongs to: for each name, the name with the labels."""
     used = {
         name for queue in objects.cluster_queues.values() for each in queue.groups for name in each.flavors
@@ -393,5 +409,5 @@ def _without_nodes(load: Load, objects: QuotaObjects) -> dict[str, str]:
     }
 
 
-def _no_node_has(flavors: Mapping[str, str]) -> str:
+def _no_node_message(flavors: Mapping[str, str]) -> str:
     return f"no node has the nodeLabels of ResourceFlavor {first_few(flavors.values())}"

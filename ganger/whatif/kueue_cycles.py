@@ -20,8 +20,8 @@ from ganger.why.trial.admitted_gangs import ALL_ROLES, QueueAdditions
 from ganger.worker.object_views import record_of
 
 
-class KueueTurns(NamedTuple):
-    """`objects` are those before the cycles. All else is by the key of a Workload.
+class KueueDecisions(NamedTuple):
+    """The result of Kueue's cycles in a fork, by Workload key. `objects` are those before the cycles.
 
     `jobs` has the job of each Workload that has one, and `unknown` says why the model cannot tell.
     """
@@ -33,13 +33,13 @@ class KueueTurns(NamedTuple):
     unknown: Mapping[str, str]
     is_cut_off: bool
 
-    def decision(self, key: str) -> object:
-        """Equal in two forks if Kueue does the same with a Workload in both."""
+    def comparison_key(self, key: str) -> object:
+        """Return a value that is equal in two forks if Kueue does the same with a Workload in both."""
         got, lost = self.admitted.get(key), self.evicted.get(key)
         granted = got and (got.cluster_queue, got.flavors, got.counts, got.victims, got.checks)
         return granted, lost, self.unknown.get(key)
 
-    def placings(self, key: str) -> dict[str, QueueAdditions]:
+    def flavor_placings(self, key: str) -> dict[str, QueueAdditions]:
         """What the flavors of an admitted Workload add to its Pods, by pod set."""
         placings = {}
         for name, chosen in self.admitted[key].flavors.items():
@@ -51,29 +51,29 @@ class KueueTurns(NamedTuple):
         return {ALL_ROLES: next(iter(placings.values()))} if len(placings) == 1 else placings
 
 
-def case_in(fork: Fork, ref: Ref) -> Case:
-    """`ref` in `fork` as that is now."""
+def case_in_fork(fork: Fork, ref: Ref) -> Case:
+    """Return the Case of `ref` in the current state of `fork`."""
     return Case(fork.cluster, fork.state, fork.clock.now(), ref, forked_at=fork.branch.base.position)
 
 
-def case_beside(without: Fork, case: Case) -> Case:
+def case_with_original(without: Fork, case: Case) -> Case:
     """`case` with its `original` in the fork `without` the change. A new Pod or group has none."""
     ref = case.ref
     if ref.kind in SCHEDULED_KINDS and record_of(without.state, ref.kind, ref.key) is None:
         return case
-    return dataclasses.replace(case, original=case_in(without, ref))
+    return dataclasses.replace(case, original=case_in_fork(without, ref))
 
 
-def kueue_turns(fork: Fork, edited: Collection[Ref] = ()) -> KueueTurns:
-    """The cycles on `fork` as it is now. Jobs that are `edited`, or lack a Workload, get theirs first."""
+def simulate_kueue_cycles(fork: Fork, edited: Collection[Ref] = ()) -> KueueDecisions:
+    """Run Kueue's cycles on `fork`. Jobs that are `edited`, or lack a Workload, get theirs first."""
     state, reading = fork.state, kueue_reading(fork.state)
     workloads, jobs = dict(reading.objects.workloads), {}
     stops = {key: reading.stops_for(each) for key, each in workloads.items() if not each.finished}
-    for ref, uid, body in _jobs(fork):
+    for ref, uid, body in _job_objects(fork):
         if (stored := reading.owned.get(uid)) is not None and ref not in edited:
             jobs[stored.workload.key] = ref
         elif ref in edited or (QUEUE_LABEL.encode() in body and b'"ownerReferences"' not in body):
-            job = case_in(fork, ref).job
+            job = case_in_fork(fork, ref).job
             is_due = ref in edited or (job.missing and not job.pods)
             if is_due and (found := workload_of(state, job)) is not None:
                 key = found.workload.key
@@ -83,7 +83,7 @@ def kueue_turns(fork: Fork, edited: Collection[Ref] = ()) -> KueueTurns:
     taking_part = {key: each for key, each in workloads.items() if key not in waiting}
     settled = run_until_settled(replace(objects, workloads=taking_part), TopologyRoom(state).fits)
     unknown = {
-        key: "; ".join(map(_doubt, found))
+        key: "; ".join(map(_describe_unknown_stop, found))
         for key, found in {**settled.unknown, **waiting}.items()
         if all(each.cannot_tell for each in found)
     }
@@ -92,20 +92,20 @@ def kueue_turns(fork: Fork, edited: Collection[Ref] = ()) -> KueueTurns:
     admitted = {key: each for key, each in settled.admitted.items() if key not in unknown}
     evicted = {each.workload: each for each in settled.evicted}
     is_cut_off = any(each.cause == "cutOff" for found in settled.unknown.values() for each in found)
-    return KueueTurns(objects, jobs, admitted, evicted, unknown, is_cut_off)
+    return KueueDecisions(objects, jobs, admitted, evicted, unknown, is_cut_off)
 
 
-def holds_quota(workload: KueueWorkload | None) -> bool:
+def has_quota_reserved(workload: KueueWorkload | None) -> bool:
     return workload is not None and workload.reservation is not None and not workload.evicted
 
 
-def _jobs(fork: Fork) -> Iterator[tuple[Ref, str, bytes]]:
+def _job_objects(fork: Fork) -> Iterator[tuple[Ref, str, bytes]]:
     for kind, reader in readers_in(fork.state).items():
         for key, each in sorted(fork.state.read_objects.get(kind, {}).items()):
             yield Ref.parse(f"{reader.declared.kind.name}/{key}"), each.uid, each.body
 
 
-def _doubt(stop: QueueStop) -> str:
+def _describe_unknown_stop(stop: QueueStop) -> str:
     named = f"{stop.kind} {stop.name}"
     match stop.cause:
         case "unread":

@@ -8,7 +8,7 @@ from ganger.domain.scheduling.commit_check import is_still_valid
 from ganger.domain.scheduling.cycle import decide, with_scheduler_version
 from ganger.domain.scheduling.decision import Decision
 from ganger.domain.state.state import State
-from ganger.history.history import attempt_of
+from ganger.history.history import decode_attempt
 from ganger.store.chain import StoredEvent
 
 
@@ -21,18 +21,18 @@ class LoggedAttempt:
 
 
 @dataclass
-class _Early:
+class _UncommittedDecision:
     """A decision between its snapshot and its commit, and the first event that makes it invalid."""
 
     decision: Decision | None
     overtaken: int | None = None
 
-    def survives(self, event: Event, state: State) -> bool:
+    def is_valid_after(self, event: Event, state: State) -> bool:
         """Whether the decision, if there was one, is still valid after `event`, which follows `state`."""
         return self.decision is None or is_still_valid(self.decision, event, state)
 
 
-class DecisionsAgain:
+class DecisionReplayer:
     """Repeats decisions on `state`, which the caller folds event by event.
 
     `attempts` are those of the log. Some were committed after events that they did not see. These are
@@ -43,7 +43,7 @@ class DecisionsAgain:
         self._state = state
         self._early: dict[int, list[tuple[int, int]]] = {}
         """Positions and times of these attempts, by the position of their snapshot."""
-        self._decided: dict[int, _Early] = {}
+        self._decided: dict[int, _UncommittedDecision] = {}
         for stored in attempts:
             attempt = read_attempt(stored)
             if state.position <= attempt.payload.snapshot < stored.position - 1:
@@ -51,24 +51,23 @@ class DecisionsAgain:
                     (attempt.position, attempt.payload.at)
                 )
 
-    def look(self) -> None:
-        """Repeat the decisions that were based on the current State. Call this before each event is
-        folded."""
+    def replay_due(self) -> None:
+        """Repeat the decisions based on the current State. Call this before each event is folded."""
         for position, at in self._early.pop(self._state.position, ()):
-            self._decided[position] = _Early(decide(self._state, at))
+            self._decided[position] = _UncommittedDecision(decide(self._state, at))
 
-    def see(self, event: Event) -> None:
-        """Check early decisions against `event`. Call this after `look`, before the event is folded."""
+    def check_conflicts(self, event: Event) -> None:
+        """Mark the decisions that `event` invalidates. Call this after `replay_due`, before the fold."""
         for early in self._decided.values():
-            if early.overtaken is None and not early.survives(event, self._state):
+            if early.overtaken is None and not early.is_valid_after(event, self._state):
                 early.overtaken = event.position
 
-    def overtaken_by(self, attempt: LoggedAttempt) -> int | None:
+    def conflict_position(self, attempt: LoggedAttempt) -> int | None:
         """The position of an event that made `attempt` invalid before its commit, if there is one."""
         early = self._decided.get(attempt.position)
         return None if early is None else early.overtaken
 
-    def decisions(self, attempt: LoggedAttempt) -> tuple[Payload, ...]:
+    def expected_batch(self, attempt: LoggedAttempt) -> tuple[Payload, ...]:
         """The events that `attempt`, the next event, and its batch should have; none if nothing was due."""
         early = self._decided.pop(attempt.position, None)
         decision = decide(self._state, attempt.payload.at) if early is None else early.decision
@@ -79,4 +78,4 @@ class DecisionsAgain:
 
 def read_attempt(stored: StoredEvent) -> LoggedAttempt:
     """The decoded attempt. Raises CorruptLog if `stored` is another event."""
-    return LoggedAttempt(stored.position, attempt_of(stored))
+    return LoggedAttempt(stored.position, decode_attempt(stored))

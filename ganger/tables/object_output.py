@@ -6,7 +6,7 @@ from typing import Any
 import yaml
 
 from ganger.domain.admission.documents import needs_quotes
-from ganger.tables.unsafe_characters import UNSAFE, escaped
+from ganger.tables.unsafe_characters import UNSAFE, escape_unsafe_characters
 
 
 class _Dumper(yaml.SafeDumper):
@@ -16,18 +16,18 @@ class _Dumper(yaml.SafeDumper):
         return True
 
 
-def _string(dumper: _Dumper, text: str) -> yaml.ScalarNode:
+def _represent_string(dumper: _Dumper, text: str) -> yaml.ScalarNode:
     """Also quotes what only kubectl takes for a boolean or a number, such as `y` and `1e3`."""
     style = '"' if UNSAFE.search(text) else "'" if needs_quotes(text) else None
     return dumper.represent_scalar("tag:yaml.org,2002:str", text, style)
 
 
-_Dumper.add_representer(str, _string)
+_Dumper.add_representer(str, _represent_string)
 
 
-def dump(body: Any, output: str) -> str:
+def format_json_or_yaml(body: Any, output: str) -> str:
     """`body` as text, `output` is `json` or `yaml`."""
     if output == "json":
-        return escaped(json.dumps(body, indent=4, ensure_ascii=False)) + "\n"
+        return escape_unsafe_characters(json.dumps(body, indent=4, ensure_ascii=False)) + "\n"
     text: str = yaml.dump(body, Dumper=_Dumper, sort_keys=False, allow_unicode=True, width=2**31)
-    return escaped(text)
+    return escape_unsafe_characters(text)

@@ -1,4 +1,4 @@
-"""Tries a change that would help an object: the course of the cluster without it and with it."""
+"""Simulates a remedy for an object: the cluster over time, without the change and with it."""
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Sequence
@@ -21,11 +21,11 @@ from ganger.domain.state.state import State
 from ganger.domain.state.totals import totals_of
 from ganger.history.timeline import ResourceInTime
 from ganger.history.times.moments import Moment
-from ganger.replay.exporting.log_window import end_of_batch
-from ganger.whatif.forking.courses import CourseRecorder, JobCourse, StartInFork
-from ganger.whatif.forking.forks import advance_together, forks_of, pace_of
+from ganger.replay.exporting.log_window import batch_boundary_after
+from ganger.whatif.forking.forks import advance_together, attempt_schedule_of, create_forks
+from ganger.whatif.forking.job_timelines import JobCourse, StartInFork, TimelineRecorder
 from ganger.whatif.forking.outcomes import WhatIfPart
-from ganger.whatif.whatif import as_wanted
+from ganger.whatif.whatif import strip_version_fields
 from ganger.why.answer.explanation import HelpfulChange
 from ganger.why.answer.headline import remedies_of
 from ganger.why.answer.shown_remedies import helpful_changes
@@ -41,7 +41,7 @@ MOST_EVENTS: Final = 55_000
 _OBJECTS_PER_EVENT: Final = 2_000
 """To record a State with so many Pods and nodes counts as one event."""
 
-_MOMENTS: Final = 240
+_SAMPLE_INTERVALS: Final = 240
 _NO_LOSS: Final = (0, 0, 0)
 
 
@@ -55,7 +55,7 @@ class AffectedJob(WhatIfPart, frozen=True, kw_only=True):
 
     @property
     def loss(self) -> tuple[int, int, int]:
-        """What the change costs it: Pods, microseconds of waiting, and its start (0 or 1).
+        """Return the job's cost of the change: Pods, microseconds of waiting, and its start (0 or 1).
 
         Negative numbers are gains.
         """
@@ -97,14 +97,14 @@ class TriedHelp(WhatIfPart, frozen=True, kw_only=True):
     apply: tuple[dict[str, Any], ...]
 
 
-class HelpTrials:
-    """Tries the changes that `kept_help` finds. Results for the past are kept until the log grows."""
+class RemedySimulator:
+    """Simulates the remedies that `kept_help` finds. Results for the past are cached until the log grows."""
 
     def __init__(self, kept_help: HelpCache) -> None:
         self._help = kept_help
         self._kept: SearchResultCache[TriedHelp] = SearchResultCache()
 
-    def tried(
+    def simulate_remedy(
         self,
         question: HelpQuestion,
         name: str,
@@ -118,24 +118,24 @@ class HelpTrials:
         """
         cluster = self._help.cluster
         helps = self._help.why(question, unwanted)
-        told, proved = helps.explanation, changes_to_try(helps)
-        subject = f"{told.object.kind}/{question.key}"
+        explanation, proved = helps.explanation, proved_remedies_by_name(helps)
+        subject = f"{explanation.object.kind}/{question.key}"
         if name not in proved:
             others = f"these do: {', '.join(proved)}" if proved else "no change was found"
             raise NotFound(f'change "{name}" does not help {format_subject(subject)} at this time; {others}')
         remedy, head = proved[name], cluster.log.head().position
-        (change,) = helpful_changes([remedy], Audience(told.object.namespace or "", sees))
-        moment = question.at or Moment(told.at.position, cluster.clock.now())
+        (change,) = helpful_changes([remedy], Audience(explanation.object.namespace or "", sees))
+        moment = question.at or Moment(explanation.at.position, cluster.clock.now())
 
-        def find(stop: Callable[[], bool]) -> TriedHelp:
-            trial = _TwoForks(cluster, subject, moment, head)
+        def run_forks(stop: Callable[[], bool]) -> TriedHelp:
+            trial = _ForkComparison(cluster, subject, moment, head)
             return trial.run(change, () if remedy.kind == WAIT_FOR_JOBS else remedy.edits, stop)
 
-        found = self._kept.get(question.at and (subject, moment, name, head), find, unwanted)
-        return msgspec.structs.replace(found, change=change)  # what is kept may be for another reader
+        found = self._kept.get(question.at and (subject, moment, name, head), run_forks, unwanted)
+        return msgspec.structs.replace(found, change=change)  # the cached result may be for another reader
 
 
-def changes_to_try(found: FoundHelp, sees: Callable[[str], bool] = sees_all) -> dict[str, Remedy]:
+def proved_remedies_by_name(found: FoundHelp, sees: Callable[[str], bool] = sees_all) -> dict[str, Remedy]:
     """Return the tested remedies that have edits, by their `change_names`. `sees` is that of the answer."""
     made = {
         (each.kind, tuple(filter(sees, each.subjects)), each.after): each
@@ -147,14 +147,14 @@ def changes_to_try(found: FoundHelp, sees: Callable[[str], bool] = sees_all) -> 
     return {name: made[key] for name, key in zip(change_names(listed), keys, strict=True) if key in made}
 
 
-class _TwoForks:
+class _ForkComparison:
     """Two forks of `cluster`, in which `subject` waits. Both get the later requests of the log."""
 
     def __init__(self, cluster: Cluster, subject: str, moment: Moment, head: int) -> None:
         self._subject = subject
-        self._moment = moment._replace(position=end_of_batch(cluster.log, moment.position))
-        self._forks = forks_of(cluster, self._moment, 2, head=head)
-        self._pace = pace_of(cluster, self._moment.position, head)
+        self._moment = moment._replace(position=batch_boundary_after(cluster.log, moment.position))
+        self._forks = create_forks(cluster, self._moment, 2, head=head)
+        self._pace = attempt_schedule_of(cluster, self._moment.position, head)
         self._objects_recorded = 0
         state = self._forks[0].state
         kind, key = subject.split("/", 1)
@@ -168,66 +168,70 @@ class _TwoForks:
             requested & {*totals.resources, *totals.not_offered}, key=gpus_first_key, default=CPU
         )
         goal = goal_for(state, kind, key)
-        self._without, self._changed = (CourseRecorder(fork, goal) for fork in self._forks)
+        self._without, self._changed = (TimelineRecorder(fork, goal) for fork in self._forks)
 
     def run(self, change: HelpfulChange, edits: Sequence[Edit], stop: Callable[[], bool]) -> TriedHelp:
         """Make `edits`, which are written out, in the second fork, and compare both."""
         changed = self._forks[1].cluster
-        deleted = Counter(_jobs_of_deleted(changed.state, edits))
-        made = Trial(changed, changed.state, changed.clock.now())
-        made.edit(deepcopy(edits))
-        changed.append(made.payloads, actor=USER)
-        in_time = advance_together(self._forks, pace=self._pace, late=stop, enough=self._record)
+        deleted = Counter(_jobs_of_deleted_pods(changed.state, edits))
+        trial = Trial(changed, changed.state, changed.clock.now())
+        trial.edit(deepcopy(edits))
+        changed.append(trial.payloads, actor=USER)
+        in_time = advance_together(
+            self._forks, pace=self._pace, is_past_deadline=stop, should_stop=self._record_and_check_done
+        )
         if not in_time:
-            self._record()
+            self._record_and_check_done()
         jobs = {
             job: AffectedJob(
                 job=job,
-                without=self._without.of(job),
-                changed=self._changed.of(job),
+                without=self._without.job_timeline(job),
+                changed=self._changed.job_timeline(job),
                 deleted_pods=deleted[job],
             )
             for job in sorted({self._job, *self._without.turns, *self._changed.turns})
         }
-        own = jobs.pop(self._job)
+        target_job = jobs.pop(self._job)
         others = sorted(jobs.values(), key=lambda job: job.loss)
         return TriedHelp(
             object=self._subject,
             change=change,
             fork=LogMoment(position=self._moment.position, time=rfc3339_micro(self._moment.now)),
             until=rfc3339_micro(changed.clock.now()),
-            complete=in_time and not self._is_spent(),
+            complete=in_time and not self._is_budget_exhausted(),
             start_without=self._without.start,
             start_with=self._changed.start,
-            own=own,
+            own=target_job,
             gains=tuple(job for job in others if job.loss < _NO_LOSS),
             losses=tuple(job for job in reversed(others) if job.loss > _NO_LOSS),
             resource=self._resource,
-            moments=tuple(self._moments(changed.clock.now())),
+            moments=tuple(self._resource_samples(changed.clock.now())),
             configuration=next((edit.document for edit in edits if isinstance(edit, Configure)), None),
             delete=tuple(
                 dict.fromkeys(f"{edit.kind}/{edit.key}" for edit in edits if isinstance(edit, DeleteObject))
             ),
-            apply=tuple(as_wanted(edit.manifest for edit in edits if isinstance(edit, PutObject))),
+            apply=tuple(strip_version_fields(edit.manifest for edit in edits if isinstance(edit, PutObject))),
         )
 
-    def _record(self) -> bool:
+    def _record_and_check_done(self) -> bool:
         """Record both forks. True at the limit, or if the job has ended and the same jobs run and wait."""
-        self._without.record()
-        self._changed.record()
+        self._without.record_state()
+        self._changed.record_state()
         self._objects_recorded += sum(
             len(fork.state.pods) + len(fork.state.node_records) for fork in self._forks
         )
         active = self._without.active
-        return self._is_spent() or (self._job not in active and active == self._changed.active)
+        return self._is_budget_exhausted() or (self._job not in active and active == self._changed.active)
 
-    def _is_spent(self) -> bool:
+    def _is_budget_exhausted(self) -> bool:
         events = sum(fork.state.position - self._moment.position for fork in self._forks)
         return events + self._objects_recorded // _OBJECTS_PER_EVENT >= MOST_EVENTS
 
-    def _moments(self, end: int) -> Iterator[ComparedMoment]:
+    def _resource_samples(self, end: int) -> Iterator[ComparedMoment]:
         begin = self._moment.now
-        for time in sorted({begin + (end - begin) * step // _MOMENTS for step in range(_MOMENTS + 1)}):
+        for time in sorted(
+            {begin + (end - begin) * step // _SAMPLE_INTERVALS for step in range(_SAMPLE_INTERVALS + 1)}
+        ):
             yield ComparedMoment(
                 time=rfc3339_micro(time),
                 without=self._without.resources_at(time, self._resource),
@@ -235,7 +239,7 @@ class _TwoForks:
             )
 
 
-def _jobs_of_deleted(state: State, edits: Sequence[Edit]) -> Iterator[str]:
+def _jobs_of_deleted_pods(state: State, edits: Sequence[Edit]) -> Iterator[str]:
     """The job of each running Pod that `edits` delete."""
     for edit in edits:
         pod = state.pods.get(edit.key) if isinstance(edit, DeleteObject) and edit.kind == POD.name else None

@@ -20,53 +20,53 @@ from ganger.domain.gpus.cards import CARD, Gpus, to_card_count
 from ganger.domain.kube.times import LATEST, parse_rfc3339
 from ganger.domain.kube.wording import guessed_shares_note
 from ganger.history.timeline import GpusInTime, Timeline, TimelineMoment
-from ganger.report.projection import projection_of
-from ganger.report.rows import JobRow, Period, Projection, capacity_periods, lasting
+from ganger.report.projection import build_projection
+from ganger.report.rows import GpuPeriod, JobRow, Projection, capacity_periods, steps_with_periods
 from ganger.report.tracker import FORMAT
 from ganger.store.errors import StoreError
 from ganger.store.report_cache import ReportCache
 from ganger.worker.cluster import Cluster
 from ganger.worker.listed_cluster import ListedCluster
 
-MOST_WORK: Final = 10_000
+MAX_PROJECTION_COST: Final = 10_000
 """Events to fold and Pods to load, together."""
 
-_ROWS_AN_EVENT: Final = 10
+_ROWS_PER_EVENT: Final = 10
 """So many rows of the cache are read in the time in which one event is folded."""
 
-NOT_COUNTED: Final = (
+NOT_COUNTED_NOTE: Final = (
     "GPU cards are not counted, since that takes long here. Claims, fractions and jobs without Pods are "
     "missing. Add --gpus, or gpus=true in the API, to count them."
 )
 
 
-class Counted(NamedTuple):
+class MomentsWithGpus(NamedTuple):
     """Moments with their `gpus`. `guessed` is a sentence about shares of cards that are guesses, or empty."""
 
     moments: list[TimelineMoment]
     guessed: str
 
 
-def with_gpus(cluster: Cluster, found: Timeline, *, is_asked: bool = False) -> Timeline:
-    """`found` with the `gpus` of its moments, or else with a note."""
-    counted = moments_with_gpus(cluster, found.moments, is_asked=is_asked)
+def timeline_with_gpus(cluster: Cluster, timeline: Timeline, *, is_asked: bool = False) -> Timeline:
+    """Return `timeline` with the `gpus` of its moments, or else with a note."""
+    counted = moments_with_gpus(cluster, timeline.moments, is_asked=is_asked)
     if counted is None:
-        return replace(found, notes=(*found.notes, NOT_COUNTED))
-    notes = (*found.notes, counted.guessed) if counted.guessed else found.notes
-    return replace(found, moments=tuple(counted.moments), notes=notes)
+        return replace(timeline, notes=(*timeline.notes, NOT_COUNTED_NOTE))
+    notes = (*timeline.notes, counted.guessed) if counted.guessed else timeline.notes
+    return replace(timeline, moments=tuple(counted.moments), notes=notes)
 
 
 def moments_with_gpus(
     cluster: Cluster, moments: Sequence[TimelineMoment], *, is_asked: bool = False
-) -> Counted | None:
-    """None if that takes long, unless it `is_asked` for. The times of `moments` ascend."""
+) -> MomentsWithGpus | None:
+    """Add GPUs to `moments`, whose times ascend. None if that takes long, unless it `is_asked` for."""
     times = [parse_rfc3339(each.time) for each in moments]
-    if not is_asked and _work(cluster, times[0]) > MOST_WORK:
+    if not is_asked and _projection_cost(cluster, times[0]) > MAX_PROJECTION_COST:
         return None
-    projection = projection_of(cluster, times[0], times[-1])
-    allocatable = sampled(capacity_periods(projection.capacity), times)
-    in_use = sampled((each for job in projection.jobs for each in job.allocated), times)
-    waiting = sampled((each for job in projection.jobs for each in job.waiting), times)
+    projection = build_projection(cluster, times[0], times[-1])
+    allocatable = sample_gpus(capacity_periods(projection.capacity), times)
+    in_use = sample_gpus((each for job in projection.jobs for each in job.allocated), times)
+    waiting = sample_gpus((each for job in projection.jobs for each in job.waiting), times)
     counted = [
         replace(
             moment,
@@ -76,39 +76,42 @@ def moments_with_gpus(
         )
         for moment, has, uses, waits in zip(moments, allocatable, in_use, waiting, strict=True)
     ]
-    return Counted(counted, guessed_in(projection, times[0], times[-1]))
+    return MomentsWithGpus(counted, describe_guessed_shares(projection, times[0], times[-1]))
 
 
-def guessed_in(projection: Projection, begin: int, end: int) -> str:
+def describe_guessed_shares(projection: Projection, begin: int, end: int) -> str:
     """A sentence about the shares of cards between two times that are guesses; empty without any."""
     return guessed_shares_note(_unknown_shares(projection, begin, end))
 
 
 def _unknown_shares(projection: Projection, begin: int, end: int) -> Iterator[str]:
-    """Those of the nodes and the jobs that have GPUs at some time from `begin` to `end`."""
-    of_nodes = ((step.unknown, [period]) for step, period in lasting(projection.capacity))
+    """Yield the resources with a guessed share, of nodes and jobs that have GPUs from `begin` to `end`."""
+    of_nodes = ((step.unknown, [period]) for step, period in steps_with_periods(projection.capacity))
     of_jobs = ((job.unknown, job.allocated) for job in projection.jobs)
     for names, periods in chain(of_nodes, of_jobs):
         if names and any(each.begin <= end and (each.end is None or each.end > begin) for each in periods):
             yield from names
 
 
-def _work(cluster: Cluster, since: int) -> int:
-    """About how long the projection from `since` on takes, in events."""
+def _projection_cost(cluster: Cluster, since: int) -> int:
+    """Estimate how long the projection from `since` on takes, in events."""
     if isinstance(cluster, ListedCluster):
         return cluster.position
     log, pods = cluster.log, len(cluster.state.pods)
     begins = log.begins_after()
     cache = ReportCache(log, begins=begins, format=FORMAT)
     with suppress(StoreError):  # the projection then does without the cache
-        if pods <= MOST_WORK and (kept := cache.load(LATEST + 1)) is not None:
+        if pods <= MAX_PROJECTION_COST and (cached := cache.load(LATEST + 1)) is not None:
             return (
-                log.head().position - kept.position + pods + cache.estimate_job_count(since) // _ROWS_AN_EVENT
+                log.head().position
+                - cached.position
+                + pods
+                + cache.estimate_job_count(since) // _ROWS_PER_EVENT
             )
     return log.head().position - begins + pods
 
 
-def sampled(periods: Iterable[Period], times: Sequence[int]) -> list[Gpus]:
+def sample_gpus(periods: Iterable[GpuPeriod], times: Sequence[int]) -> list[Gpus]:
     """The sum of the periods that last at each of `times`."""
     steps = [0] * (len(times) + 1)
     for each in periods:
@@ -134,14 +137,14 @@ class Series(NamedTuple):
     allocatable: Sequence[float]
 
 
-def series_of(projection: Projection, edges: Sequence[int], is_shown: Callable[[str], bool]) -> Series:
+def mean_gpu_series(projection: Projection, edges: Sequence[int], is_shown: Callable[[str], bool]) -> Series:
     """The series of the namespaces that are shown. `edges` are at least two ascending times."""
-    allocated, waiting = defaultdict[str, list[Period]](list), defaultdict[str, list[Period]](list)
+    allocated, waiting = defaultdict[str, list[GpuPeriod]](list), defaultdict[str, list[GpuPeriod]](list)
     for job in projection.jobs:
         allocated[job.namespace] += job.allocated
         waiting[job.namespace] += job.waiting
     shown = list(filter(is_shown, allocated))
-    areas = {name: _areas(allocated[name], edges) for name in shown}
+    areas = {name: _gpu_time_per_interval(allocated[name], edges) for name in shown}
 
     def means(columns: Iterable[int]) -> list[float]:
         return [
@@ -151,12 +154,12 @@ def series_of(projection: Projection, edges: Sequence[int], is_shown: Callable[[
     largest_first = sorted(shown, key=lambda name: (-sum(areas[name]), name))
     return Series(
         {name: means(areas[name]) for name in largest_first if any(areas[name])},
-        means(_areas((each for name in shown for each in waiting[name]), edges)),
-        means(_areas(capacity_periods(projection.capacity), edges)),
+        means(_gpu_time_per_interval((each for name in shown for each in waiting[name]), edges)),
+        means(_gpu_time_per_interval(capacity_periods(projection.capacity), edges)),
     )
 
 
-def _areas(periods: Iterable[Period], edges: Sequence[int]) -> list[int]:
+def _gpu_time_per_interval(periods: Iterable[GpuPeriod], edges: Sequence[int]) -> list[int]:
     """The GPU-microseconds between the edges, in a time that does not grow with the length of a period.
 
     A period is a step up and a step down. A step counts for the rest of its column, and in full for all
@@ -188,39 +191,43 @@ class Level(NamedTuple):
     queued: float = 0
 
 
-def cards_at(projection: Projection, times: Sequence[int], is_shown: Callable[[str], bool]) -> list[Level]:
-    """What waits is of the namespaces that are shown, and what is in use of all. `times` ascend."""
+def gpu_levels_at(
+    projection: Projection, times: Sequence[int], is_shown: Callable[[str], bool]
+) -> list[Level]:
+    """Return the GPUs at the ascending `times`. Only waiting GPUs are limited to the shown namespaces."""
     shown = [job for job in projection.jobs if is_shown(job.namespace)]
     layers = (
         capacity_periods(projection.capacity),
         (each for job in projection.jobs for each in job.allocated),
         (each for job in shown for each in job.waiting),
-        (each for job in shown for each in _until(job.admitted, job.waiting)),
+        (each for job in shown for each in _periods_before(job.admitted, job.waiting)),
     )
     return [
         Level(*map(to_card_count, sums))
-        for sums in zip(*(sampled(each, times) for each in layers), strict=True)
+        for sums in zip(*(sample_gpus(each, times) for each in layers), strict=True)
     ]
 
 
-def jobs_at(projection: Projection, times: Sequence[int], is_shown: Callable[[str], bool]) -> list[Level]:
+def job_counts_at(
+    projection: Projection, times: Sequence[int], is_shown: Callable[[str], bool]
+) -> list[Level]:
     """The numbers of jobs in the namespaces that are shown. A job waits until its first start."""
     shown = [job for job in projection.jobs if is_shown(job.namespace)]
     layers = (
-        (Period(job.started, job.ended, 1) for job in shown if job.started is not None),
-        (each for job in shown for each in _until(job.started, [_life(job)])),
-        (each for job in shown for each in _until(job.admitted, [_life(job)])),
+        (GpuPeriod(job.started, job.ended, 1) for job in shown if job.started is not None),
+        (each for job in shown for each in _periods_before(job.started, [_lifetime_period(job)])),
+        (each for job in shown for each in _periods_before(job.admitted, [_lifetime_period(job)])),
     )
-    return [Level(0, *sums) for sums in zip(*(sampled(each, times) for each in layers), strict=True)]
+    return [Level(0, *sums) for sums in zip(*(sample_gpus(each, times) for each in layers), strict=True)]
 
 
-def _life(job: JobRow) -> Period:
-    return Period(job.created, job.ended, 1)
+def _lifetime_period(job: JobRow) -> GpuPeriod:
+    return GpuPeriod(job.created, job.ended, 1)
 
 
-def _until(time: int | None, periods: Iterable[Period]) -> Iterator[Period]:
+def _periods_before(time: int | None, periods: Iterable[GpuPeriod]) -> Iterator[GpuPeriod]:
     """The parts of `periods` before `time`; all of them if that is None."""
     for each in periods:
         end = min(LATEST if edge is None else edge for edge in (time, each.end))
         if each.begin < end:
-            yield Period(each.begin, end, each.gpus)
+            yield GpuPeriod(each.begin, end, each.gpus)

@@ -1,4 +1,4 @@
-"""Makes the requests of a record again in a fork, without what followed from the record's own scheduler."""
+"""Replays the requests of a record in a fork, without what followed from the record's own scheduler."""
 
 import heapq
 from collections import defaultdict
@@ -21,11 +21,11 @@ from ganger.domain.state.state import State
 from ganger.domain.state.stored_manifests import read_pod
 from ganger.domain.workloads.read_kinds.events import KUBE_EVENT
 from ganger.domain.workloads.read_kinds.pod_status import POD_STATUS
-from ganger.history.history import phase_in
+from ganger.history.history import pod_phase_in
 from ganger.history.lookup.deleted import has_deletion_timestamp
 from ganger.history.observed_preemptions import PREEMPTION_REASONS
 from ganger.store.log import EventLog
-from ganger.whatif.forking.requests_again import RequestsAgain, update_pod
+from ganger.whatif.forking.request_replay import RequestReplayer, replay_pod_update
 from ganger.worker.batch import Batch
 from ganger.worker.cluster import Cluster
 from ganger.worker.controllers.controller import existing_manifest
@@ -33,8 +33,8 @@ from ganger.worker.cycle_worker import earliest
 from ganger.worker.kubelet import pod_status_of
 
 
-class PodLife(msgspec.Struct, kw_only=True):
-    """Times are in microseconds; None if the record ends before.
+class RecordedPodTimes(msgspec.Struct, kw_only=True):
+    """The times of a recorded Pod, in microseconds; None if the record ends before.
 
     The Pod got its node at `placed`. At `stopped` it finished, or its deletion began. From `ended` on it used
     no resources, and at `gone` its object was removed. `phase` is set if it finished before any deletion.
@@ -52,22 +52,24 @@ class PodLife(msgspec.Struct, kw_only=True):
         """Whether something other than its scheduler stopped it before it had finished."""
         return self.stopped is not None and self.phase is None and not self.preempted
 
-    def finish_after(self, start: int | None) -> int | None:
-        """When it finishes if it gets its node at `start`; None if that is not known."""
+    def finish_time_from(self, start: int | None) -> int | None:
+        """Return when the Pod finishes if it gets its node at `start`; None if that is not known."""
         if self.preempted or self.phase is None:
             return None
-        return _shifted(self.ended, self.placed, start)
+        return _shifted_end_time(self.ended, self.placed, start)
 
-    def end_after(self, eviction: int) -> int | None:
-        """When it has shut down if it is evicted at `eviction`; None if that is not known."""
+    def shutdown_time_from(self, eviction: int) -> int | None:
+        """Return when the Pod has shut down if it is evicted at `eviction`; None if that is not known."""
         if self.placed is None or self.phase is not None:
             return None
-        return _shifted(self.ended, self.stopped, eviction)
+        return _shifted_end_time(self.ended, self.stopped, eviction)
 
 
-def life_of(log: EventLog, key: str, *, after: int, until: int, placed: int | None = None) -> PodLife:
-    """The life of the first Pod `key` between two positions. `placed` is given if it had its node before."""
-    life = PodLife(placed=placed)
+def read_pod_times(
+    log: EventLog, key: str, *, after: int, until: int, placed: int | None = None
+) -> RecordedPodTimes:
+    """Read the times of the first Pod `key` between two positions. Pass `placed` if it had a node before."""
+    life = RecordedPodTimes(placed=placed)
     for stored in log.history(f"Pod/{key}", after=after, until=until):
         match EVENT_READER.decode_event(stored.type, stored.line).payload:
             case ev.PodPlaced() | ev.BindingCompleted():
@@ -75,44 +77,44 @@ def life_of(log: EventLog, key: str, *, after: int, until: int, placed: int | No
             case ev.PodEvicted():
                 life.preempted = True
             case ev.PodAdded() | ev.PodUpdated() as changed:
-                _note_change(life, changed, stored.at)
-            case ev.VerdictObserved() as said if (
-                said.condition == DISRUPTION_TARGET or said.reason in PREEMPTION_REASONS
+                _apply_pod_change(life, changed, stored.at)
+            case ev.VerdictObserved() as verdict if (
+                verdict.condition == DISRUPTION_TARGET or verdict.reason in PREEMPTION_REASONS
             ):
-                life.preempted = said.status == "True" and said.reason in PREEMPTION_REASONS
+                life.preempted = verdict.status == "True" and verdict.reason in PREEMPTION_REASONS
             case ev.PodDeleted():
                 life.gone = stored.at
-                _note_end(life, stored.at)
+                _set_end_time(life, stored.at)
                 break
             case _:
                 pass
     return life
 
 
-def _note_change(life: PodLife, changed: ev.PodAdded | ev.PodUpdated, at: int) -> None:
+def _apply_pod_change(life: RecordedPodTimes, changed: ev.PodAdded | ev.PodUpdated, at: int) -> None:
     if changed.node is not None:
         life.placed = life.placed or at
     if has_deletion_timestamp(changed):
         life.stopped = life.stopped or at
-    phase = phase_in(changed)
+    phase = pod_phase_in(changed)
     if phase in TERMINAL_PHASES:
         if life.stopped is None and life.placed is not None:
             life.phase = phase
-        _note_end(life, at)
+        _set_end_time(life, at)
 
 
-def _note_end(life: PodLife, at: int) -> None:
+def _set_end_time(life: RecordedPodTimes, at: int) -> None:
     life.stopped, life.ended = life.stopped or at, life.ended or at
 
 
-def _shifted(end: int | None, begin: int | None, new_begin: int | None) -> int | None:
+def _shifted_end_time(end: int | None, begin: int | None, new_begin: int | None) -> int | None:
     return None if end is None or begin is None or new_begin is None else new_begin + end - begin
 
 
 # Creates and ends the Pods of a record in a fork, which has a scheduler of its own.
 #
 # A record mixes what users asked for with what followed from the decisions of its scheduler. So its events
-# cannot be repeated as they are. Each Pod follows its PodLife instead:
+# cannot be repeated as they are. Each Pod follows its recorded times instead:
 #
 # - If it finished, it runs as long as it did, from its start in the fork. It is not removed before.
 # - If it was deleted before it finished, it is deleted at the same time.
@@ -125,55 +127,55 @@ def _shifted(end: int | None, begin: int | None, new_begin: int | None) -> int |
 
 
 @dataclass(eq=False, slots=True)
-class RecordedPod:
+class ReplayedPod:
     """A Pod of the record, with the position of a `manifest` there. `started` is its start in the fork."""
 
     key: str
     uid: str
     manifest: int
-    life: PodLife
-    ends_like: PodLife
+    life: RecordedPodTimes
+    ends_like: RecordedPodTimes
     """`life`, that of its replacement, or that of the last member of its deleted group."""
     started: int | None = None
     creation: ev.PodAdded | None = None
     """Set until the fork has it: it waits while its name is taken, or while it has a `stand_in`."""
-    stand_in: "RecordedPod | None" = None
-    replacement: "RecordedPod | None" = None
+    stand_in: "ReplayedPod | None" = None
+    replacement: "ReplayedPod | None" = None
 
-    def in_fork(self, state: State) -> Pod | None:
+    def pod_in_fork(self, state: State) -> Pod | None:
         pod = state.pods.get(self.key)
         return pod if pod is not None and pod.uid == self.uid else None
 
-    def goes_on(self, state: State) -> bool:
-        """Whether it waits or runs in the fork, and is not being deleted."""
-        pod = self.in_fork(state)
+    def is_active_in_fork(self, state: State) -> bool:
+        """Return True if the Pod waits or runs in the fork, and is not being deleted."""
+        pod = self.pod_in_fork(state)
         return self.creation is not None or (pod is not None and not pod.terminal and pod.deletion is None)
 
-    def due(self, state: State) -> int | None:
+    def next_step_time(self, state: State) -> int | None:
         """When the fork creates, finishes or removes it; None if something else must happen first."""
         if self.creation is not None:
             return 0 if self.stand_in is None and self.key not in state.pods else None
-        pod, life = self.in_fork(state), self.ends_like
+        pod, life = self.pod_in_fork(state), self.ends_like
         if pod is None:
             return None
         if pod.terminal:
             return life.gone if pod.deletion is None else self.life.gone
         if pod.deletion_observed:
             return self.life.ended
-        evicted = None if pod.deletion is None else self.life.end_after(pod.deletion.at)
+        evicted = None if pod.deletion is None else self.life.shutdown_time_from(pod.deletion.at)
         if not life.was_deleted:
-            return earliest(evicted, life.finish_after(self.started))
+            return earliest(evicted, life.finish_time_from(self.started))
         shuts_down = life is self.life and pod.bound_to is not None
         return earliest(evicted, life.ended if shuts_down else life.stopped)
 
 
-class _AtFork(NamedTuple):
+class _PodAtFork(NamedTuple):
     uid: str
     manifest: int
     placed: int | None
 
 
-class RecordedPods:
+class PodReplayer:
     """The Pods in `log`, up to position `until`, for `fork`, which has just begun.
 
     The life of a Pod is read when the first event concerns it, so the cost follows the simulated time.
@@ -182,49 +184,51 @@ class RecordedPods:
     def __init__(self, log: EventLog, fork: Cluster, until: int) -> None:
         self._log, self._fork, self._after, self._until = log, fork, fork.position, until
         self._unread = {
-            key: _AtFork(pod.uid, pod.manifest, pod.condition.since if pod.node and pod.condition else None)
+            key: _PodAtFork(
+                pod.uid, pod.manifest, pod.condition.since if pod.node and pod.condition else None
+            )
             for key, pod in fork.state.pods.items()
         }
-        self._named: defaultdict[str, list[RecordedPod]] = defaultdict(list)
-        self._plans: list[tuple[int, int, RecordedPod]] = []
+        self._named: defaultdict[str, list[ReplayedPod]] = defaultdict(list)
+        self._plans: list[tuple[int, int, ReplayedPod]] = []
         self._order = count()
-        fork.listen(self._observe)
+        fork.listen(self._on_events)
 
-    def named(self, key: str) -> list[RecordedPod]:
+    def pods_with_key(self, key: str) -> list[ReplayedPod]:
         """The Pods with this key that still matter. The last is the newest in the record."""
         if (old := self._unread.pop(key, None)) is not None:
-            life = life_of(self._log, key, after=self._after, until=self._until, placed=old.placed)
-            self._named[key].append(RecordedPod(key, old.uid, old.manifest, life, life, old.placed))
+            life = read_pod_times(self._log, key, after=self._after, until=self._until, placed=old.placed)
+            self._named[key].append(ReplayedPod(key, old.uid, old.manifest, life, life, old.placed))
         return self._named[key]
 
-    def add(self, added: ev.PodAdded, position: int, victim: RecordedPod | None) -> None:
-        """Take the Pod that the record has from `position` on, as the replacement of `victim` if given."""
-        life = life_of(self._log, added.key, after=position - 1, until=self._until)
+    def add(self, added: ev.PodAdded, position: int, victim: ReplayedPod | None) -> None:
+        """Add the Pod that the record creates at `position`, as the replacement of `victim` if given."""
+        life = read_pod_times(self._log, added.key, after=position - 1, until=self._until)
         uid = read_pod(added.object).metadata.uid
-        new = RecordedPod(added.key, uid, position, life, life, creation=added)
+        new = ReplayedPod(added.key, uid, position, life, life, creation=added)
         state = self._fork.state
-        older = (each for each in self.named(new.key) if each.creation or each.in_fork(state))
+        older = (each for each in self.pods_with_key(new.key) if each.creation or each.pod_in_fork(state))
         self._named[new.key] = [*older, new]
-        if victim is not None and (spared := victim.stand_in or victim).goes_on(state):
+        if victim is not None and (spared := victim.stand_in or victim).is_active_in_fork(state):
             new.stand_in, spared.replacement, spared.ends_like = spared, new, life
-            self.plan(spared)
-        self.plan(new)
+            self.schedule_next_step(spared)
+        self.schedule_next_step(new)
 
-    def plan(self, recorded: RecordedPod) -> None:
+    def schedule_next_step(self, recorded: ReplayedPod) -> None:
         """Note when `recorded` is due. Plans that are out of date are dropped when they come first."""
-        if (due := recorded.due(self._fork.state)) is not None:
+        if (due := recorded.next_step_time(self._fork.state)) is not None:
             heapq.heappush(self._plans, (due, next(self._order), recorded))
 
     def next_due(self) -> int | None:
-        """When `act` has something to do, in microseconds; None if nothing is planned."""
+        """When `run_due_step` has something to do, in microseconds; None if nothing is planned."""
         while self._plans:
             due, _, recorded = self._plans[0]
-            if due == recorded.due(self._fork.state):
+            if due == recorded.next_step_time(self._fork.state):
                 return due
             heapq.heappop(self._plans)
         return None
 
-    def act(self, batch: Batch) -> None:
+    def run_due_step(self, batch: Batch) -> None:
         """Put into `batch` the step whose time `next_due` has just returned."""
         *_, recorded = heapq.heappop(self._plans)
         if recorded.creation is not None:
@@ -233,12 +237,12 @@ class RecordedPods:
             return
         recorded.replacement = None  # it was not needed
         pod, phase = self._fork.state.pods[recorded.key], recorded.ends_like.phase
-        if phase is not None and recorded.goes_on(self._fork.state):
+        if phase is not None and recorded.is_active_in_fork(self._fork.state):
             batch.set_pod_status(pod.key, pod_status_of(pod, phase, batch.now))
         else:
             batch.remove(POD, pod.key)
 
-    def without_end(self) -> list[str]:
+    def pods_without_end(self) -> list[str]:
         """The keys of the spared Pods which run in the fork, and for which the record has no end."""
         return [
             each.key
@@ -247,45 +251,45 @@ class RecordedPods:
             if each.ends_like.preempted
             and (each.ends_like.stopped or 0) <= self._fork.clock.now()
             and each.started is not None
-            and each.goes_on(self._fork.state)
+            and each.is_active_in_fork(self._fork.state)
         ]
 
-    def _observe(self, state: State, events: Iterable[ev.Event]) -> None:
+    def _on_events(self, state: State, events: Iterable[ev.Event]) -> None:
         for event in events:
             if isinstance(event.payload, ev.PodAdded | ev.PodUpdated | ev.PodDeleted):
-                self._follow(state, event.payload.key, event.at)
+                self._on_pod_changed(state, event.payload.key, event.at)
             elif isinstance(event.payload, ev.PodBound | ev.PodPlaced | ev.PodEvicted):
-                self._follow(state, event.payload.pod, event.at)
+                self._on_pod_changed(state, event.payload.pod, event.at)
 
-    def _follow(self, state: State, key: str, at: int) -> None:
-        named = self.named(key)
-        if named and key in state.pods and not any(each.in_fork(state) for each in named):
+    def _on_pod_changed(self, state: State, key: str, at: int) -> None:
+        named = self.pods_with_key(key)
+        if named and key in state.pods and not any(each.pod_in_fork(state) for each in named):
             # The change has created the Pod again, for example with another priority. Its work is the same.
             named[0].uid, named[0].started = state.pods[key].uid, None
         for recorded in named:
-            pod = recorded.in_fork(state)
+            pod = recorded.pod_in_fork(state)
             if recorded.started is None and pod is not None and pod.bound_to is not None:
                 recorded.started = at
-            if (needed := recorded.replacement) is not None and not recorded.goes_on(state):
+            if (needed := recorded.replacement) is not None and not recorded.is_active_in_fork(state):
                 needed.stand_in = recorded.replacement = None
-                self.plan(needed)
-            self.plan(recorded)
+                self.schedule_next_step(needed)
+            self.schedule_next_step(recorded)
 
 
 _JOB_INDEX: Final = "batch.kubernetes.io/job-completion-index"
 
 
-class RecordAgain(RequestsAgain):
-    """The requests in `record` for `fork`. Pods begin and end by the rules of `RecordedPods`."""
+class RecordReplayer(RequestReplayer):
+    """The requests in `record` for `fork`. Pods begin and end by the rules of `PodReplayer`."""
 
     def __init__(self, record: Cluster, fork: Cluster, until: int) -> None:
         super().__init__(record, fork, until)
         self._record = record
-        self._pods = RecordedPods(record.log, fork, until)
-        self._victims: dict[str, dict[str, RecordedPod]] = {}
-        """The Pods that were preempted in the record and not replaced yet, by `_maker_of` and key."""
-        self._stopped: set[RecordedPod] = set()
-        self._last_member: dict[str, PodLife] = {}
+        self._pods = PodReplayer(record.log, fork, until)
+        self._victims: dict[str, dict[str, ReplayedPod]] = {}
+        """The Pods that were preempted in the record and not replaced yet, by `_replacement_key` and key."""
+        self._stopped: set[ReplayedPod] = set()
+        self._last_member: dict[str, RecordedPodTimes] = {}
         """For each group, the last member that stopped in the record without a preemption."""
 
     @property
@@ -293,27 +297,27 @@ class RecordAgain(RequestsAgain):
         return earliest(self._pods.next_due(), super().next_due)
 
     @property
-    def without_end(self) -> list[str]:
-        return self._pods.without_end()
+    def pods_without_end(self) -> list[str]:
+        return self._pods.pods_without_end()
 
-    def repeat(self) -> None:
+    def replay_next(self) -> None:
         due = self._pods.next_due()
         if due is None or due > self._fork.clock.now():
-            super().repeat()
+            super().replay_next()
             return
         batch = self._fork.new_batch()
-        self._pods.act(batch)
+        self._pods.run_due_step(batch)
         self._fork.append(batch.payloads, actor=OBSERVER)
 
-    def _make(self, batch: Batch, event: ev.Event) -> bool:
+    def _replay_event(self, batch: Batch, event: ev.Event) -> bool:
         match event.payload:
             case ev.PodAdded() as added:
-                self._pods.add(added, event.position, self._replaced_by(added))
+                self._pods.add(added, event.position, self._pop_replaced_victim(added))
                 return True
             case ev.PodUpdated() | ev.PodDeleted() as changed:
-                return self._change_pod(batch, changed, event.at)
+                return self._replay_pod_change(batch, changed, event.at)
             case ev.PodPlaced() as placed:
-                return self._place_for_others(batch, placed)
+                return self._replay_foreign_binding(batch, placed)
             case ev.BindingFailed():
                 return False  # the fork has bindings of its own
             case ev.NodeDeleted(key=key) if key in self._fork.state.node_records:
@@ -325,18 +329,20 @@ class RecordAgain(RequestsAgain):
             case ev.CompositePodGroupDeleted(key=key) if batch.get(COMPOSITE_POD_GROUP.name, key):
                 _delete_when_empty(batch, COMPOSITE_POD_GROUP, key)
                 return True
-            case ev.PodGroupAdded() | ev.CompositePodGroupAdded() as group if self._is_leaving(group):
+            case ev.PodGroupAdded() | ev.CompositePodGroupAdded() as group if self._is_group_terminating(
+                group
+            ):
                 batch.remove(kind_named(ev.kind_of(group)), group.key)
                 batch.payloads.append(group)
                 return True
             case ev.ObjectObserved() | ev.ObjectGone() as change:
-                batch.payloads += _read_again(self._fork.state, change)
+                batch.payloads += _replay_read_only_change(self._fork.state, change)
                 return False  # no request to the scheduler
             case _:
-                return super()._make(batch, event)
+                return super()._replay_event(batch, event)
 
-    def _place_for_others(self, batch: Batch, placed: ev.PodPlaced) -> bool:
-        """Where ganger decides only for some Pods, the others go where they went in the record."""
+    def _replay_foreign_binding(self, batch: Batch, placed: ev.PodPlaced) -> bool:
+        """Bind a Pod that ganger does not schedule to its recorded node; return False if impossible."""
         state = self._fork.state
         pod = state.pods.get(placed.pod)
         is_left = pod is not None and pod.uid == placed.uid and state.stage_of(pod) is PodStage.FOREIGN
@@ -345,48 +351,48 @@ class RecordAgain(RequestsAgain):
         batch.payloads.append(placed)
         return True
 
-    def _is_leaving(self, added: ev.Added) -> bool:
+    def _is_group_terminating(self, added: ev.Added) -> bool:
         """Whether the fork still has a deleted group with this name. Its Pods pass to the new one."""
         old = self._fork.state.groups_of(ev.kind_of(added)).get(added.key)
         return old is not None and old.deletion is not None
 
-    def _replaced_by(self, added: ev.PodAdded) -> RecordedPod | None:
-        """The victim of the same controller: the one with the same name, else the first."""
-        victims = self._victims.get(_maker_of(added.key, msgspec.json.decode(added.object)))
+    def _pop_replaced_victim(self, added: ev.PodAdded) -> ReplayedPod | None:
+        """Pop the preempted Pod that `added` replaces: its controller's of the same name, else the first."""
+        victims = self._victims.get(_replacement_key(added.key, msgspec.json.decode(added.object)))
         return victims.pop(added.key if added.key in victims else next(iter(victims))) if victims else None
 
-    def _change_pod(self, batch: Batch, changed: ev.PodUpdated | ev.PodDeleted, at: int) -> bool:
-        recorded = self._pods.named(changed.key)[-1]
-        self._pods.plan(recorded)
-        life, pod = recorded.life, recorded.in_fork(self._fork.state)
+    def _replay_pod_change(self, batch: Batch, changed: ev.PodUpdated | ev.PodDeleted, at: int) -> bool:
+        recorded = self._pods.pods_with_key(changed.key)[-1]
+        self._pods.schedule_next_step(recorded)
+        life, pod = recorded.life, recorded.pod_in_fork(self._fork.state)
         if life.stopped is not None and life.stopped <= at:
-            self._note_stop(recorded, changed.group)
+            self._record_pod_stop(recorded, changed.group)
         if isinstance(changed, ev.PodDeleted):
             return not life.preempted
         if changed.status is not UNSET:
             return False  # a report of a kubelet
         if recorded.creation is not None:
-            recorded.creation = _as_created(recorded.creation, changed)
+            recorded.creation = _merge_into_creation(recorded.creation, changed)
             return True
         if pod is None or (life.ended is not None and life.ended < at):
             return False
         if changed.object is not UNSET:
             keeps_deletion = life.was_deleted and pod.bound_to is not None and pod.deletion is None
-            changed = replace(changed, object=_as_requested(changed.object, deleted=keeps_deletion))
-        return update_pod(batch, self._fork.state, pod, changed)
+            changed = replace(changed, object=_strip_runtime_fields(changed.object, deleted=keeps_deletion))
+        return replay_pod_update(batch, self._fork.state, pod, changed)
 
-    def _note_stop(self, recorded: RecordedPod, group: str | None) -> None:
+    def _record_pod_stop(self, recorded: ReplayedPod, group: str | None) -> None:
         if recorded in self._stopped:
             return
         self._stopped.add(recorded)
         if recorded.life.preempted:
-            maker = _maker_of(recorded.key, self._record.manifest_at(recorded.manifest))
+            maker = _replacement_key(recorded.key, self._record.manifest_at(recorded.manifest))
             self._victims.setdefault(maker, {})[recorded.key] = recorded
         elif group is not None:
             self._last_member[group] = recorded.life
 
     def _delete_group(self, batch: Batch, key: str) -> None:
-        """A group stays for Pods which have ended only in the record.
+        """Delete a PodGroup. It stays while it has Pods that have ended only in the record.
 
         Spared Pods end as its last member did. If that was deleted, the job was cancelled, so all go.
         """
@@ -397,36 +403,38 @@ class RecordAgain(RequestsAgain):
         left = [
             each
             for name in (*members.pending, *members.bound)
-            for each in self._pods.named(name)
+            for each in self._pods.pods_with_key(name)
             if each in self._stopped
         ]
         for each in left:
             if last and (each.ends_like.preempted or (last.was_deleted and not each.ends_like.was_deleted)):
                 each.ends_like = last
-                self._pods.plan(each)
+                self._pods.schedule_next_step(each)
         if left:
             _delete_when_empty(batch, POD_GROUP, key)
         else:
             batch.remove(POD_GROUP, key)
 
 
-def _maker_of(key: str, pod: Mapping[str, Any]) -> str:
-    """What a Pod shares with its replacement: its controller and its index in a Job, or else its key."""
+def _replacement_key(key: str, pod: Mapping[str, Any]) -> str:
+    """Return the key that a Pod shares with its replacement: controller and Job index, or its own key."""
     owners = pod["metadata"].get("ownerReferences") or ()
     maker = next((each["uid"] for each in owners if each.get("controller") and each.get("uid")), key)
     labels = pod["metadata"].get("labels") or {}
     return f"{maker}/{labels.get(_JOB_INDEX, '')}"
 
 
-def _as_created(creation: ev.PodAdded, changed: ev.PodUpdated) -> ev.PodAdded:
+def _merge_into_creation(creation: ev.PodAdded, changed: ev.PodUpdated) -> ev.PodAdded:
     """`creation` with a change that came before the Pod had a node, such as the removal of a gate."""
     if changed.node is not None:
         return creation
-    manifest = creation.object if changed.object is UNSET else _as_requested(changed.object, deleted=False)
+    manifest = (
+        creation.object if changed.object is UNSET else _strip_runtime_fields(changed.object, deleted=False)
+    )
     return replace(creation, group=changed.group, object=manifest)
 
 
-def _as_requested(pod: msgspec.Raw, *, deleted: bool) -> msgspec.Raw:
+def _strip_runtime_fields(pod: msgspec.Raw, *, deleted: bool) -> msgspec.Raw:
     """The manifest without what its scheduler and its kubelet wrote. Its deletion stays if `deleted`."""
     manifest = msgspec.json.decode(pod)
     for field in ("phase", "startTime", "nominatedNodeName"):
@@ -437,7 +445,7 @@ def _as_requested(pod: msgspec.Raw, *, deleted: bool) -> msgspec.Raw:
 
 
 def _delete_when_empty(batch: Batch, kind: Kind, key: str) -> None:
-    """Delete a group so that only its members keep it. The fork has nothing that removes other finalizers."""
+    """Delete a group so that only its members block that. Nothing in a fork removes other finalizers."""
     group = existing_manifest(batch, kind, key)
     metadata = {**group["metadata"], "finalizers": [PROTECTION_FINALIZER] if kind is POD_GROUP else []}
     metadata.pop("deletionTimestamp", None)
@@ -445,14 +453,14 @@ def _delete_when_empty(batch: Batch, kind: Kind, key: str) -> None:
     batch.delete(kind, key)
 
 
-def _read_again(state: State, change: ev.ObjectObserved | ev.ObjectGone) -> list[ev.Payload]:
-    """What users did to an object that is only read. Statuses and Events tell of the record's own course."""
-    known = state.read_objects.get(change.kind, {}).get(change.key)
+def _replay_read_only_change(state: State, change: ev.ObjectObserved | ev.ObjectGone) -> list[ev.Payload]:
+    """Return the events for a user's change of a read-only object. Statuses and Events are dropped."""
+    existing = state.read_objects.get(change.kind, {}).get(change.key)
     if isinstance(change, ev.ObjectGone):
-        return [] if known is None else [change]
+        return [] if existing is None else [change]
     if change.kind in (KUBE_EVENT.name, POD_STATUS.name):
         return []
-    asked = {**msgspec.json.decode(change.object), "status": {}}
-    if known is not None and {**known.manifest, "status": {}} == asked:
+    requested = {**msgspec.json.decode(change.object), "status": {}}
+    if existing is not None and {**existing.manifest, "status": {}} == requested:
         return []
-    return [msgspec.structs.replace(change, object=msgspec.Raw(canonical_json(asked)))]
+    return [msgspec.structs.replace(change, object=msgspec.Raw(canonical_json(requested)))]

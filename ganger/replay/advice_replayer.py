@@ -8,7 +8,7 @@ from ganger.domain.log.events import Advised
 from ganger.domain.state.state import State
 
 
-class AdviceAgain:
+class AdviceReplayer:
     """Makes advice again on `state`, which the caller folds event by event.
 
     `advice` has that of the log with its positions. A recorder writes it in the order of the snapshots, so it
@@ -22,7 +22,7 @@ class AdviceAgain:
         self._next: tuple[int, Advised] | None = None
         self._made: dict[int, Advised | None] = {}
 
-    def look(self) -> None:
+    def replay_due(self) -> None:
         """Make the advice that was based on the current State. Call this before each event is folded."""
         while self._state.observed is not None:
             self._next = self._next or next(self._advice, None)
@@ -32,5 +32,5 @@ class AdviceAgain:
             self._made[position] = recompute_advice(self._state, advice)
 
     def take(self, position: int) -> Advised | None:
-        """What the advice at `position` should be; None if there should be none."""
+        """Pop the recomputed advice for `position`; None if there should be none."""
         return self._made.pop(position, None)

@@ -9,11 +9,11 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import TypeAlias
 
 from ganger.domain.gpus.cards import GpuNeed, Gpus
-from ganger.report.rows import Capacity, Health, JobRow, Period, lasting
+from ganger.report.rows import CapacityStep, GpuPeriod, JobRow, NodeHealth, steps_with_periods
 
 
-class Flow:
-    """Sources and sinks are numbers. Most changes need one step."""
+class MaxFlow:
+    """An incremental maximum flow. Sources and sinks are numbers. Most changes need one step."""
 
     def __init__(self) -> None:
         self._links = defaultdict[int, list[int]](list)
@@ -32,13 +32,13 @@ class Flow:
         return len(self._room) - 1
 
     def add_to_source(self, source: int, amount: int) -> None:
-        """`amount` can be negative, down to all that the source has. The same holds for a sink."""
+        """Add to a source's supply. As for a sink, `amount` can be negative, down to all that it has."""
         for sink in self._links[source] if amount < 0 else ():
             lacking = -amount - self._unsent.get(source, 0)
             if lacking <= 0:
                 break
             self._send(source, sink, -min(lacking, self._received[sink].get(source, 0)))
-        _add(self._unsent, source, amount)
+        _add_amount(self._unsent, source, amount)
 
     def add_to_sink(self, sink: int, amount: int) -> None:
         self._room[sink] += amount
@@ -47,14 +47,14 @@ class Flow:
             source, received = next(iter(self._received[sink].items()))
             self._send(source, sink, -min(received, -self._room[sink]))
 
-    def most(self) -> int:
+    def maximize(self) -> int:
         while self._unsent and self._all_room and self._augment():
             pass
         return self._total
 
     def _send(self, source: int, sink: int, amount: int) -> None:
-        _add(self._unsent, source, -amount)
-        _add(self._received[sink], source, amount)
+        _add_amount(self._unsent, source, -amount)
+        _add_amount(self._received[sink], source, amount)
         self._room[sink] -= amount
         self._all_room -= amount
         self._total += amount
@@ -70,7 +70,7 @@ class Flow:
                     continue
                 came_from[sink] = source
                 if self._room[sink]:
-                    self._send_along(sink, came_from, came_by)
+                    self._send_along_path(sink, came_from, came_by)
                     return True
                 for other in self._received[sink]:
                     if other not in came_by:
@@ -78,7 +78,7 @@ class Flow:
                         queue.append(other)
         return False
 
-    def _send_along(self, last: int, came_from: dict[int, int], came_by: dict[int, int | None]) -> None:
+    def _send_along_path(self, last: int, came_from: dict[int, int], came_by: dict[int, int | None]) -> None:
         moves, amount = [(came_from[last], last, 1)], self._room[last]
         while (sink := came_by[source := moves[-1][0]]) is not None:
             amount = min(amount, self._received[sink][source])
@@ -88,65 +88,68 @@ class Flow:
             self._send(source, sink, sign * amount)
 
 
-def _add(amounts: dict[int, int], key: int, amount: int) -> None:
+def _add_amount(amounts: dict[int, int], key: int, amount: int) -> None:
     if total := amounts.get(key, 0) + amount:
         amounts[key] = total
     else:
         amounts.pop(key, None)
 
 
-_Asks: TypeAlias = tuple[GpuNeed, ...]
+_JobNeeds: TypeAlias = tuple[GpuNeed, ...]
 _Sinks: TypeAlias = tuple[tuple[str, Gpus, int], ...]
-"""Of a node: for all its GPUs, or those of each resource, how many there are and the number of their sink."""
+"""A node's resources ("" for all its GPUs), each with its GPUs and the number of its sink."""
 
 
-def idle_time(
-    capacity: Sequence[Capacity], jobs: Sequence[JobRow], waiting: Iterable[JobRow], window: tuple[int, int]
+def idle_gpu_time(
+    capacity: Sequence[CapacityStep],
+    jobs: Sequence[JobRow],
+    waiting: Iterable[JobRow],
+    window: tuple[int, int],
 ) -> int:
-    """GPUs times microseconds. All `jobs` take GPUs, and only the `waiting` ones ask for them."""
-    sources: dict[_Asks, int] = {}
+    """Return idle GPUs times microseconds. All `jobs` take GPUs; only the `waiting` ones ask for them."""
+    sources: dict[_JobNeeds, int] = {}
     wanted, used = (
         defaultdict[int, list[tuple[int, Gpus]]](list),
-        defaultdict[int, list[tuple[Period, Gpus]]](list),
+        defaultdict[int, list[tuple[GpuPeriod, Gpus]]](list),
     )
     for job in waiting:
         for period in job.waiting:
-            for at, sign in _edges(period, window):
+            for at, sign in _edges_in_window(period, window):
                 wanted[at].append((sources.setdefault(job.asks, len(sources)), sign * period.gpus))
     if not wanted:
         return 0
     for job in jobs:
         for period in job.allocated:
-            for at, sign in _edges(period, window):
+            for at, sign in _edges_in_window(period, window):
                 used[at].append((period, sign * period.gpus))
-    flow, steps = Flow(), defaultdict[int, list[tuple[str, _Sinks]]](list)
-    reach = _Reach(list(sources), flow)
-    for step, period in lasting(capacity):
-        for at, _ in list(_edges(period, window))[:1]:
+    flow, steps = MaxFlow(), defaultdict[int, list[tuple[str, _Sinks]]](list)
+    reach = _NodeMatcher(list(sources), flow)
+    for step, period in steps_with_periods(capacity):
+        for at, _ in list(_edges_in_window(period, window))[:1]:
             steps[at].append((step.node, reach.sinks_of(step)))
 
     nodes, total, before = defaultdict[str, _Node](_Node), 0, window[0]
     for at in sorted({*wanted, *used, *steps}):
-        total, before = total + flow.most() * (at - before), at
+        total, before = total + flow.maximize() * (at - before), at
         for name, sinks in steps.get(at, ()):
-            nodes[name].change(flow, sinks, "", 0)
+            nodes[name].update_free_gpus(flow, sinks, "", 0)
         for period, gpus in used.get(at, ()):
             node = nodes[period.node]
-            node.change(flow, node.sinks, period.resource, gpus)
+            node.update_free_gpus(flow, node.sinks, period.resource, gpus)
         for source, gpus in wanted.get(at, ()):
             flow.add_to_source(source, gpus)
     return total
 
 
-def _edges(period: Period, window: tuple[int, int]) -> tuple[tuple[int, int], ...]:
-    """When its part in `window` begins and ends, with 1 and -1."""
+def _edges_in_window(period: GpuPeriod, window: tuple[int, int]) -> tuple[tuple[int, int], ...]:
+    """Return when the part of `period` in `window` begins and ends, with 1 and -1."""
     begin = max(period.begin, window[0])
     end = window[1] if period.end is None else min(period.end, window[1])
     return ((begin, 1), (end, -1)) if begin < end else ()
 
 
 class _Node:
-    """Gives its free GPUs to its sinks. Its Pods can have more than it offers, if it has lost GPUs."""
+    """A node that gives its free GPUs to its sinks. After losing GPUs, it can have fewer than are used."""
 
     __slots__ = ("_used", "sinks")
 
@@ -154,24 +157,24 @@ class _Node:
         self.sinks: _Sinks = ()
         self._used: defaultdict[str, Gpus] = defaultdict(int)
 
-    def change(self, flow: Flow, sinks: _Sinks, resource: str, more_used: Gpus) -> None:
-        before = self._free()
+    def update_free_gpus(self, flow: MaxFlow, sinks: _Sinks, resource: str, more_used: Gpus) -> None:
+        before = self._free_gpus_by_sink()
         self.sinks = sinks
         for key in {"", resource}:
             self._used[key] += more_used
-        for sink, gpus in self._free():
+        for sink, gpus in self._free_gpus_by_sink():
             flow.add_to_sink(sink, gpus)
         for sink, gpus in before:
             flow.add_to_sink(sink, -gpus)
 
-    def _free(self) -> list[tuple[int, Gpus]]:
+    def _free_gpus_by_sink(self) -> list[tuple[int, Gpus]]:
         return [(sink, gpus - self._used[key]) for key, gpus, sink in self.sinks if gpus > self._used[key]]
 
 
-class _Reach:
-    """Which of the `sources` could use a node. Equal nodes are looked at once."""
+class _NodeMatcher:
+    """Finds the `sources` that could use a node. Equal nodes are matched once."""
 
-    def __init__(self, sources: Sequence[_Asks], flow: Flow) -> None:
+    def __init__(self, sources: Sequence[_JobNeeds], flow: MaxFlow) -> None:
         self._flow = flow
         self._sinks: dict[tuple[int, ...], int] = {}
         self._known: dict[object, _Sinks] = {}
@@ -181,8 +184,8 @@ class _Reach:
                 self._by_label[need.node_selector[0] if need.node_selector else None].append((source, need))
         self._names_nodes = any(need.selects_by_node_name for asks in sources for need in asks)
 
-    def sinks_of(self, step: Capacity) -> _Sinks:
-        if step.health is not Health.SCHEDULABLE or not step.gpus:
+    def sinks_of(self, step: CapacityStep) -> _Sinks:
+        if step.health is not NodeHealth.SCHEDULABLE or not step.gpus:
             return ()
         kind = (
             self._names_nodes and step.node,
@@ -193,10 +196,10 @@ class _Reach:
             step.by_resource,
         )
         if kind not in self._known:
-            self._known[kind] = tuple(self._find(step))
+            self._known[kind] = tuple(self._match_sinks(step))
         return self._known[kind]
 
-    def _find(self, step: Capacity) -> Iterator[tuple[str, Gpus, int]]:
+    def _match_sinks(self, step: CapacityStep) -> Iterator[tuple[str, Gpus, int]]:
         labels, offers = dict(step.labels), dict(step.offers)
         near = (each for label in (None, *step.labels) for each in self._by_label.get(label, ()))
         met = [

@@ -23,8 +23,8 @@ from ganger.domain.workloads.validation.batch_rules import (
 )
 from ganger.domain.workloads.validation.manifest_faults import manifest_warnings, raise_if_invalid
 from ganger.domain.workloads.validation.updates import validate_update
-from ganger.whatif.applied_gangs import apply_gang, is_gang
-from ganger.whatif.manifest_checks import check_manifest
+from ganger.whatif.applied_gangs import apply_pod_group, is_third_party_pod_group
+from ganger.whatif.manifest_checks import validate_submitted_manifest
 from ganger.whatif.unknown_kinds import is_unknown_job
 from ganger.why.trial.editing import read_kind_edit_events, read_kind_for, ref_of
 from ganger.why.trial.trial import Trial
@@ -32,7 +32,7 @@ from ganger.worker.batch import RequestOutcome
 from ganger.worker.cluster import Cluster
 
 
-def apply_any(
+def apply_to_fork(
     cluster: Cluster, manifests: Sequence[dict[str, Any]], accepted: Container[str] = ()
 ) -> list[RequestOutcome]:
     """Apply `manifests` to a fork, also those of kinds that are only read. Raises a Refused.
@@ -45,20 +45,28 @@ def apply_any(
     manifests = [each for each in manifests if not is_job_kind_manifest(each)]
     numbers, readers = count(), readers_in(cluster.state)
     named = [
-        _with_name(cluster.state, each, numbers) for each in manifests if not is_unknown_job(each, readers)
+        _with_generated_name(cluster.state, each, numbers)
+        for each in manifests
+        if not is_unknown_job(each, readers)
     ]
     for manifest in named:
-        check_manifest(manifest, readers, is_accepted=_subject_of(manifest) in accepted)
-    _check_namespaces(cluster.state, named)
-    named = [_as_stored(cluster, each) for each in named]
+        validate_submitted_manifest(manifest, readers, is_accepted=_subject_of(manifest) in accepted)
+    _validate_namespaces(cluster.state, named)
+    named = [_with_server_defaults(cluster, each) for each in named]
     outcomes = cluster.apply(
-        [each for each in named if read_kind_for(each, readers) is None and not is_gang(each)]
+        [
+            each
+            for each in named
+            if read_kind_for(each, readers) is None and not is_third_party_pod_group(each)
+        ]
     )
     for manifest in named:
-        if is_gang(manifest):
-            outcomes.append(apply_gang(cluster, manifest))
+        if is_third_party_pod_group(manifest):
+            outcomes.append(apply_pod_group(cluster, manifest))
         elif (declared := read_kind_for(manifest, readers)) is not None:
-            outcomes.append(_apply_read(cluster, declared, manifest, _subject_of(manifest) in accepted))
+            outcomes.append(
+                _apply_read_only_kind(cluster, declared, manifest, _subject_of(manifest) in accepted)
+            )
     return outcomes
 
 
@@ -67,7 +75,7 @@ def _subject_of(manifest: dict[str, Any]) -> str:
     return f"{manifest.get('kind')}/{metadata.get('namespace')}/{metadata.get('name')}"
 
 
-def _with_name(state: State, manifest: dict[str, Any], numbers: Iterator[int]) -> dict[str, Any]:
+def _with_generated_name(state: State, manifest: dict[str, Any], numbers: Iterator[int]) -> dict[str, Any]:
     """`manifest` with a free name for its `generateName`. The same change gets the same names."""
     metadata = manifest.get("metadata")
     if not isinstance(metadata, dict) or metadata.get("name"):
@@ -82,7 +90,7 @@ def _with_name(state: State, manifest: dict[str, Any], numbers: Iterator[int]) -
     return {**manifest, "metadata": {**metadata, "name": name}}
 
 
-def _check_namespaces(state: State, manifests: Sequence[dict[str, Any]]) -> None:
+def _validate_namespaces(state: State, manifests: Sequence[dict[str, Any]]) -> None:
     """Raise BadRequest for a job or a Pod in a namespace that the cluster is known to lack."""
     known = set(state.other_objects.get(NAMESPACE.name, ()))
     if not known or not has_listed_all(state, NAMESPACE) or lacks_other_namespaces(state, for_certain=True):
@@ -103,10 +111,10 @@ def _namespace_of(manifest: dict[str, Any]) -> str:
     return str(manifest["metadata"].get("namespace") or DEFAULT_NAMESPACE)
 
 
-def _as_stored(cluster: Cluster, manifest: dict[str, Any]) -> dict[str, Any]:
-    """With what an API server adds, and `kubectl apply` leaves in place.
+def _with_server_defaults(cluster: Cluster, manifest: dict[str, Any]) -> dict[str, Any]:
+    """Return `manifest` with the fields that an API server adds, and `kubectl apply` leaves in place.
 
-    A new Job without labels gets those of its template. A Pod that exists keeps its tolerations.
+    A new Job without labels gets those of its template. A Pod that exists retains its tolerations.
     """
     state, kind = cluster.state, qualified_kind(manifest)
     if kind not in ("Job.batch", POD.name):
@@ -132,23 +140,25 @@ def _as_stored(cluster: Cluster, manifest: dict[str, Any]) -> dict[str, Any]:
     )
 
 
-def _apply_read(
+def _apply_read_only_kind(
     cluster: Cluster, declared: ReadKind, manifest: dict[str, Any], is_accepted: bool
 ) -> RequestOutcome:
     state, key = cluster.state, ref_of(declared, manifest).key
-    known = state.read_objects.get(declared.name, {}).get(key)
+    existing = state.read_objects.get(declared.name, {}).get(key)
     if declared.kind.group == "batch":
-        raise_if_invalid(manifest, cron_time_zone_faults(manifest, {} if known is None else known.manifest))
+        raise_if_invalid(
+            manifest, cron_time_zone_faults(manifest, {} if existing is None else existing.manifest)
+        )
     minor = 0 if state.observed is None else state.observed.minor
     wanted, warnings = (
         (manifest, [])
-        if known is None or is_accepted
-        else validate_update(declared, manifest, known.manifest, minor)
+        if existing is None or is_accepted
+        else validate_update(declared, manifest, existing.manifest, minor)
     )
     uid = Trial(cluster, state, cluster.clock.now()).new_uid()
     cluster.append(
         read_kind_edit_events(state, cluster.manifests_at, declared, PutObject(wanted), uid), actor=USER
     )
-    change: Change = "created" if known is None else "configured"
+    change: Change = "created" if existing is None else "configured"
     ignored = manifest_warnings(manifest, readers_in(state))
     return RequestOutcome(declared.kind, key, change, manifest, (*warnings, *ignored))

@@ -1,7 +1,7 @@
-"""Which run of which job each Pod, group and object is a *member* of.
+"""Assigns each Pod, group and object, as a *member*, to one run of one job.
 
-A member is filed when it is first seen, by the rules of `job_of`. Objects arrive in any order, so a member is
-filed again when its group or an owner arrives later. A job that loses its last member in that way never was
+A member is assigned when it is first seen, by the rules of `job_of`. Objects arrive in any order, so a member
+is reassigned when its group or an owner arrives later. A job that loses its last member in that way never was
 one, and leaves its past to the other job.
 """
 
@@ -21,31 +21,31 @@ from ganger.domain.workloads.jobs.owners import Maker
 from ganger.domain.workloads.jobs.ownership import OwnerChains
 from ganger.domain.workloads.jobs.registry import REPEATING_KINDS
 from ganger.domain.workloads.other_kinds import is_job_kind
-from ganger.report.parts import Part
+from ganger.report.job_parts import TrackedPart
 from ganger.report.pod_life import ON_NODE, PodLife
 from ganger.report.tracked_job import TrackedJob
 
-REPEATING: Final = REPEATING_KINDS | ({"CronWorkflow", "ScheduledSparkApplication", "ScaledJob"})
+JOB_CREATOR_KINDS: Final = REPEATING_KINDS | ({"CronWorkflow", "ScheduledSparkApplication", "ScaledJob"})
 """The kinds whose objects only make jobs. Each of those is a run of its own."""
 
 
 class OpenJobs(msgspec.Struct):
-    """By their ids. `unsettled` are the ids of those that events with the last time have changed."""
+    """The open jobs, by id. `unsettled` has the ids of those that the events of the last time changed."""
 
     jobs: dict[str, TrackedJob] = {}
     unsettled: dict[str, None] = {}
     last_id: int = 0
 
 
-class Filing:
-    """Changes `kept`. `job_of` has the job of each member, by its subject."""
+class JobIndex:
+    """An index over `open_jobs`, which it changes. `job_of` has the job of each member, by its subject."""
 
-    def __init__(self, state: State, kept: OpenJobs) -> None:
-        self._state, self._kept = state, kept
-        self.job_of = {each: job for job in kept.jobs.values() for each in (*job.pods, *job.parts)}
+    def __init__(self, state: State, open_jobs: OpenJobs) -> None:
+        self._state, self._kept = state, open_jobs
+        self.job_of = {each: job for job in open_jobs.jobs.values() for each in (*job.pods, *job.parts)}
         self._named: dict[str, list[TrackedJob]] = {}
         self._awaiting: dict[str, list[TrackedJob]] = {}
-        for job in kept.jobs.values():
+        for job in open_jobs.jobs.values():
             self._named.setdefault(job.subject, []).append(job)
             for pod in job.awaited:
                 self._awaiting.setdefault(pod, []).append(job)
@@ -54,13 +54,13 @@ class Filing:
     def jobs(self) -> Iterable[TrackedJob]:
         return self._kept.jobs.values()
 
-    def touch(self, job: TrackedJob, at: int) -> None:
+    def mark_changed(self, job: TrackedJob, at: int) -> None:
         self._kept.unsettled[job.id] = None
         if at > job.changed:
             job.changed = at
 
-    def job_for(self, subject: str, maker: Maker) -> TrackedJob:
-        """The job of a member. That of the object of a job has itself as its `maker`."""
+    def find_or_create_job(self, subject: str, maker: Maker) -> TrackedJob:
+        """Return the job of a member. For the object of a job, `maker` is that object itself."""
         if not (maker.owners or maker.labels):
             return self._job_without_owner(subject)
         namespace, unseen = subject.split("/")[1], list[str]()
@@ -77,12 +77,12 @@ class Filing:
                 return None
             return self.job_of[pod].pods[pod].maker
 
-        node = OwnerChains(namespace, partial(self._object, namespace), maker_of).owning_job(maker)
+        node = OwnerChains(namespace, partial(self._find_job_object, namespace), maker_of).owning_job(maker)
         if node is None:
             job = self._job_without_owner(subject)
         else:
             *below, top = node.owner_chain
-            run = below[-1] if below and top.ref.kind in REPEATING else top
+            run = below[-1] if below and top.ref.kind in JOB_CREATOR_KINDS else top
             job = self._job_named(f"{run.ref.kind}/{namespace}/{run.ref.name}", run.owner.uid)
             if run is not top and top.read is not None:
                 job.labels = (top.read.manifest["metadata"].get("labels") or {}) | job.labels
@@ -100,13 +100,13 @@ class Filing:
         root = root_group_of(state, record) or record
         return self.job_of.get(root.subject) or self._job_named(root.subject, root.uid)
 
-    def _object(self, namespace: str, named: tuple[str, str]) -> ReadObject | None:
+    def _find_job_object(self, namespace: str, named: tuple[str, str]) -> ReadObject | None:
         kind, name = named
         found = self._state.read_objects.get(kind, {}).get(f"{namespace}/{name}")
         return found if found is not None and is_job_kind(kind) else None
 
     def _job_named(self, subject: str, uid: str) -> TrackedJob:
-        """With another uid, a name is that of another job."""
+        """Return the job with this name and uid, or a new one: another uid means another job."""
         for job in reversed(self._named.get(subject, ())):
             if job.uid == uid or not uid or not (job.uid or job.is_deleted):
                 job.uid = job.uid or uid
@@ -120,62 +120,62 @@ class Filing:
         self._named.setdefault(subject, []).append(job)
         return job
 
-    def file(self, subject: str, member: PodLife | Part, job: TrackedJob) -> None:
+    def add_member(self, subject: str, member: PodLife | TrackedPart, job: TrackedJob) -> None:
         self.job_of[subject] = job
-        job.add(subject, member)
+        job.add_member(subject, member)
         latest = member.released or member.bound if isinstance(member, PodLife) else None
-        self.touch(job, latest or member.created)
+        self.mark_changed(job, latest or member.created)
         if self._awaiting:
             for early in sorted(self._awaiting.pop(subject, ()), key=attrgetter("id")):
                 early.awaited = tuple(each for each in early.awaited if each != subject)
                 for each in (*early.parts, *early.pods):
-                    self.file_again(each)
+                    self.reassign_member(each)
 
-    def file_again(self, subject: str, new: TrackedJob | None = None) -> None:
+    def reassign_member(self, subject: str, new: TrackedJob | None = None) -> None:
         if (old := self.job_of.get(subject)) is None:
             return
         member = old.pods.get(subject) or old.parts[subject]
-        new = new or self.job_for(subject, member.maker)
+        new = new or self.find_or_create_job(subject, member.maker)
         if new is old:
             return
-        self._take_out(subject, old, 0)
-        if isinstance(member, Part):
+        self._remove_member(subject, old, 0)
+        if isinstance(member, TrackedPart):
             member.is_top = False
-        self.file(subject, member, new)
-        self.touch(new, old.changed)
+        self.add_member(subject, member, new)
+        self.mark_changed(new, old.changed)
         new.labels, new.asks = old.labels | new.labels, tuple(dict.fromkeys(new.asks + old.asks))
         if not (old.pods or old.parts):
-            new.accounts.take_over(old.accounts)
+            new.accounts.merge_from(old.accounts)
             new.is_service |= old.is_service
             new.is_old_service |= old.is_old_service
             self._kept.unsettled.pop(old.id)
-            self.forget(old)
+            self.remove_job(old)
 
-    def gather(self, subject: str, uid: str, job: TrackedJob) -> None:
-        """The object `subject` has come. What was filed under its name before belongs to its `job`."""
+    def adopt_early_members(self, subject: str, uid: str, job: TrackedJob) -> None:
+        """Move to `job` the members that were assigned to the name `subject` before that object arrived."""
         for early in [each for each in self._named.get(subject, ()) if each.uid in ("", uid)]:
             for member in (*early.parts, *early.pods):
-                self.file_again(member, job)
+                self.reassign_member(member, job)
 
     def end_run(self, job: TrackedJob, at: int) -> None:
-        """A service is scaled to zero. Its Pods stay with this run, and its parts wait for the next one."""
+        """End the run of a service scaled to zero. Its Pods stay with it; its parts go to the next run."""
         self._settle_start(job)
         following, job.is_deleted = self._new_job(job.subject, job.uid), True
         following.labels = job.labels
         for subject, part in list(job.parts.items()):
-            self._take_out(subject, job, at)
+            self._remove_member(subject, job, at)
             part.is_standing, part.admitted = True, 0
-            self.file(subject, part, following)
+            self.add_member(subject, part, following)
 
-    def gone(self, subject: str, at: int) -> None:
+    def on_member_deleted(self, subject: str, at: int) -> None:
         if (job := self.job_of.get(subject)) is None:
             return
         self._settle_start(job)
         pod = job.pods.get(subject)
         if pod is None and job.parts[subject].is_top:
             job.is_deleted = True
-            job.note_run()
-        self._take_out(subject, job, at)
+            job.infer_start_from_status()
+        self._remove_member(subject, job, at)
         if pod is not None:
             if pod.stage == ON_NODE:
                 pod.released = at
@@ -183,17 +183,17 @@ class Filing:
             job.accounts.add_pod(pod)
 
     def _settle_start(self, job: TrackedJob) -> None:
-        """It may have started at this very time, with a member that is about to go."""
+        """Settle `job` now: it may have started at this very time, with a member that is about to go."""
         if (job.life.started is None or job.counts.undated) and job.id in self._kept.unsettled:
             job.settle()
 
-    def _take_out(self, subject: str, job: TrackedJob, at: int) -> None:
+    def _remove_member(self, subject: str, job: TrackedJob, at: int) -> None:
         del self.job_of[subject]
         if job.parts.pop(subject, None) is None:
             job.counts.add(job.pods.pop(subject), -1)
-        self.touch(job, at)
+        self.mark_changed(job, at)
 
-    def forget(self, job: TrackedJob) -> None:
+    def remove_job(self, job: TrackedJob) -> None:
         del self._kept.jobs[job.id]
         for subject in (*job.pods, *job.parts):
             del self.job_of[subject]

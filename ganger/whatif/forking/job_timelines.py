@@ -1,4 +1,4 @@
-"""The course of a fork over time: when its jobs wait and run, and what is in use."""
+"""The timeline of a fork: when its jobs wait and run, and which resources are in use."""
 
 from bisect import bisect_right
 from collections import Counter
@@ -9,7 +9,7 @@ from ganger.domain.kube.times import rfc3339_micro
 from ganger.domain.log.events import Event, PodEvicted
 from ganger.domain.state.state import State
 from ganger.domain.state.totals import Totals, totals_of
-from ganger.history.timeline import ResourceInTime, resources_in
+from ganger.history.timeline import ResourceInTime, resource_amounts_in
 from ganger.whatif.forking.forks import Fork
 from ganger.whatif.forking.outcomes import WhatIfPart
 from ganger.why.counterfactuals.goal import StartGoal
@@ -42,8 +42,8 @@ class StartInFork(WhatIfPart, frozen=True, kw_only=True):
     pending_pods: int
 
 
-class CourseRecorder:
-    """Records the course of `fork`.
+class TimelineRecorder:
+    """Records when the jobs of `fork` wait and run, and which resources are in use.
 
     `start` is when it reached `goal`. `active` are the jobs that wait or run now, and `turns` has for each
     job the times at which that changed.
@@ -60,21 +60,20 @@ class CourseRecorder:
         self.turns: dict[str, list[tuple[int, Activity | None]]] = {}
         fork.cluster.listen(self._count_victims)
 
-    def record(self) -> None:
+    def record_state(self) -> None:
         """Record the State. Call this each time before the clock moves on."""
         state, now = self._fork.state, self._fork.clock.now()
         self._totals.append((now, totals_of(state)))
-        active = _activities(state)
+        active = _activity_by_job(state)
         for job in self.active | active:
             if active.get(job) != self.active.get(job):
                 self.turns.setdefault(job, []).append((now, active.get(job)))
         self.active = active
         if self.start is None and self._goal.is_reached(state):
-            pods, pending = _pods_of(state, self._goal)
+            pods, pending = _bound_and_pending_counts(state, self._goal)
             self.start = StartInFork(after_us=now - self._begin, pods=pods, pending_pods=pending)
 
-    def of(self, job: str) -> JobCourse:
-        """The course of `job` so far."""
+    def job_timeline(self, job: str) -> JobCourse:
         turns, now = self.turns.get(job, []), self._fork.clock.now()
         ends = [*(time for time, _ in turns[1:]), None]
         spans = [(state, begin, end) for (begin, state), end in zip(turns, ends, strict=False) if state]
@@ -93,7 +92,7 @@ class CourseRecorder:
     def resources_at(self, time: int, wanted: str) -> dict[str, ResourceInTime]:
         """The offered resources and `wanted` at `time`, which is not before the first record."""
         _, totals = self._totals[bisect_right(self._totals, time, key=lambda each: each[0]) - 1]
-        return resources_in(totals, [wanted])
+        return resource_amounts_in(totals, [wanted])
 
     def _count_victims(self, state: State, events: Iterable[Event]) -> None:
         for event in events:
@@ -102,19 +101,18 @@ class CourseRecorder:
                 self._preempted[f"Pod/{pod}" if group is None else state.forest.entity_name(group)] += 1
 
 
-def _activities(state: State) -> dict[str, Activity]:
-    found: dict[str, Activity] = dict.fromkeys(state.queue.entities, "waits")
+def _activity_by_job(state: State) -> dict[str, Activity]:
+    activities: dict[str, Activity] = dict.fromkeys(state.queue.entities, "waits")
     for group, members in state.members.items():
         if members.bound:
-            found[state.forest.entity_name(group)] = "runs"
+            activities[state.forest.entity_name(group)] = "runs"
     for pod in state.pods.values():
         if pod.group is None and pod.bound_to is not None and not pod.terminal:
-            found[pod.subject] = "runs"
-    return found
+            activities[pod.subject] = "runs"
+    return activities
 
 
-def _pods_of(state: State, goal: StartGoal) -> tuple[int, int]:
-    """How many Pods of an object that has started are on nodes, and how many are pending."""
+def _bound_and_pending_counts(state: State, goal: StartGoal) -> tuple[int, int]:
     if goal.kind == "Pod":
         return 1, 0
     members = [state.members_of(leaf) for leaf in state.leaves_of(goal.kind, goal.key)]

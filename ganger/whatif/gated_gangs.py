@@ -1,4 +1,4 @@
-"""Gangs that another system holds: a simulation shows whether there is room for them, and no more."""
+"""Gangs that another system gates: a simulation shows only whether there is room for them."""
 
 from collections.abc import Container, Iterator
 from itertools import islice
@@ -10,8 +10,7 @@ from ganger.why.trial.dry_run_scheduler import DryRunScheduler
 from ganger.why.trial.unknown_room import unknown_room_reason
 from ganger.why.waiting.observed_queue import gated_gangs
 
-_MOST: Final = 100
-"""No more of them are judged."""
+_MAX_GANGS: Final = 100
 
 
 class HeldOutcome(WhatIfPart, frozen=True, kw_only=True):
@@ -34,17 +33,17 @@ class HeldOutcome(WhatIfPart, frozen=True, kw_only=True):
         return bool(self.room) != bool(self.room_without) or bool(self.unknown) != bool(self.unknown_without)
 
 
-def held_outcomes(without: Fork, changed: Fork, judged: Container[str] = ()) -> Iterator[HeldOutcome]:
-    """The gangs that are held in both forks, by name, but for those whose admission is `judged`."""
+def gated_gang_outcomes(without: Fork, changed: Fork, judged: Container[str] = ()) -> Iterator[HeldOutcome]:
+    """Yield the gangs that are gated in both forks, by name, except those whose admission is `judged`."""
     held = (
         gang
         for gang in gated_gangs(changed.cluster, changed.state)
         if without.state.group_of(gang.group.subject) is not None and gang.group.subject not in judged
     )
-    for gang in islice(held, _MOST):
+    for gang in islice(held, _MAX_GANGS):
         subject = gang.group.subject
-        room_without, unknown_without = _room(without, subject)
-        room, unknown = _room(changed, subject)
+        room_without, unknown_without = _describe_room(without, subject)
+        room, unknown = _describe_room(changed, subject)
         yield HeldOutcome(
             group=subject,
             system=gang.system.system,
@@ -55,11 +54,11 @@ def held_outcomes(without: Fork, changed: Fork, judged: Container[str] = ()) -> 
         )
 
 
-def _room(fork: Fork, subject: str) -> tuple[str, str]:
-    """The `room` for a group, and why that is `unknown`."""
+def _describe_room(fork: Fork, subject: str) -> tuple[str, str]:
+    """Return two texts: where the group's Pods fit, and why that is unknown. Each may be empty."""
     group = fork.state.group_of(subject)
     assert group is not None
-    asked = DryRunScheduler(fork.cluster, subject, fork.clock.now(), admitted=True)
-    opinion = asked.opinion_on(fork.state)
+    scheduler = DryRunScheduler(fork.cluster, subject, fork.clock.now(), admitted=True)
+    opinion = scheduler.opinion_on(fork.state)
     unknown = unknown_room_reason(fork.cluster, fork.state, group, opinion)
     return "" if unknown or opinion is None or opinion.refuses else opinion.room_text, unknown

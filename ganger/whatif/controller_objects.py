@@ -24,8 +24,8 @@ from ganger.why.trial.admitted_gangs import QueueAdditions
 from ganger.why.trial.as_observed import observed_events_for
 
 
-class MadeObjects(NamedTuple):
-    """`doubt` is a clause on what is not known of them. `findings` are those about Volcano or KAI.
+class ControllerObjects(NamedTuple):
+    """The objects created for a job. `doubt` is a clause on unknowns; `findings` are about Volcano or KAI.
 
     If one of these needs a change, `blocked` is the job with its objects, which must stay out of the fork.
     """
@@ -36,19 +36,19 @@ class MadeObjects(NamedTuple):
     blocked: Case | None = None
 
 
-def objects_of_job(
+def simulate_job_controller(
     case: Case,
     written: Mapping[str, Any] | None,
     roles: Sequence[PodRole],
     needed: int,
     placings: Mapping[str, QueueAdditions] | None,
-) -> MadeObjects:
-    """`written` is the job as its user wrote it, with the fields that a log does not keep."""
-    made = plan_new_pods(case, roles, placings)
+) -> ControllerObjects:
+    """Return a job's new Pods and groups. `written` is its manifest, with the fields that a log drops."""
+    planned = plan_new_pods(case, roles, placings)
     top = case.job.parts[0] if case.job.parts else None
-    pods = [json.decode(each.object) for each in made.events if isinstance(each, PodAdded)]
-    if not pods or made.group is not None or top is None or top.manifest is None:
-        return MadeObjects(made.events, made.reason)
+    pods = [json.decode(each.object) for each in planned.events if isinstance(each, PodAdded)]
+    if not pods or planned.group is not None or top is None or top.manifest is None:
+        return ControllerObjects(planned.events, planned.reason)
     job = {**(written or top.manifest)}
     job["metadata"] = job["metadata"] | {"name": top.ref.name, "namespace": top.ref.namespace, "uid": top.uid}
     groups: list[Manifest] = []
@@ -56,12 +56,12 @@ def objects_of_job(
         *groups, group = own.objects
         groups.append({**group, "spec": {**group["spec"], "priority": pods[0]["spec"]["priority"]}})
         pods = [{**pod, "spec": {**pod["spec"], **own.pod_spec}} for pod in pods]
-    before = [each for each in made.events if not isinstance(each, PodAdded)]
-    found = with_pods(case, job, pods, needed, before=before, groups=groups)
-    return found._replace(doubt=made.reason or found.doubt)
+    before = [each for each in planned.events if not isinstance(each, PodAdded)]
+    found = objects_for_pods(case, job, pods, needed, before=before, groups=groups)
+    return found._replace(doubt=planned.reason or found.doubt)
 
 
-def with_pods(
+def objects_for_pods(
     case: Case,
     job: Mapping[str, Any],
     pods: Sequence[Manifest],
@@ -69,11 +69,11 @@ def with_pods(
     *,
     before: Sequence[Payload] = (),
     groups: Sequence[Manifest] = (),
-) -> MadeObjects:
+) -> ControllerObjects:
     """The events `before`, and then those of `groups`, of the group that a scheduler adds, and of `pods`."""
-    state, known = case.state, [] if case.ref.kind == POD.name else [job]
+    state, owners = case.state, [] if case.ref.kind == POD.name else [job]
     if state.observed is None:  # no other scheduler runs in a simulated cluster
-        return MadeObjects([*before, *observed_events_for(case.trial(), [*groups, *pods], known)])
+        return ControllerObjects([*before, *observed_events_for(case.trial(), [*groups, *pods], owners)])
     try:
         gang = make_pod_group(job, pods, needed, state.priority_classes)
     except ValueError as error:
@@ -84,20 +84,20 @@ def with_pods(
     events: list[Payload] = []
     findings: list[Finding] = []
     for objects in steps if is_checked and steps[0] != steps[1] else steps[:1]:
-        events = [*before, *observed_events_for(case.trial(), [*groups, *objects, *gang.pods], known)]
+        events = [*before, *observed_events_for(case.trial(), [*groups, *objects, *gang.pods], owners)]
         if is_checked:
             after = case.on_trial(case.trial().assume(events))
-            findings = [each for each in findings_of(after) if _is_about_start(each)]
+            findings = [each for each in findings_of(after) if _affects_queue_or_scheduling(each)]
             if any(each.needs_change for each in findings):
-                return MadeObjects((), gang.doubt, findings, after)
-    return MadeObjects(events, gang.doubt, findings)
+                return ControllerObjects((), gang.doubt, findings, after)
+    return ControllerObjects(events, gang.doubt, findings)
 
 
-def stops_or_doubts(finding: Finding) -> bool:
-    """Whether `finding` needs a change or says what ganger cannot tell. That no cause was found does not."""
+def blocks_or_is_unknown(finding: Finding) -> bool:
+    """Return True if `finding` needs a change or is "cannot tell". False for "no cause was found"."""
     is_told = finding.needs_change or finding.status is Effect.UNKNOWN
     return is_told and finding.topic is not Topic.NO_CAUSE
 
 
-def _is_about_start(finding: Finding) -> bool:
-    return finding.stage in (Stage.QUEUE, Stage.SCHEDULING) and stops_or_doubts(finding)
+def _affects_queue_or_scheduling(finding: Finding) -> bool:
+    return finding.stage in (Stage.QUEUE, Stage.SCHEDULING) and blocks_or_is_unknown(finding)

@@ -1,4 +1,4 @@
-"""Makes the requests of a log again, in a fork with other events.
+"""Replays the requests of a log in a fork with other events.
 
 Requests of users and changes from outside are made again at the same times. Decisions of the scheduler and
 actions of simulated nodes and controllers are left out, since the fork has its own.
@@ -31,7 +31,7 @@ from ganger.worker.object_views import record_of
 _Update = TypeVar("_Update", bound=ev.Updated)
 
 
-class RequestsAgain:
+class RequestReplayer:
     """The requests to `parent` from the beginning of `fork` up to position `until`, in the order of the log.
 
     `made` has the positions of those that were made. Others were no longer possible, such as changes of a
@@ -40,7 +40,7 @@ class RequestsAgain:
 
     def __init__(self, parent: Cluster, fork: Cluster, until: int) -> None:
         self._fork = fork
-        self._events = _asked(parent.log, fork.position, until)
+        self._events = _request_events(parent.log, fork.position, until)
         self._next = next(self._events, None)
         self.made: set[int] = set()
 
@@ -55,32 +55,32 @@ class RequestsAgain:
         return None if self._next is None else self._next.position
 
     @property
-    def without_end(self) -> list[str]:
+    def pods_without_end(self) -> list[str]:
         """The keys of Pods which go on running in the fork because a record does not have their run time."""
         return []
 
-    def repeat(self) -> None:
+    def replay_next(self) -> None:
         """Make the next request, if there is one."""
         stored = self._next
         if stored is None:
             return
         self._next = next(self._events, None)
         batch = self._fork.new_batch()
-        if self._make(batch, EVENT_READER.decode_event(stored.type, stored.line)):
+        if self._replay_event(batch, EVENT_READER.decode_event(stored.type, stored.line)):
             self.made.add(stored.position)
         if batch.payloads:
             self._fork.append(batch.payloads, actor=decode_line(stored.line).actor)
 
-    def _make(self, batch: Batch, event: ev.Event) -> bool:
-        return _ask(batch, self._fork.state, event.payload)
+    def _replay_event(self, batch: Batch, event: ev.Event) -> bool:
+        return _add_request_to_batch(batch, self._fork.state, event.payload)
 
 
-def _asked(log: EventLog, after: int, until: int) -> Iterator[StoredEvent]:
+def _request_events(log: EventLog, after: int, until: int) -> Iterator[StoredEvent]:
     own = (SCHEDULER, kubelet.ACTOR, podgc.ACTOR, manager.ACTOR)
     return (stored for stored in log.read(after, until) if decode_line(stored.line).actor not in own)
 
 
-def _ask(batch: Batch, state: State, payload: Payload) -> bool:
+def _add_request_to_batch(batch: Batch, state: State, payload: Payload) -> bool:
     """Put the request in `payload` into `batch`; False if it is not possible in `state`."""
     match payload:
         case ev.SchedulerConfigured():
@@ -92,17 +92,17 @@ def _ask(batch: Batch, state: State, payload: Payload) -> bool:
             batch.payloads.append(payload)
             return True
         case ev.PodUpdated() | ev.Updated() if payload.deletion is not None:
-            return _delete(batch, state, payload, payload.deletion.grace)
+            return _replay_deletion(batch, state, payload, payload.deletion.grace)
         case ev.PodDeleted() | ev.Deleted():
-            return _delete(batch, state, payload, None)
+            return _replay_deletion(batch, state, payload, None)
         case ev.PodUpdated():
             pod = state.pods.get(payload.key)
-            return pod is not None and update_pod(batch, state, pod, payload)
+            return pod is not None and replay_pod_update(batch, state, pod, payload)
         case ev.Updated():
             record = record_of(state, ev.kind_of(payload), payload.key)
-            if record is None or record.uid != _uid_in(payload.object):
+            if record is None or record.uid != _manifest_uid(payload.object):
                 return False
-            batch.payloads.append(_with_own_allocation(batch, payload))
+            batch.payloads.append(_with_fork_allocation(batch, payload))
             return True
         case ev.BindingFailed():
             pod = state.pods.get(payload.pod)
@@ -118,21 +118,21 @@ def _ask(batch: Batch, state: State, payload: Payload) -> bool:
             assert_never(unknown)
 
 
-def _delete(
+def _replay_deletion(
     batch: Batch,
     state: State,
-    asked: ev.PodUpdated | ev.Updated | ev.PodDeleted | ev.Deleted,
+    request: ev.PodUpdated | ev.Updated | ev.PodDeleted | ev.Deleted,
     grace: int | None,
 ) -> bool:
-    kind = kind_named(ev.kind_of(asked))
-    if record_of(state, kind.name, asked.key) is None:
+    kind = kind_named(ev.kind_of(request))
+    if record_of(state, kind.name, request.key) is None:
         return False
-    batch.delete(kind, asked.key, grace=grace if kind is POD else None)
+    batch.delete(kind, request.key, grace=grace if kind is POD else None)
     return True
 
 
-def update_pod(batch: Batch, state: State, pod: Pod, updated: ev.PodUpdated) -> bool:
-    """Change a Pod. It keeps its node and phase in this fork, unless the change says that it has ended."""
+def replay_pod_update(batch: Batch, state: State, pod: Pod, updated: ev.PodUpdated) -> bool:
+    """Update a Pod, but preserve its node and phase in this fork, unless the update ends the Pod."""
     foreign = state.stage_of(pod) is PodStage.FOREIGN
     node = pod.bound_to or (updated.node if foreign else None)
     if updated.object is UNSET:
@@ -152,20 +152,25 @@ def update_pod(batch: Batch, state: State, pod: Pod, updated: ev.PodUpdated) -> 
     return True
 
 
-def _with_own_allocation(batch: Batch, updated: _Update) -> _Update:
-    """A ResourceClaim keeps the devices that it has in this fork, not those from the scheduler of the log."""
+def _with_fork_allocation(batch: Batch, updated: _Update) -> _Update:
+    """Return `updated` with the devices that its ResourceClaim has in this fork, not those in the log."""
     if not isinstance(updated, ev.ResourceClaimUpdated) or updated.object is UNSET:
         return updated
-    own, asked = existing_manifest(batch, RESOURCE_CLAIM, updated.key), msgspec.json.decode(updated.object)
-    here, there = (DELETE_PROTECTION in (each["metadata"].get("finalizers") or ()) for each in (own, asked))
+    in_fork, requested = (
+        existing_manifest(batch, RESOURCE_CLAIM, updated.key),
+        msgspec.json.decode(updated.object),
+    )
+    here, there = (
+        DELETE_PROTECTION in (each["metadata"].get("finalizers") or ()) for each in (in_fork, requested)
+    )
     if not here and not there:
         return updated
-    status = dict(own.get("status") or {})
-    if reported := (asked.get("status") or {}).get("devices"):
+    status = dict(in_fork.get("status") or {})
+    if reported := (requested.get("status") or {}).get("devices"):
         status["devices"] = reported
-    manifest = with_finalizer({**asked, "status": status}, DELETE_PROTECTION, needed=here)
+    manifest = with_finalizer({**requested, "status": status}, DELETE_PROTECTION, needed=here)
     return msgspec.structs.replace(updated, object=msgspec.Raw(canonical_json(manifest)))
 
 
-def _uid_in(manifest: msgspec.Raw | msgspec.UnsetType) -> Any:
+def _manifest_uid(manifest: msgspec.Raw | msgspec.UnsetType) -> Any:
     return None if manifest is UNSET else msgspec.json.decode(manifest)["metadata"]["uid"]

@@ -1,6 +1,6 @@
-"""What happened to a gang or a Pod in a time: its attempts, and which jobs had the nodes that it waited for.
+"""The attempts of a gang or a Pod in a period, and the jobs that used the nodes that it waited for.
 
-`wait.py` tells who has these nodes at one moment, and who has had them since. Here, each also gets the
+`wait.py` finds who uses these nodes at one moment, and who has had them since. Here, each also gets the
 time at which it gave them back.
 """
 
@@ -19,17 +19,22 @@ from ganger.domain.log.upcasters import EVENT_READER
 from ganger.domain.state.objects import Group, Pod
 from ganger.domain.state.state import State
 from ganger.domain.workloads.jobs.owners import owning_job_of
-from ganger.history.history import attempt_of, ends_pod, events_of
+from ganger.history.history import decode_attempt, event_ends_pod, stored_events_of
 from ganger.history.times.moments import Moment
-from ganger.history.wait import WaitInState, deleted_since, holder_of, merged, wait_in
+from ganger.history.wait import (
+    WaitInState,
+    capacity_user_of,
+    deleted_overtakers,
+    merge_occupants,
+    wait_in_state,
+)
 from ganger.store.chain import StoredEvent
 from ganger.store.log import ATTEMPT, MAX_POSITION
 from ganger.worker.cluster import Cluster
 from ganger.worker.object_views import manifest_in, record_of
 
-MOST_ATTEMPTS: Final = 1_000
-MOST_HELD: Final = 100
-"""Attempts and holders of an answer."""
+MAX_ATTEMPTS: Final = 1_000
+MAX_NODE_USERS: Final = 100
 
 SCHEDULED: Final = "scheduled"
 UNSCHEDULABLE: Final = "unschedulable"
@@ -56,8 +61,8 @@ class NodesHeld(Holder, frozen=True, kw_only=True):
     until: str | None
 
 
-class Story(NamedTuple):
-    """The newest attempts in order, and the holders, the first to start first; and how many are left out.
+class WaitHistory(NamedTuple):
+    """The newest attempts in order, the users of the nodes by start, and how many of each are left out.
 
     `waiting_since` is when the wait began in which they had the nodes.
     """
@@ -69,28 +74,28 @@ class Story(NamedTuple):
     waiting_since: str | None
 
 
-def story_of(
+def wait_history_of(
     cluster: Cluster, kind: Kind, key: str, since: Moment, until: Moment, end: State | None = None
-) -> Story:
-    """What happened to an object between two moments. `end` is the State at `until`, if the caller has it."""
-    events = list(events_of(cluster.log, kind, key, after=since.position, until=until.position))
+) -> WaitHistory:
+    """Return an object's attempts and node users between two moments. `end` is the State at `until`."""
+    events = list(stored_events_of(cluster.log, kind, key, after=since.position, until=until.position))
     attempts = list(attempts_among(events))
     ended = cluster.state_at(until.position) if end is None else end
     wait = _last_wait(cluster, kind, key, ended, since, attempts)
-    held = sorted(_held(cluster, wait, since, until), key=lambda each: -each.pods.amount)
-    shown = sorted(held[:MOST_HELD], key=lambda each: (each.pods.started, each.pods.subject))
-    return Story(
-        attempts=attempts[-MOST_ATTEMPTS:],
-        more_attempts=max(len(attempts) - MOST_ATTEMPTS, 0),
-        held=[_told(each) for each in shown],
+    held = sorted(_node_uses_during_wait(cluster, wait, since, until), key=lambda each: -each.pods.amount)
+    shown = sorted(held[:MAX_NODE_USERS], key=lambda each: (each.pods.started, each.pods.subject))
+    return WaitHistory(
+        attempts=attempts[-MAX_ATTEMPTS:],
+        more_attempts=max(len(attempts) - MAX_ATTEMPTS, 0),
+        held=[_to_answer_item(each) for each in shown],
         more_held=len(held) - len(shown),
         waiting_since=None if wait is None else rfc3339_micro(wait.wait.since),
     )
 
 
 def next_start(cluster: Cluster, kind: Kind, key: str, *, after: int) -> Moment | None:
-    """When an object was first scheduled after a position; None if it was not."""
-    for attempt in attempts_among(events_of(cluster.log, kind, key, after=after)):
+    """Return the moment at which an object was first scheduled after a position; None if it was not."""
+    for attempt in attempts_among(stored_events_of(cluster.log, kind, key, after=after)):
         if attempt.outcome == SCHEDULED:
             return Moment(attempt.position, parse_rfc3339(attempt.time))
     return None
@@ -99,15 +104,15 @@ def next_start(cluster: Cluster, kind: Kind, key: str, *, after: int) -> Moment 
 def attempts_among(events: Iterable[StoredEvent]) -> Iterator[AttemptInTime]:
     """The attempts among the events of an object.
 
-    Those of another scheduler are its first binding after a refusal, and its refusals. What it says of many
-    Pods in one second is one refusal.
+    Those of another scheduler are its first binding after a refusal, and its refusals. What it reports of
+    many Pods in one second is one refusal.
     """
     bound = False
     refused: set[tuple[str, int]] = set()
     for stored in events:
         outcome = None
         if stored.type == ATTEMPT:
-            outcome = attempt_of(stored).outcome
+            outcome = decode_attempt(stored).outcome
         elif stored.type == VerdictObserved.__name__:
             verdict = EVENT_READER.decode_event(stored.type, stored.line).payload
             assert isinstance(verdict, VerdictObserved)
@@ -133,7 +138,7 @@ class _LastWait(NamedTuple):
     state: State
 
 
-class _Held(NamedTuple):
+class _NodeUse(NamedTuple):
     """Pods of one owner on nodes, until a time in microseconds, `MAX_POSITION` if they are still there."""
 
     workload: str | None
@@ -142,28 +147,30 @@ class _Held(NamedTuple):
     resource: str
 
 
-def _held(cluster: Cluster, waited: _LastWait | None, since: Moment, until: Moment) -> list[_Held]:
-    """Which Pods had the nodes between two moments while the object waited."""
+def _node_uses_during_wait(
+    cluster: Cluster, waited: _LastWait | None, since: Moment, until: Moment
+) -> list[_NodeUse]:
+    """Return the Pods that used the nodes between two moments while the object waited."""
     if waited is None or waited.wait.contention is None:
         return []
     wait, last = waited
     began = max(wait.since, since.now)
     anything = waited.wait.contention._replace(since=-1)  # also what was created before
     first = cluster.state_at(max(cluster.log.position_at(began), since.position))
-    gone, _ = deleted_since(cluster, wait._replace(since=began), anything)
-    found = {each.subject: each for each in (*capacity_users(first, anything), *gone)}
-    found |= {each.subject: each for each in (*overtakers(last, anything), *wait.holders)}
+    gone, _ = deleted_overtakers(cluster, wait._replace(since=began), anything)
+    occupants = {each.subject: each for each in (*capacity_users(first, anything), *gone)}
+    occupants |= {each.subject: each for each in (*overtakers(last, anything), *wait.holders)}
     manifests = {
         stored.position: EVENT_READER.decode_event(stored.type, stored.line)
-        for stored in cluster.log.read_positions([each.manifest for each in found.values()])
+        for stored in cluster.log.read_positions([each.manifest for each in occupants.values()])
     }
-    held = []
-    for each in found.values():
+    uses = []
+    for each in occupants.values():
         metadata = manifest_in(manifests[each.manifest])["metadata"]
-        end = _end(cluster, f"Pod/{metadata['namespace']}/{metadata['name']}", each.started, until)
+        end = _pod_end_time(cluster, f"Pod/{metadata['namespace']}/{metadata['name']}", each.started, until)
         if end > began:
-            held.append(_Held(owning_job_of(metadata), each, end, anything.resource))
-    return _together(held)
+            uses.append(_NodeUse(owning_job_of(metadata), each, end, anything.resource))
+    return _merge_overlapping_uses(uses)
 
 
 def _last_wait(
@@ -172,47 +179,51 @@ def _last_wait(
     """The wait of the object at the end, or else that before it was scheduled or deleted."""
     last = attempts[-1] if attempts else None
     is_starting = last is not None and last.outcome == SCHEDULED and last.position == end.position
-    found = None if is_starting else _wait_at(end, kind, key)
+    found = None if is_starting else _wait_in_state(end, kind, key)
     if found is not None or last is None:
         return found
     if last.outcome != SCHEDULED:  # it was deleted while it waited
-        later = events_of(cluster.log, kind, key, after=last.position, until=end.position)
+        later = stored_events_of(cluster.log, kind, key, after=last.position, until=end.position)
         ended = next((each.position for each in later if each.type == PodDeleted.__name__), last.position + 1)
-        return _wait_at(cluster.state_at(max(ended - 1, since.position)), kind, key)
-    return _wait_at(cluster.state_at(max(last.position - 1, since.position)), kind, key)
+        return _wait_in_state(cluster.state_at(max(ended - 1, since.position)), kind, key)
+    return _wait_in_state(cluster.state_at(max(last.position - 1, since.position)), kind, key)
 
 
-def _wait_at(state: State, kind: Kind, key: str) -> _LastWait | None:
+def _wait_in_state(state: State, kind: Kind, key: str) -> _LastWait | None:
     record = record_of(state, kind.name, key)
-    wait = wait_in(state, record) if isinstance(record, Pod | Group) else None
+    wait = wait_in_state(state, record) if isinstance(record, Pod | Group) else None
     return None if wait is None else _LastWait(wait, state)
 
 
-def _end(cluster: Cluster, pod: str, started: int, until: Moment) -> int:
-    """When a Pod that started at a time ended; `MAX_POSITION` if it had not ended at `until`."""
+def _pod_end_time(cluster: Cluster, pod: str, started: int, until: Moment) -> int:
+    """Return when a Pod that started at a time ended; `MAX_POSITION` if it had not ended at `until`."""
     for stored in cluster.log.history(pod, until=until.position):
-        if stored.at >= started and ends_pod(EVENT_READER.decode_event(stored.type, stored.line).payload):
+        if stored.at >= started and event_ends_pod(
+            EVENT_READER.decode_event(stored.type, stored.line).payload
+        ):
             return stored.at
     return MAX_POSITION
 
 
-def _together(held: Sequence[_Held]) -> list[_Held]:
-    """`held`, with Pods of one owner as one where the times in which they had nodes overlap."""
-    joined: list[_Held] = []
+def _merge_overlapping_uses(held: Sequence[_NodeUse]) -> list[_NodeUse]:
+    """Merge the uses by Pods of one owner whose times overlap."""
+    joined: list[_NodeUse] = []
     newest: dict[str, int] = {}
     for each in sorted(held, key=lambda each: (each.pods.started, each.pods.subject)):
         owner = each.workload or each.pods.subject
         place = newest.get(owner)
         if place is not None and each.pods.started <= joined[place].until:
             one = joined[place]
-            joined[place] = one._replace(pods=merged(one.pods, each.pods), until=max(one.until, each.until))
+            joined[place] = one._replace(
+                pods=merge_occupants(one.pods, each.pods), until=max(one.until, each.until)
+            )
         else:
             newest[owner] = len(joined)
             joined.append(each)
     return joined
 
 
-def _told(held: _Held) -> NodesHeld:
+def _to_answer_item(held: _NodeUse) -> NodesHeld:
     until = None if held.until == MAX_POSITION else rfc3339_micro(held.until)
-    holder = holder_of(held.workload, held.pods, held.resource)
+    holder = capacity_user_of(held.workload, held.pods, held.resource)
     return NodesHeld(**asdict(holder), created=rfc3339_micro(held.pods.created), until=until)
